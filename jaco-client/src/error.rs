@@ -10,13 +10,13 @@ use jaco_api::{
 
 use crate::{Goal, ManifestError, context::ContextError, hint::hint};
 
-/// What to do if a node does not know a call. Earlier versions only say that they do not.
+/// The hint for a node that does not know a call. Earlier versions only say that they do not.
 const OLD_NODE_HINT: &str = concat!(
     "upgrade the nodes to version ",
     env!("CARGO_PKG_VERSION"),
     " or later; `Client::nodes` has their versions"
 );
-/// What to do if a node answers with something that this client does not know.
+/// The hint for an answer that this client does not know.
 const OLD_CLIENT_HINT: &str =
     concat!("this client has version ", env!("CARGO_PKG_VERSION"), "; use one as new as the nodes");
 

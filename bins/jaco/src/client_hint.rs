@@ -5,7 +5,7 @@ use std::io;
 use jaco_api::error::ErrorCode;
 use jaco_client::Error;
 
-/// What to do if a node does not know a call. Earlier versions only say that they do not.
+/// The hint for a node that does not know a call. Earlier versions only say that they do not.
 const OLD_NODE_HINT: &str = concat!(
     "upgrade the nodes to version ",
     env!("CARGO_PKG_VERSION"),

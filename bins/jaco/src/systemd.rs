@@ -19,7 +19,7 @@ const SYSTEMD_RUNTIME_DIR: &str = "/run/systemd/system";
 const UNITS: [&str; 2] = ["jaco.service", "jacod.service"];
 /// Maximum time until a started daemon answers.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum time until systemd has told how it starts the daemon. While that does not run, every command asks.
+/// Maximum time until systemd reports how it starts the daemon. Every command asks while the daemon is stopped.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between two attempts to connect to a started daemon.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -44,7 +44,7 @@ pub(crate) enum TagMeaning {
         /// The nodes that have another build of the registry under this tag.
         outdated: BTreeSet<NodeId>,
     },
-    /// The registry has not told it. Contains its words, unless it was not asked.
+    /// The registry has not returned a digest. Contains its error message, unless it was not asked.
     Unknown(Option<String>),
 }
 

@@ -82,7 +82,7 @@ async fn a_node_is_looked_at_from_outside() {
     until(&node, "/metrics", |_, _| firewall.transactions() > 0).await;
     let repaired = |_, text: &str| {
         let is_counted = !text.contains("jaco_firewall_repairs_total 0\n");
-        // The node may just have loaded its next rules, which is no repair.
+        // The node may just have loaded its next rules, which is not a repair.
         if !is_counted {
             firewall.tamper(|loaded| *loaded = None);
         }

@@ -41,7 +41,7 @@ pub struct NftFirewall {
     notifications: Notifications,
 }
 
-/// What earlier calls have learned about the kernel.
+/// The state of the kernel as earlier calls have found it.
 #[derive(Debug)]
 struct KnownState {
     last: Option<LastListing>,

@@ -36,7 +36,7 @@ impl DependencyMemory {
         *self = Self { outage: Some(at), ..Self::default() };
     }
 
-    /// Records that the replica has failed. What has become healthy since its start is a reason to try it again.
+    /// Records that the replica has failed. A dependency that has become healthy since its start causes a retry.
     pub(crate) fn mark_failure(&mut self) {
         *self = Self { known: self.known.take(), ..Self::default() };
     }

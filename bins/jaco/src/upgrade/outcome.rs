@@ -48,7 +48,7 @@ pub(super) fn begin_record(options: &UpgradeOptions) -> RecordFile {
     RecordFile { upgrade, held: false, held_before: false, user: options.user.clone() }
 }
 
-/// Writes the line about the end, and the record unless only a check was wanted.
+/// Writes the line about the end, and the record unless only a check was requested.
 pub(super) fn end_record(
     state: &UpgradeState,
     options: &UpgradeOptions,

@@ -61,7 +61,7 @@ enum VersionFiles {
 }
 
 impl<H: Host> Upgrade<'_, H> {
-    /// Upgrades the host, unless only a check is wanted.
+    /// Upgrades the host, unless only a check is requested.
     pub(crate) async fn run(&self) -> Result<RecordFile, Box<UpgradeFailure>> {
         let mut record = begin_record(&self.options);
         let lock = match self.options.user {

@@ -28,7 +28,7 @@ case $call in
 esac
 "#;
 const REPLACED_PROGRAMS: [&str; 3] = ["getent", "groupadd", "systemctl"];
-/// What else the scripts run.
+/// The other programs that the scripts run.
 const BUSYBOX_PROGRAMS: [&str; 6] = ["cat", "dirname", "grep", "sed", "sh", "timeout"];
 /// The calls of an installation, of an upgrade while the daemon runs, and of a removal.
 const EXPECTED_CALLS: &str = "\

@@ -3,7 +3,7 @@
 //!
 //! | file in `upgrade/` | written by | content |
 //! |---|---|---|
-//! | `request.json` | the daemon | the wanted version; the program that carries the request out removes the file first |
+//! | `request.json` | the daemon | the desired version; the program that carries the request out removes the file first |
 //! | `record.json` | `jaco self-upgrade` | the [last upgrade](record) |
 //! | `lock` | `jaco self-upgrade` | nothing; it is locked while an upgrade runs |
 //! | `held-version` | `jaco self-upgrade` | the version that the node [reports](version) until the upgrade is finished |

@@ -1,4 +1,4 @@
-//! What all cases use: requests to the engine, and rules in words.
+//! Provides the helpers of all cases: requests to the engine, and descriptions of the expected behaviour.
 //!
 //! Each step of a case has a text that completes "the engine should …". If the step fails or never ends, the text says what
 //! was expected.
@@ -81,7 +81,7 @@ pub(super) fn is_conflict(error: &RuntimeError) -> bool {
 struct Step {
     should: String,
     began: Instant,
-    /// What the engine returned last, if the case waits for a change.
+    /// The last answer of the engine, if the case waits for a change.
     returned: Option<String>,
 }
 

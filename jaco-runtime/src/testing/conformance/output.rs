@@ -1,4 +1,4 @@
-//! What containers write, their events, and their use of resources.
+//! Tests the output of containers, their events, and their use of resources.
 
 use futures::StreamExt as _;
 
