@@ -4,8 +4,8 @@
 //! raw PREROUTING. An ordinary firewall of the host drops in INPUT what containers and other nodes ask of this host.
 //! Input is the output of `iptables-save` and a ruleset; output is commands for `iptables-restore --noflush`.
 //!
-//! The rules only accept packets between the mesh and a pool, between pools if a container in several networks needs
-//! that, queries for names and probes of other nodes. The table `inet jaco` still filters all of them.
+//! The rules only accept packets between the mesh and a pool, between pools if containers on different bridges of
+//! this node need that, queries for names and probes of other nodes. The table `inet jaco` still filters all of them.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -72,7 +72,8 @@ impl Pins {
             let ask = to_port(DNS_PORT).map(|port| format!("-s {pool} -d {pool} {port} {MARK}"));
             pins.input.extend(ask);
         }
-        for pool in rules.pools.iter().filter(of_family).filter(|_| !rules.homes.is_empty()) {
+        let is_crossed = rules.has_traffic_between_bridges();
+        for pool in rules.pools.iter().filter(of_family).filter(|_| is_crossed) {
             let others = rules.pools.iter().filter(of_family);
             pins.forward.extend(others.map(|other| format!("-s {pool} -d {other} {MARK}")));
         }

@@ -103,6 +103,13 @@ impl Ruleset {
         self.virtual_pools.iter().any(|pool| pool.contains(&address))
     }
 
+    /// Returns true if packets may go from one bridge of this node to another: those of a container in several networks, and
+    /// those in a network that deployments share, where each has a bridge of its own.
+    pub(super) fn has_traffic_between_bridges(&self) -> bool {
+        let scopes: BTreeSet<_> = self.bridges.values().map(|bridge| &bridge.scope).collect();
+        !self.homes.is_empty() || scopes.len() < self.bridges.len()
+    }
+
     /// Returns the local bridge whose block contains `address`.
     pub(super) fn bridge_of(&self, address: IpAddr) -> Option<(&InterfaceName, &Bridge)> {
         self.bridges.iter().find(|(_, bridge)| bridge.blocks.keys().any(|b| b.contains(&address)))

@@ -1,5 +1,5 @@
 use super::*;
-use crate::MeshLink;
+use crate::{Bridge, MeshLink};
 
 fn rules() -> Ruleset {
     Ruleset {
@@ -189,4 +189,19 @@ fn a_container_in_several_networks_crosses_from_bridge_to_bridge() {
     );
     multi_homed.homes.clear();
     assert_eq!(applied(&pinned, &changes(&pinned, Some(&multi_homed), IpFamily::V4)), ENGINE_20);
+}
+
+#[test]
+fn deployments_that_share_a_network_cross_from_bridge_to_bridge() {
+    let with_scopes = |scopes: [&str; 2]| {
+        let bridge = |(name, scope): (&str, &str)| {
+            let (scope, blocks) = (scope.parse().unwrap(), BTreeMap::new());
+            (name.parse().unwrap(), Bridge { scope, blocks, internal: false, host_access: false })
+        };
+        let bridges = ["jaco-a", "jaco-b"].into_iter().zip(scopes).map(bridge).collect();
+        changes(ENGINE_20, Some(&Ruleset { mesh: None, bridges, ..rules() }), IpFamily::V4)
+    };
+    assert_eq!(with_scopes(["gateway/proxy", "wiki/default"]), "");
+    let commands = with_scopes(["gateway/proxy", "gateway/proxy"]);
+    assert!(commands.contains("-I DOCKER-USER 1 -s 10.244.0.0/14 -d 10.244.0.0/14 "), "{commands}");
 }

@@ -28,6 +28,7 @@ mod rollouts;
 mod scheduled_backups;
 mod secrets;
 mod self_upgrade;
+mod shared_networks;
 mod speed;
 mod stacks;
 mod starts;
@@ -74,6 +75,7 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
     access::unknown_clients_are_refused,
     secrets::no_secret_is_on_disk_in_the_clear,
     names::names_and_addresses_are_as_under_compose,
+    shared_networks::deployments_share_a_network_on_one_host,
     closed_host::containers_resolve_names_on_a_closed_host,
     life::a_project_lives_as_under_compose,
     starts::jobs_run_once_for_each_version_and_never_two_at_once,
