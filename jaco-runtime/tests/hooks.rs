@@ -181,6 +181,21 @@ async fn a_container_that_ends_while_a_hook_runs_is_the_reason() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_container_is_the_reason_also_if_the_engine_reports_its_killed_hook_first() {
+    let engine = FakeRuntime::new();
+    let mut node = start(&engine, with_hooks(&["exit 137"], &[]));
+    node.until("the hook has begun", |n| n.engine.count(Op::Exec) == 1).await;
+    node.pass(secs(2)).await;
+    engine.exit(&container(&node).id, 9);
+    let reason = node.until_state(WEB, ReplicaState::Degraded).await.reason.unwrap();
+    assert_eq!(reason.message, "exited with code 9");
+
+    // The next container runs on, so its hook was killed for another reason.
+    let reason = node.until_state(WEB, ReplicaState::Failed).await.reason.unwrap();
+    assert!(reason.message.ends_with("post_start hook 1 ended with code 137"), "{reason:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn hooks_run_again_for_a_daemon_that_did_not_see_their_end_and_never_after() {
     let scratch = tempfile::tempdir().unwrap();
     let directory = scratch.path().join("agent/hooks");

@@ -11,7 +11,7 @@ use jaco_api::{
 };
 
 use super::{
-    memory::{RunId, reason},
+    memory::{RunId, SIGKILL_EXIT_CODE, reason},
     step::{Desired, WorkerStep},
 };
 use crate::{
@@ -22,6 +22,9 @@ use crate::{
 /// Time after which the failure of a hook counts. A container that ends also ends its hooks, but is seen as ended a
 /// little later. Only a hook that fails in a running container has failed itself.
 const FAILURE_DELAY: Duration = Duration::from_millis(500);
+/// The same for a hook that was killed or could not be started, which is how hooks fail when their container ends. A busy
+/// engine reports that end seconds later.
+const INTERRUPTED_FAILURE_DELAY: Duration = Duration::from_secs(5);
 /// Least time for a container to stop after its hooks, unless its own grace period is shorter.
 const MIN_STOP_TIME: Duration = Duration::from_secs(2);
 /// Largest part of a hook's output that a reason contains, from the end.
@@ -54,6 +57,16 @@ pub(crate) enum HookFailure {
     NotStarted(String),
     /// The hooks exceeded their common time limit.
     TimedOut(Duration),
+}
+
+impl HookFailure {
+    /// Returns the time after which the failure counts, if the container still runs then.
+    fn delay(&self) -> Duration {
+        match self {
+            Self::Code(SIGKILL_EXIT_CODE) | Self::NotStarted(_) => INTERRUPTED_FAILURE_DELAY,
+            Self::Code(_) | Self::TimedOut(_) => FAILURE_DELAY,
+        }
+    }
 }
 
 /// A failed hook with the end of its output.
@@ -108,7 +121,7 @@ fn last_lines(output: &str) -> &str {
 enum StartHooks {
     Running,
     Ended,
-    Failed { why: Reason, at: Duration },
+    Failed { why: Reason, counts_at: Duration },
 }
 
 /// Progress of the hooks before a stop.
@@ -158,13 +171,16 @@ impl Hooks {
         result: Result<(), FailedHook>,
         at: Duration,
     ) {
-        let failure = result.err().map(|failed| failed.reason(point));
+        let failed = result.err();
         match (point, &mut self.start, &mut self.stop) {
             (Point::PostStart, Some((_, start)), _) => {
-                *start = failure.map_or(StartHooks::Ended, |why| StartHooks::Failed { why, at });
+                *start = failed.map_or(StartHooks::Ended, |failed| StartHooks::Failed {
+                    why: failed.reason(point),
+                    counts_at: at + failed.failure.delay(),
+                });
             }
             (Point::PreStop, _, Some((_, stop))) => {
-                (stop.has_ended, stop.failure) = (true, failure);
+                (stop.has_ended, stop.failure) = (true, failed.map(|failed| failed.reason(point)));
             }
             _ => {}
         }
@@ -187,12 +203,10 @@ impl Hooks {
         match self.start(run) {
             _ if bare == Verdict::Unhealthy => bare,
             Some(StartHooks::Ended) => bare,
-            Some(StartHooks::Failed { at: failed, .. }) => {
-                match (*failed + FAILURE_DELAY).saturating_sub(at) {
-                    Duration::ZERO => Verdict::Unhealthy,
-                    left => Verdict::Starting(Some(left)),
-                }
-            }
+            Some(StartHooks::Failed { counts_at, .. }) => match counts_at.saturating_sub(at) {
+                Duration::ZERO => Verdict::Unhealthy,
+                left => Verdict::Starting(Some(left)),
+            },
             Some(StartHooks::Running) | None => Verdict::Starting(None),
         }
     }

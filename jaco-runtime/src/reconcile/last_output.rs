@@ -16,7 +16,7 @@ use jaco_api::{
 use super::{
     hooks::{Hooks, run_of},
     last_line::{MAX_LINES, clean, explain, keep_last},
-    memory::RunId,
+    memory::{RunId, SIGKILL_EXIT_CODE},
     step,
 };
 use crate::container::{
@@ -27,8 +27,6 @@ use crate::container::{
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Engines may record the start of a container after its first output, at most this much later.
 const MAX_START_DELAY_MILLIS: u64 = 500;
-/// Exit code of a process that was ended by SIGKILL. Its last line does not tell the reason.
-const SIGKILL_EXIT_CODE: i64 = 137;
 /// Exit code of a process that was ended by SIGTERM, as by a host that shuts down.
 const SIGTERM_EXIT_CODE: i64 = 143;
 
@@ -67,6 +65,7 @@ impl LastOutput {
         };
         self.read(runtime, container).await;
         let is_explained = container.error.as_deref().is_some_and(|error| !error.is_empty());
+        // The last line of a killed process does not tell the reason.
         let was_killed =
             !container.status.is_alive() && container.exit_code == Some(SIGKILL_EXIT_CODE);
         if !is_explained && !was_killed {

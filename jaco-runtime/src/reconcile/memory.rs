@@ -34,6 +34,8 @@ use crate::{
 const MIN_REPORTED_FAILURES: u32 = 3;
 /// Longest delay between two starts.
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(60);
+/// Exit code of a process that was ended by SIGKILL.
+pub(super) const SIGKILL_EXIT_CODE: i64 = 137;
 /// Label of a service whose containers are restarted when their health check fails.
 const RESTART_UNHEALTHY_LABEL: &str = "jaco.io/restart-unhealthy";
 

@@ -8,7 +8,8 @@ use jaco_api::{
 };
 
 use super::{
-    End, MAX_RESTART_DELAY, MIN_REPORTED_FAILURES, Now, RunId, WorkerMemory, backoff, reason,
+    End, MAX_RESTART_DELAY, MIN_REPORTED_FAILURES, Now, RunId, SIGKILL_EXIT_CODE, WorkerMemory,
+    backoff, reason,
 };
 use crate::{
     container::{Container, RuntimeError},
@@ -22,8 +23,6 @@ const COMPLETION_DELAY: Duration = Duration::from_secs(2);
 /// Lowest exit code of a process that was ended by a signal. Docker also has such a code for a container that a power
 /// failure has ended.
 const MIN_SIGNAL_EXIT_CODE: i64 = 128;
-/// Exit code of a process that was ended by SIGKILL.
-const SIGKILL_EXIT_CODE: i64 = 137;
 
 impl WorkerMemory {
     /// Updates the state with a container that has ended.
