@@ -4,6 +4,7 @@
 //! other features. So each build selects all packages, and the next step can reuse the result.
 
 use std::{
+    env,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     thread::available_parallelism,
@@ -23,7 +24,11 @@ const TESTS_PER_CORE: usize = 3;
 
 /// Builds everything that the tests need.
 pub(crate) fn build() -> Result<()> {
-    run(cargo(&["build", "-q"]).args(TARGETS))
+    let mut build = cargo(&["build", "-q"]);
+    if env::var_os("RUSTC_WRAPPER").is_none() {
+        build.env("RUSTC_WRAPPER", workspace().join(".cargo/unoptimised-tests"));
+    }
+    run(build.args(TARGETS))
 }
 
 /// Returns a program of the workspace that [`build`] has built.
