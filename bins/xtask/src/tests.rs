@@ -2,6 +2,7 @@
 
 use std::{
     iter,
+    num::NonZeroUsize,
     panic::resume_unwind,
     path::{Path, PathBuf},
     process::Command,
@@ -64,6 +65,9 @@ pub(crate) struct Test {
     /// Seed of the simulations and property tests; by default, it follows from the commit
     #[arg(long)]
     seed: Option<u32>,
+    /// Runs each scenario this many times
+    #[arg(long, default_value = "1", value_name = "TIMES", conflicts_with = "no_rig")]
+    repeat: NonZeroUsize,
     /// Runs only the scenarios whose name contains one of these
     scenarios: Vec<String>,
 }
@@ -159,6 +163,7 @@ impl Test {
         let name = format!("Rig: real daemons on Docker Engine {}", versions.join(" and "));
         steps.push(step(name, || {
             let scenarios = rig.scenarios.args(&self.scenarios);
+            scenarios.arg(format!("--repeat={}", self.repeat));
             scenarios.env("JACO_BIN_DIR", &rig.directory);
             if !self.shipped {
                 scenarios.env("JACO_UNOPTIMISED", "1");

@@ -13,6 +13,7 @@ mod images;
 mod observe;
 mod pattern;
 mod run;
+mod selection;
 mod stage;
 pub mod talk;
 
@@ -29,8 +30,14 @@ pub use stage::Stage;
 /// The result of a scenario. Any error ends it.
 pub type Outcome<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
-/// Returns the number of repetitions of a slow step: `full` if `JACO_LONG` is set, otherwise `usual`.
+/// Returns true if `JACO_LONG` is set. Scenarios then have their full sizes and times.
+#[must_use]
+pub fn is_long_run() -> bool {
+    std::env::var_os("JACO_LONG").is_some()
+}
+
+/// Returns the number of repetitions of a slow step: `full` in a long run, otherwise `usual`.
 #[must_use]
 pub fn times(usual: usize, full: usize) -> usize {
-    if std::env::var_os("JACO_LONG").is_some() { full } else { usual }
+    if is_long_run() { full } else { usual }
 }

@@ -15,7 +15,7 @@ use std::{
 
 use jaco_harness::HarnessError;
 
-use crate::{Bench, Fleet, Outcome, Stage};
+use crate::{Bench, Fleet, Outcome, Stage, selection::Selection};
 
 /// Number of fleets that share the scenarios of many hosts while those of one host run. They mostly wait, so that two take
 /// half as long as one.
@@ -49,11 +49,17 @@ pub struct Scenarios<'a> {
 /// Runs the scenarios that measure, then those of one host and of many hosts at the same time. Runs only those whose
 /// name contains one of the arguments, if there are any.
 ///
-/// Understands `--list` and ignores other flags, which test runners pass.
+/// Understands `--list` and `--repeat=<times>`, and ignores other flags, which test runners pass.
 pub fn main(all: &Scenarios<'_>) -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let filters: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
-    let queues = Queues::new(all, &filters);
+    let selection = match Selection::parse(&arguments) {
+        Ok(selection) => selection,
+        Err(error) => {
+            say(&format!("--repeat needs a number from 1 on: {error}"));
+            return ExitCode::FAILURE;
+        }
+    };
+    let queues = Queues::new(all, &selection);
     let names = queues.names();
     if arguments.iter().any(|argument| argument == "--list") {
         names.iter().for_each(|name| say(&format!("{name}: test")));
@@ -64,6 +70,10 @@ pub fn main(all: &Scenarios<'_>) -> ExitCode {
             "SKIPPED every rig scenario: JACO_BIN_DIR is not set; run them with `cargo xtask test`",
         );
         return ExitCode::SUCCESS;
+    }
+    if let Some(filter) = selection.find_unmatched(&names) {
+        say(&format!("no scenario has {filter:?} in its name"));
+        return ExitCode::FAILURE;
     }
     let failed = run(&queues);
     say("");
@@ -105,12 +115,12 @@ struct Queues<'a> {
 }
 
 impl<'a> Queues<'a> {
-    fn new(all: &Scenarios<'a>, filters: &[&String]) -> Self {
+    fn new(all: &Scenarios<'a>, selection: &Selection) -> Self {
         Self {
-            measured_on_one: Queue::new(all.measured_on_one, filters),
-            measured_on_many: Queue::new(all.measured_on_many, filters),
-            one_host: Queue::new(all.one_host, filters),
-            many_hosts: Queue::new(all.many_hosts, filters),
+            measured_on_one: Queue::new(all.measured_on_one, selection),
+            measured_on_many: Queue::new(all.measured_on_many, selection),
+            one_host: Queue::new(all.one_host, selection),
+            many_hosts: Queue::new(all.many_hosts, selection),
         }
     }
 
@@ -129,10 +139,11 @@ impl<'a> Queues<'a> {
 struct Queue<'a, S>(Mutex<VecDeque<&'a Scenario<S>>>);
 
 impl<'a, S> Queue<'a, S> {
-    /// Selects the scenarios whose name contains one of the filters, or all if there is no filter.
-    fn new(scenarios: &'a [Scenario<S>], filters: &[&String]) -> Self {
-        let selected = |name: &str| filters.is_empty() || filters.iter().any(|f| name.contains(*f));
-        Self(Mutex::new(scenarios.iter().filter(|scenario| selected(scenario.name)).collect()))
+    fn new(scenarios: &'a [Scenario<S>], selection: &Selection) -> Self {
+        let repeat = |scenario: &'a Scenario<S>| {
+            iter::repeat_n(scenario, selection.count_runs(scenario.name))
+        };
+        Self(Mutex::new(scenarios.iter().flat_map(repeat).collect()))
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<&'a Scenario<S>>> {
