@@ -10,6 +10,7 @@ use std::{
 /// Modules that decide, relative to the workspace.
 const DECIDING: &[&str] = &[
     "bins/jaco/src/builds/arguments.rs",
+    "bins/jaco/src/builds/platform.rs",
     "bins/jaco/src/daemon_start.rs",
     "bins/jaco/src/upgrade/decide.rs",
     "bins/jaco/src/upgrade/source.rs",

@@ -37,6 +37,8 @@ pub(super) struct ImageBuild {
     pub(super) name: String,
     /// The platform that the service requires.
     pub(super) platform: Option<String>,
+    /// The platforms for which the image can be built. Without any, it can be built for all.
+    pub(super) platforms: Vec<String>,
     /// The arguments of `docker build` without name and platform. The context is the last one.
     pub(super) arguments: Vec<String>,
     /// A Dockerfile that is part of the compose file.
@@ -99,6 +101,7 @@ fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild
         service: service.to_owned(),
         name: named.unwrap_or_else(|| format!("{project}-{service}").to_lowercase()),
         platform: text(&attributes["platform"]),
+        platforms: values(&build["platforms"]),
         arguments,
         dockerfile,
     })
@@ -195,6 +198,7 @@ services:
       context: /src
       dockerfile: web.Dockerfile
       target: release
+      platforms: [ linux/amd64, linux/arm64 ]
       args: { VERSION: 2, PRICE: "5$$" }
       labels: [ a=b ]
       extra_hosts: [ "db=10.0.0.1" ]
@@ -215,6 +219,7 @@ secrets:
         let found = found.unwrap();
         let [web, api, inline] = &found[..] else { panic!("{found:#?}") };
         assert_eq!((web.name.as_str(), web.platform.as_deref()), ("shop-web", Some("linux/arm64")));
+        assert_eq!(web.platforms, ["linux/amd64", "linux/arm64"]);
         let expected = [
             "--build-arg=VERSION=2",
             "--build-arg=PRICE=5$",

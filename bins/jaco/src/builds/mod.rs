@@ -1,6 +1,7 @@
 //! Builds the images of a manifest on this machine and sends them to the cluster, for `jaco apply --build`.
 
 mod arguments;
+mod platform;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,7 +11,10 @@ use std::{
 use jaco_api::model::{DeploymentName, ImageName, parse_engine_digest, runs_on};
 use jaco_client::{Client, Manifest};
 
-use self::arguments::{ImageBuild, builds};
+use self::{
+    arguments::{ImageBuild, builds},
+    platform::choose_platform,
+};
 use crate::{commands::image::push, docker, error::Error, output::Output};
 
 /// Builds the image of every service with `build`, sends it to the cluster, and lets the service use it.
@@ -32,11 +36,12 @@ pub(crate) async fn build_images(
     }
     let (platforms, own) = (platforms(client).await?, docker::platform().await?);
     let directory = manifest.compose_directory().map(Path::to_owned);
+    let chosen = builds.iter().map(|build| choose_platform(build, &platforms));
+    let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
     let mut images = BTreeMap::new();
-    for build in builds {
-        let platform = required_platform(&build, &platforms)?;
+    for (build, platform) in builds.iter().zip(chosen) {
         let foreign = platform.filter(|platform| !runs_on(platform, &own));
-        let image = build_image(&deployment, &build, foreign, directory.as_deref(), client, out);
+        let image = build_image(&deployment, build, foreign, directory.as_deref(), client, out);
         images.insert(build.service.clone(), image.await?.to_string());
     }
     manifest.set_images(images);
@@ -47,19 +52,6 @@ pub(crate) async fn build_images(
 async fn platforms(client: &Client) -> Result<BTreeSet<String>, Error> {
     let platforms = client.nodes().await?.into_iter().map(|summary| summary.node.facts.platform);
     Ok(platforms.filter(|platform| !platform.is_empty()).collect())
-}
-
-/// Returns the platform for which an image must be built.
-fn required_platform<'a>(
-    build: &'a ImageBuild,
-    platforms: &'a BTreeSet<String>,
-) -> Result<Option<&'a str>, Error> {
-    if build.platform.is_some() || platforms.len() <= 1 {
-        return Ok(build.platform.as_ref().or(platforms.first()).map(String::as_str));
-    }
-    let platforms = platforms.iter().map(String::as_str).collect::<Vec<_>>().join(" and ");
-    let problem = format!("the nodes are {platforms}, so the service needs `platform`");
-    Err(Error::Build { service: build.service.clone(), problem })
 }
 
 /// Builds and sends one image. Returns its name in the cluster, which is another one for each content: a rollback then
@@ -89,30 +81,4 @@ async fn build_image(
     let pushed = push::send(&name, &image, None, client, out).await?;
     out.say(&push::describe(&pushed));
     Ok(name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_image_is_for_the_platform_of_the_nodes_unless_they_differ() {
-        let build = |platform: Option<&str>| ImageBuild {
-            service: "web".to_owned(),
-            name: "shop-web".to_owned(),
-            platform: platform.map(str::to_owned),
-            arguments: Vec::new(),
-            dockerfile: None,
-        };
-        let nodes = |platforms: &[&str]| platforms.iter().map(|p| (*p).to_owned()).collect();
-        for (service, platforms, expected) in [
-            (None, &["linux/arm64"][..], Ok(Some("linux/arm64"))),
-            (None, &["linux/amd64", "linux/arm64"][..], Err(())),
-            (Some("linux/amd64"), &["linux/amd64", "linux/arm64"][..], Ok(Some("linux/amd64"))),
-            (None, &[][..], Ok(None)),
-        ] {
-            let (build, platforms) = (build(service), nodes(platforms));
-            assert_eq!(required_platform(&build, &platforms).map_err(drop), expected);
-        }
-    }
 }
