@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path};
 
-use jaco_e2e::{Bench, Outcome, times};
+use jaco_e2e::{Bench, Outcome, is_long_run, times};
 use jaco_harness::{ReleaseRegistry, Timeout, run, until};
 
 use crate::stacks::{FOREVER, named};
@@ -25,7 +25,7 @@ pub(crate) fn many_versions_do_not_fill_the_disk(bench: &mut Bench) -> Outcome {
     let target = disk.display().to_string();
     // The engine only sees mounts that existed at its start.
     bench.host_mut().stop_engine()?;
-    run("mount", &["-t", "tmpfs", "-o", &format!("size={disk_mib}m"), "tmpfs", &target])?;
+    mount_disk(&target, disk_mib)?;
     fs::write(disk.join("other-files"), vec![0; other_mib << 20])?;
     bench.host_mut().start_engine_with(&format!("--data-root {target}/docker"))?;
     bench.host().wait_for_engine()?;
@@ -36,6 +36,20 @@ pub(crate) fn many_versions_do_not_fill_the_disk(bench: &mut Bench) -> Outcome {
     bench.host_mut().stop_engine()?;
     run("umount", &["-l", &target])?;
     outcome
+}
+
+/// Mounts an empty disk. In a long run, it has ext4 on a loop device, with the journal and the reserved blocks of a real disk.
+/// Otherwise it is in memory.
+fn mount_disk(target: &str, mib: usize) -> Outcome {
+    if !is_long_run() {
+        run("mount", &["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs", target])?;
+        return Ok(());
+    }
+    let file = format!("{target}.img");
+    run("mkfs.ext4", &["-q", &file, &format!("{mib}m")])?;
+    run("mount", &["-o", "loop", &file, target])?;
+    // The loop device keeps the content until the disk is unmounted.
+    Ok(fs::remove_file(file)?)
 }
 
 fn deploy_versions(bench: &mut Bench, disk: &Path) -> Outcome {

@@ -48,6 +48,12 @@ pub(crate) fn jobs_run_once_for_each_version_and_never_two_at_once(bench: &mut B
     assert_eq!((starts.len(), ends.len()), (4, 4), "{happened:?}");
     let alone = starts.iter().skip(1).zip(&ends).all(|(start, end)| start > end);
     assert!(alone, "each starts after the end of the former one: {happened:?}");
+
+    bench.cli().run(&["rollback", "jobs", "--to", "1", "--wait=60s"])?;
+    let variables = bench.container("web")?.run(&["cat", "/proc/1/environ"])?;
+    assert!(variables.contains("VERSION=first"), "{variables}");
+    let starts = of(&timeline.events()?, "migrate", EventKind::Started);
+    assert_eq!(starts.len(), 4, "a rollback runs no job again");
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{
     client_load::{record_results, start_clients},
     peers,
-    places::places,
+    places::{Place, places},
 };
 
 /// Leads to the web server of the peers.
@@ -76,7 +76,23 @@ pub(crate) fn a_restart_cuts_no_request(fleet: &mut Fleet) -> Outcome {
     assert!(seen.closed >= 6, "each daemon closes its WebSockets properly: {}", seen.closed);
     assert!(asked.iter().all(|(_, questions)| questions.unanswered == 0), "{asked:#?}");
     new_connections_to_published_ports_wait(fleet, &published);
+    no_replica_has_failed(fleet)?;
+    end_container_with_its_daemon(fleet, &places[0])?;
     no_replica_has_failed(fleet)
+}
+
+/// Ends a container while its daemon restarts, as often as a replica may fail in a row before it is shown as failed.
+fn end_container_with_its_daemon(fleet: &mut Fleet, place: &Place) -> Outcome {
+    for _ in 0..3 {
+        fleet.cluster_mut().node_mut(place.host).stop()?;
+        place.engine.docker(&["kill", &place.container.id])?;
+        fleet.cluster_mut().node_mut(place.host).start()?;
+        fleet.cluster().until(Timeout::NORMAL, "the container to run again", || {
+            let running = fleet.running("app").map_err(|error| error.to_string())?;
+            if running == [1, 1, 1] { Ok(()) } else { Err(format!("{running:?}")) }
+        })?;
+    }
+    Ok(())
 }
 
 fn new_connections_to_published_ports_wait(fleet: &Fleet, requests: &Requests) {

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::{NodeOptions, Run as _, Timeout};
+use jaco_harness::{NodeOptions, Run as _, Skew, Timeout};
 use serde_json::Value;
 
 use crate::stacks::{named, pages};
@@ -35,9 +35,9 @@ const NAMED: [(&str, &str, &str, &str); 3] = [
     ("port 53 closed", "input udp dport 53 drop", "names", "alpha/default"),
 ];
 
-/// Returns each check of the first node with its subject and outcome.
-fn findings(fleet: &Fleet, flags: &[&str]) -> Result<BTreeSet<[String; 3]>, String> {
-    let asked = fleet.cli(0).try_run(&[&["doctor", "node1", "-o", "json"], flags].concat());
+/// Asks the first node for each check of a node, with its subject and outcome.
+fn findings(fleet: &Fleet, node: &str, flags: &[&str]) -> Result<BTreeSet<[String; 3]>, String> {
+    let asked = fleet.cli(0).try_run(&[&["doctor", node, "-o", "json"], flags].concat());
     let output = asked.map_err(|error| error.to_string())?;
     let reports: Value = serde_json::from_str(&output.stdout)
         .map_err(|_| format!("{}{}", output.stdout, output.stderr))?;
@@ -53,7 +53,7 @@ fn failed(found: &BTreeSet<[String; 3]>) -> Vec<&[String; 3]> {
 /// Waits until all checks succeed.
 fn sound(fleet: &Fleet, what: &str, flags: &[&str]) -> Outcome {
     Ok(fleet.cluster().until(Timeout::NORMAL, what, || {
-        let found = findings(fleet, flags)?;
+        let found = findings(fleet, "node1", flags)?;
         match failed(&found).as_slice() {
             [] if found.len() > 8 => Ok(()),
             failed => Err(format!("{failed:?} of {found:?}")),
@@ -65,7 +65,7 @@ fn sound(fleet: &Fleet, what: &str, flags: &[&str]) -> Outcome {
 fn names(fleet: &Fleet, what: &str, (check, subject): (&str, &str), again: impl Fn()) -> Outcome {
     let expected = [check, subject, "failed"].map(str::to_owned);
     Ok(fleet.cluster().until(Timeout::NORMAL, what, || {
-        let found = findings(fleet, &["--no-repair"])?;
+        let found = findings(fleet, "node1", &["--no-repair"])?;
         if found.contains(&expected) {
             return Ok(());
         }
@@ -106,5 +106,15 @@ pub(crate) fn the_doctor_names_what_is_broken_and_repairs_it(fleet: &mut Fleet) 
         break_it(fleet, "nft delete table inet other")?;
         sound(fleet, "it to be sound again", &["--no-repair"])?;
     }
-    Ok(())
+    names_a_wrong_clock(fleet)
+}
+
+/// Sets the clock of the second node two hours ahead, and asks the first node about it.
+fn names_a_wrong_clock(fleet: &mut Fleet) -> Outcome {
+    fleet.cluster_mut().node_mut(1).skew(Skew(7200))?;
+    let expected = ["node", "clock", "failed"].map(str::to_owned);
+    Ok(fleet.cluster().until(Timeout::NORMAL, "the wrong clock", || {
+        let found = findings(fleet, "node2", &["--no-repair"])?;
+        if found.contains(&expected) { Ok(()) } else { Err(format!("{found:?}")) }
+    })?)
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use http_body_util::Empty;
 use hyper::{Request, client::conn::http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use jaco_e2e::{ClientLoad, ClientLoadOptions, Fleet, Outcome, observe, times};
+use jaco_e2e::{ClientLoad, ClientLoadOptions, Fleet, Outcome, is_long_run, observe};
 use jaco_harness::{NetworkProbe, Timeout, until};
 
 use super::{memory, peers};
@@ -150,7 +150,7 @@ pub(crate) fn hostile_clients_cost_the_others_nothing(fleet: &mut Fleet) -> Outc
             left => Err(format!("{left} are open")),
         })?;
         observe(Duration::from_secs(3), || Ok(()))?;
-        if times(0, 1) > 0 {
+        if is_long_run() {
             // The proxy waits half a minute for the headers of a request.
             until(Timeout(Duration::from_secs(45)), "the last to be closed", || {
                 match open(&silent) {

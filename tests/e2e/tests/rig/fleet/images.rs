@@ -142,7 +142,9 @@ fn push_versions(fleet: &Fleet, laptop: &Laptop) -> Outcome<String> {
     let expected = rest.saturating_sub(MAX_IN_FLIGHT)..rest + MAX_IN_FLIGHT + MIB;
     assert!(expected.contains(&pushed.sent), "{} bytes, not {expected:?}", pushed.sent);
     assert_eq!(pushed.nodes, 2);
+    fleet.record(&format!("bytes sent for the remaining {rest}"), pushed.sent);
     let pushed = laptop.push(VERSIONS[1])?;
+    fleet.record("bytes sent for the change", pushed.sent);
     let expected = CHANGE_BYTES..2 * CHANGE_BYTES;
     assert!(expected.contains(&pushed.sent), "{} bytes for the change", pushed.sent);
     assert_eq!(pushed.nodes, 2);

@@ -6,7 +6,8 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Host, Node, NodeOptions, Run, Skew, Timeout, run, until};
 use serde_json::Value;
 
-use crate::stacks::{many, named};
+use super::places::places;
+use crate::stacks::{QUIET, many, named, shell};
 
 /// More than the validity of a node's certificate.
 const HUNDRED_DAYS: Skew = Skew(100 * 86_400);
@@ -17,6 +18,9 @@ pub(crate) fn a_cluster_that_was_off_for_months_comes_back_and_follows_a_host(
     fleet: &mut Fleet,
 ) -> Outcome {
     fleet.form()?;
+    let script = format!("echo here >/tmp/index.html; httpd -p 8080 -h /tmp; {QUIET}");
+    let stack = fleet.stack(&named("months"), &shell(&script, "    deploy: {mode: global}\n"))?;
+    fleet.cli(0).run(&["apply", &stack.manifest(), "--wait=60s"])?;
     for node in fleet.cluster_mut().nodes_mut() {
         node.stop()?;
         node.skew(HUNDRED_DAYS)?;
@@ -38,6 +42,7 @@ pub(crate) fn a_cluster_that_was_off_for_months_comes_back_and_follows_a_host(
     fleet.cluster_mut().node_mut(2).start()?;
     fleet.cluster().wait_ready(Timeout::LONG)?;
     fleet.cli(1).run(&["token", "issue", "--name", "after"])?;
+    wait_for_traffic(fleet)?;
 
     let moved = move_hosts(fleet);
     // The next scenario needs the former addresses.
@@ -57,6 +62,7 @@ fn move_hosts(fleet: &mut Fleet) -> Outcome {
     let third = address_after(2, 100);
     set_address(fleet, rig.host(2), third)?;
     wait_for_addresses(fleet, &[third])?;
+    wait_for_traffic(fleet)?;
 
     let all = [0, 1, 2].map(|n| address_after(n, 50));
     for (host, address) in rig.hosts().iter().zip(all) {
@@ -66,7 +72,18 @@ fn move_hosts(fleet: &mut Fleet) -> Outcome {
     let peers = format!("peers: {{node2: {}, node3: {}}}\n", all[1], all[2]);
     fs::write(node.config(), fs::read_to_string(node.config())? + &peers)?;
     node.restart()?;
-    wait_for_addresses(fleet, &all)
+    wait_for_addresses(fleet, &all)?;
+    wait_for_traffic(fleet)
+}
+
+/// Waits until each host has a container that gets the page of the one on the next host.
+fn wait_for_traffic(fleet: &Fleet) -> Outcome {
+    Ok(fleet.cluster().until(Timeout::LONG, "the containers to reach each other", || {
+        let places = places(fleet, "months", "app").map_err(|error| error.to_string())?;
+        let [first, second, third] = &places[..] else { return Err(format!("{places:?}")) };
+        let pairs = [(first, second), (second, third), (third, first)];
+        pairs.iter().try_for_each(|(from, to)| from.page(to.address).map(drop))
+    })?)
 }
 
 /// Replaces the address of a host on the switch.

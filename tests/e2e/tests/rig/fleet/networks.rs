@@ -204,6 +204,10 @@ const DAMAGES: [(&str, &str); 4] = [
     ),
 ];
 
+/// Number of times that `nft` runs until a repair is seen: twice for the damage, three times in the node, and twice to look.
+/// On a busy machine, that takes seconds.
+const NFT_RUNS_OF_A_REPAIR: u32 = 7;
+
 /// Sends datagrams from one container to another.
 fn trickle(from: &Place, to: &Place) -> Outcome<DatagramStream> {
     let (from, probe) = (NetworkProbe::of(&from.container), NetworkProbe::of(&to.container));
@@ -244,9 +248,16 @@ pub(crate) fn damaged_rules_are_restored_at_once(fleet: &mut Fleet) -> Outcome {
         let refused = trickle(&alpha[0], &beta[0])?;
         let began = Instant::now();
         fleet.cluster().rig().host(0).command("sh").args(["-c", damage]).text()?;
-        fleet.cluster().until(Timeout::SHORT, what, || match rules(fleet)? {
-            now if now == whole => Ok(()),
-            now => Err(format!("{} of {} words", now.len(), whole.len())),
+        let mut slowest_listing = Duration::ZERO;
+        fleet.cluster().until(Timeout::SHORT, what, || {
+            let asked = Instant::now();
+            let now = rules(fleet)?;
+            slowest_listing = slowest_listing.max(asked.elapsed());
+            if now == whole {
+                Ok(())
+            } else {
+                Err(format!("{} of {} words", now.len(), whole.len()))
+            }
         })?;
         let took = began.elapsed();
         let (restored, refused) = (Instant::now(), refused.end()?);
@@ -258,7 +269,8 @@ pub(crate) fn damaged_rules_are_restored_at_once(fleet: &mut Fleet) -> Outcome {
         );
         assert_eq!(late, 0, "forbidden datagrams came after {what} was restored");
         let all = trickle(&alpha[1], &alpha[0])?;
-        assert!(took < Duration::from_secs(2), "{what}: {took:?}");
+        let limit = Duration::from_secs(2).max(slowest_listing * NFT_RUNS_OF_A_REPAIR);
+        assert!(took < limit, "{what}: {took:?}, and a listing took {slowest_listing:?}");
         fleet.cluster().until(Timeout::SHORT, "the audit of it", || match reconciled(fleet)? {
             n if n > number => Ok(()),
             n => Err(format!("{n} of {}", number + 1)),

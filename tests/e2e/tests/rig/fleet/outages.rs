@@ -73,15 +73,17 @@ pub(crate) fn after_a_power_failure_services_start_in_order(fleet: &mut Fleet) -
     })?;
     let starts = of(&timeline.events()?, "app", EventKind::Started).len();
     assert_eq!(starts, 1, "it connects to the other host at once");
-    a_service_outlives_the_absence_of_its_database(fleet)
+    a_service_outlives_the_absence_of_its_database(fleet, &timeline)
 }
 
-fn a_service_outlives_the_absence_of_its_database(fleet: &mut Fleet) -> Outcome {
+fn a_service_outlives_the_absence_of_its_database(fleet: &Fleet, timeline: &Timeline) -> Outcome {
     let absence = Duration::from_secs(times(5, 60).try_into()?);
     let begun = Instant::now();
     fleet.cli(0).run(&["scale", "cut/db=0"])?;
-    fleet.cluster().until(Timeout::LONG, "the absence to end", || {
-        if begun.elapsed() >= absence { Ok(()) } else { Err("the database is away".to_owned()) }
+    fleet.cluster().until(Timeout::LONG, "the service to fail, and the absence to end", || {
+        let happened = timeline.events().map_err(|error| error.to_string())?;
+        let has_failed = !of(&happened, "app", EventKind::Ended).is_empty();
+        if has_failed && begun.elapsed() >= absence { Ok(()) } else { Err(format!("{happened:?}")) }
     })?;
     fleet.cli(0).run(&["scale", "cut/db=1", "--wait=60s"])?;
     let is_back = Instant::now();

@@ -10,7 +10,7 @@ mod stacks;
 
 use std::{env, iter, time::Duration};
 
-use jaco_e2e::{Fleet, Incident, Outcome, RecordedRequest, explain_failures, times};
+use jaco_e2e::{Fleet, Incident, Outcome, RecordedRequest, explain_failures, is_long_run, times};
 use rand::{SeedableRng as _, rngs::StdRng};
 
 use load::SteadyLoad;
@@ -60,8 +60,12 @@ fn disrupt(
     let (usual, full) = DISRUPTION_SECONDS;
     let time = Duration::from_secs(times(usual, full) as u64);
     let mut random = StdRng::seed_from_u64(seed);
-    for disruption in iter::repeat_with(|| events::draw_disruptions(&mut random)).flatten() {
-        if load.elapsed() >= time {
+    let first = events::draw_disruptions(&mut random);
+    // A long run has each kind of disruption, however slow the machine is.
+    let required = if is_long_run() { first.len() } else { 0 };
+    let further = iter::repeat_with(|| events::draw_disruptions(&mut random)).flatten();
+    for (done, disruption) in first.into_iter().chain(further).enumerate() {
+        if done >= required && load.elapsed() >= time {
             break;
         }
         disruption.run(fleet, stacks, load, incidents)?;
