@@ -11,7 +11,7 @@
 unit=jaco.service
 bin=$(cd "$(dirname "$0")/../../bin" && pwd)
 # In seconds. A node waits for its cluster before it is ready, and goes on with that after this time.
-patience=90
+restart_timeout=90
 
 say() {
     echo "jaco: $*"
@@ -82,7 +82,7 @@ restart() {
         say "policy-rc.d forbids a restart: 'sudo systemctl restart jaco' starts the new version"
         return
     fi
-    timeout "$patience" systemctl restart "$unit"
+    timeout "$restart_timeout" systemctl restart "$unit"
     case $? in
     0) say "the daemon was restarted: $("$bin/jacod" --version)" ;;
     124) say "the daemon was restarted and is not ready yet: $(property StatusText "$unit")" ;;

@@ -2,30 +2,33 @@
 
 use std::time::Duration;
 
+use jaco_api::delay::backoff;
+
 /// The delays between attempts. They double from the first to the longest. Each is shortened by up to a half at random,
 /// so that callers that failed together do not retry together.
 #[derive(Debug, Clone)]
 pub struct Backoff {
     first: Duration,
     longest: Duration,
-    next: Duration,
+    /// Number of delays since the last successful attempt.
+    pauses: u32,
 }
 
 impl Backoff {
     /// Creates delays from `first` to `longest`.
     #[must_use]
     pub const fn new(first: Duration, longest: Duration) -> Self {
-        Self { first, longest, next: first }
+        Self { first, longest, pauses: 0 }
     }
     /// Returns the delay before the next attempt.
     pub fn pause(&mut self) -> Duration {
-        let pause = self.next;
-        self.next = (pause * 2).min(self.longest);
+        let pause = backoff(self.first, self.pauses, self.longest);
+        self.pauses = self.pauses.saturating_add(1);
         pause.mul_f64(rand::random_range(0.5..=1.0))
     }
     /// Starts again with the first delay, after a successful attempt.
     pub fn reset(&mut self) {
-        self.next = self.first;
+        self.pauses = 0;
     }
 }
 

@@ -94,18 +94,41 @@ impl Resolver {
     /// Answers from `zone` and forwards all other queries to `forwarders`.
     #[must_use]
     pub fn new(zone: Zone, forwarders: Forwarders) -> Arc<Self> {
-        Self::waiting(zone, forwarders, FORWARDER_TIMEOUT)
+        Self::with_timeout(zone, forwarders, FORWARDER_TIMEOUT)
     }
 
     /// Creates a resolver like [`Resolver::new`], with a time limit for each forwarder.
     #[must_use]
-    pub fn waiting(zone: Zone, forwarders: Forwarders, forwarder_timeout: Duration) -> Arc<Self> {
-        Self::tallied(zone, forwarders, forwarder_timeout, Arc::default())
+    pub fn with_timeout(
+        zone: Zone,
+        forwarders: Forwarders,
+        forwarder_timeout: Duration,
+    ) -> Arc<Self> {
+        Self::with_counters(zone, forwarders, forwarder_timeout, Arc::default())
     }
 
-    /// Creates a resolver like [`Resolver::waiting`] that counts the outcome of each query in `counters`.
+    /// Does the same as [`Resolver::with_timeout`].
+    #[deprecated(since = "0.1.1", note = "renamed to `with_timeout`")]
+    #[must_use]
+    pub fn waiting(zone: Zone, forwarders: Forwarders, forwarder_timeout: Duration) -> Arc<Self> {
+        Self::with_timeout(zone, forwarders, forwarder_timeout)
+    }
+
+    /// Does the same as [`Resolver::with_counters`].
+    #[deprecated(since = "0.1.1", note = "renamed to `with_counters`")]
     #[must_use]
     pub fn tallied(
+        zone: Zone,
+        forwarders: Forwarders,
+        forwarder_timeout: Duration,
+        counters: Arc<QueryCounters>,
+    ) -> Arc<Self> {
+        Self::with_counters(zone, forwarders, forwarder_timeout, counters)
+    }
+
+    /// Creates a resolver like [`Resolver::with_timeout`] that counts the outcome of each query in `counters`.
+    #[must_use]
+    pub fn with_counters(
         zone: Zone,
         forwarders: Forwarders,
         forwarder_timeout: Duration,

@@ -69,10 +69,10 @@ pub(super) async fn probe_back_tcp(own: IpAddr, to: SocketAddr) -> bool {
 }
 
 async fn await_answer(
-    patience: Duration,
+    time_limit: Duration,
     request: impl Future<Output = io::Result<EthernetFrame>>,
 ) -> ProbeResult {
-    match timeout(patience, request).await {
+    match timeout(time_limit, request).await {
         Ok(Ok(frame)) => ProbeResult::Answer { back: frame.answered },
         Ok(Err(error)) if error.kind() == io::ErrorKind::AddrNotAvailable => ProbeResult::NoAddress,
         Ok(Err(error)) => ProbeResult::Error(error),

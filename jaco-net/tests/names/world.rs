@@ -95,7 +95,7 @@ impl TestNode {
         let (zone, counters) =
             (Zone::new(&names(at(1).ip(), services)), Arc::<QueryCounters>::default());
         let resolver =
-            Resolver::tallied(zone, forwarders, FORWARDER_TIMEOUT, Arc::clone(&counters));
+            Resolver::with_counters(zone, forwarders, FORWARDER_TIMEOUT, Arc::clone(&counters));
         let responders = Responders::start(Arc::clone(&resolver));
         responders.set(BTreeSet::from([at(1)]));
         timeout(TIMEOUT, responders.bound(at(1))).await.unwrap_or_else(|_| {

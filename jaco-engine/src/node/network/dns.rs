@@ -53,7 +53,7 @@ pub(crate) async fn serve_dns(
 ) {
     let empty_zone = Zone::new(&Names::of(node));
     let forwarders = settings.forwarders.clone();
-    let resolver = Resolver::tallied(empty_zone, forwarders, settings.patience, counters);
+    let resolver = Resolver::with_counters(empty_zone, forwarders, settings.patience, counters);
     let responders = Responders::start_with(Arc::clone(&resolver), sockets);
     let mut listeners = responders.watch();
     let mut index = 0;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use jaco_api::model::NodeNetworkConfig;
+use jaco_api::{model::NodeNetworkConfig, sync::replace_if_different};
 use jaco_runtime::reconcile::NetworkProgress;
 use tokio::sync::watch;
 
@@ -28,7 +28,7 @@ pub(crate) async fn report_network_progress(
 ) {
     loop {
         if let Some(index) = inputs.active_index() {
-            reached.send_if_modified(|present| std::mem::replace(present, index) != index);
+            reached.send_if_modified(|present| replace_if_different(present, index));
         }
         let dns = async {
             match &mut inputs.dns {
@@ -92,12 +92,12 @@ mod tests {
             Some(Arc::new(NodeNetworkConfig { index, ..network_config }))
         };
         let (projected, at) = watch::channel(5);
-        let (network_configs, fabric_watch) = watch::channel(None);
+        let (network_configs, network_config_watch) = watch::channel(None);
         let (loaded, rules) = watch::channel(0);
         let (answers, dns) = watch::channel(DnsListenerStatus::default());
         let mut inputs = NetworkProgressInputs {
             projected: at,
-            network_config: fabric_watch,
+            network_config: network_config_watch,
             rules,
             dns: Some(dns),
         };

@@ -92,8 +92,8 @@ impl fmt::Debug for ConnectionPool {
 
 /// Returns true if the upstream keeps a connection that is idle since this time.
 fn is_kept(connection: &http1::Http1Connection, since: Instant) -> bool {
-    let told = connection.keep_alive.map(|time| time.saturating_sub(CLOSE_MARGIN));
-    since.elapsed() < told.unwrap_or(DEFAULT_IDLE_TIMEOUT).min(MAX_IDLE_TIMEOUT)
+    let announced = connection.keep_alive.map(|time| time.saturating_sub(CLOSE_MARGIN));
+    since.elapsed() < announced.unwrap_or(DEFAULT_IDLE_TIMEOUT).min(MAX_IDLE_TIMEOUT)
 }
 
 impl ConnectionPool {
@@ -260,15 +260,15 @@ mod tests {
     async fn a_connection_is_not_used_when_the_upstream_may_be_closing_it() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
-        let told = [(None, 4), (Some(2), 1), (Some(65), 55)];
+        let cases = [(None, 4), (Some(2), 1), (Some(65), 55)];
         let (mut opened, mut held) = (Vec::new(), Vec::new());
-        for _ in told {
+        for _ in cases {
             let stream = endpoint.dial(TIMEOUT).await.expect("accepted");
             opened.push(http1::Http1Connection::new(stream));
             held.push(listener.accept().await.expect("one that waits"));
         }
         tokio::time::pause();
-        for (mut connection, (keep_alive, seconds)) in opened.into_iter().zip(told) {
+        for (mut connection, (keep_alive, seconds)) in opened.into_iter().zip(cases) {
             connection.keep_alive = keep_alive.map(Duration::from_secs);
             let idle = Duration::from_secs(seconds);
             endpoint.release_connection(connection);

@@ -9,6 +9,7 @@ use gotatun::{
     device::{Device, DeviceBuilder, Peer},
     x25519,
 };
+use jaco_api::sync::replace_if_different;
 use tokio::sync::watch;
 
 use super::{
@@ -75,7 +76,7 @@ impl Tunnel {
         config: &MeshConfig,
         peers: &BTreeMap<PublicKey, MeshPeer>,
     ) -> Result<(), NetError> {
-        self.mtu.send_if_modified(|mtu| std::mem::replace(mtu, mtu_to_u16(config.mtu)) != *mtu);
+        self.mtu.send_if_modified(|mtu| replace_if_different(mtu, mtu_to_u16(config.mtu)));
         let held = self.peers().await.into_iter().map(|(key, (peer, _))| (key, peer)).collect();
         let changes = changes(&held, peers);
         let port = config.listen_port;

@@ -78,14 +78,14 @@ pub(super) fn is_conflict(error: &RuntimeError) -> bool {
 }
 
 /// The present step of a case.
-struct Step {
+struct CaseStep {
     should: String,
     began: Instant,
     /// The last answer of the engine, if the case waits for a change.
     returned: Option<String>,
 }
 
-impl Step {
+impl CaseStep {
     fn new(should: &str) -> Self {
         Self { should: should.to_owned(), began: Instant::now(), returned: None }
     }
@@ -97,7 +97,7 @@ pub(super) struct EngineTest<'a> {
     pub(super) image: &'a str,
     pub(super) case: &'a ConformanceCase,
     capabilities: BTreeSet<Capability>,
-    step: Mutex<Step>,
+    step: Mutex<CaseStep>,
 }
 
 impl<'a> EngineTest<'a> {
@@ -107,7 +107,7 @@ impl<'a> EngineTest<'a> {
         case: &'a ConformanceCase,
     ) -> Self {
         let capabilities = engine.capabilities();
-        let step = Mutex::new(Step::new("begin the case"));
+        let step = Mutex::new(CaseStep::new("begin the case"));
         Self { engine, image, case, capabilities, step }
     }
 }
@@ -120,7 +120,7 @@ impl EngineTest<'_> {
 
     /// Begins a step that may never end. Its time limit begins, too.
     pub(super) fn begin(&self, should: &str) {
-        *self.step.lock_anyway() = Step::new(should);
+        *self.step.lock_anyway() = CaseStep::new(should);
     }
 
     /// Returns the time at which the present step began.
