@@ -18,30 +18,42 @@ services:
 
 /// The number of replicas.
 const REPLICAS: usize = 5;
+/// Maximum time until a failed service is started when its database is back. After a minute of failures, its next attempt
+/// would be up to half a minute away.
+const MAX_START_DELAY: Duration = Duration::from_secs(8);
 
 /// After each start, `db` is healthy a little later. `app` ends whenever `db` does not answer. The replicas of `member` are
 /// only healthy together, like those of a database cluster.
+///
+/// Each start of a health check takes much processor time. So a check that has passed before in this container pauses first.
 const COMPOSE: &str = r#"
 x-base: &base {image: "busybox:rig", pull_policy: never, stop_grace_period: 1s}
 services:
   db:
     <<: *base
     command: [sh, -c, "rm -f /tmp/index.html; sleep 5; echo up >/tmp/index.html; httpd -f -p 80 -h /tmp"]
-    healthcheck: {test: "test -e /tmp/index.html", interval: 1s, retries: 30}
+    healthcheck:
+      test: "test ! -e /dev/shm/passed || sleep 10; test -e /tmp/index.html && touch /dev/shm/passed"
+      interval: 1s
+      retries: 30
   app:
     <<: *base
     restart: always
     depends_on: {db: {condition: service_healthy}}
     command: [sh, -c, "while timeout 3 wget -q -O /dev/null http://db/; do sleep 1; done; exit 1"]
-    healthcheck: {test: "wget -q -O /dev/null http://db/", interval: 1s}
+    healthcheck:
+      test: "test ! -e /dev/shm/passed || sleep 10; wget -q -O /dev/null http://db/ && touch /dev/shm/passed"
+      interval: 1s
   member:
     <<: *base
     deploy: {replicas: 3}
     command: [sh, -c, "echo up >/tmp/index.html; httpd -f -p 80 -h /tmp"]
     healthcheck:
-      test: "for n in 1 2 3; do wget -q -O /dev/null http://$$n.member/ || exit 1; done"
+      test: |
+        test ! -e /dev/shm/passed || sleep 10
+        for n in 1 2 3; do timeout 5 wget -q -O /dev/null http://$$n.member/ || exit 1; done
+        touch /dev/shm/passed
       interval: 1s
-      timeout: 5s
 "#;
 
 pub(crate) fn after_a_power_failure_services_start_in_order(fleet: &mut Fleet) -> Outcome {
@@ -86,13 +98,19 @@ fn a_service_outlives_the_absence_of_its_database(fleet: &Fleet, timeline: &Time
         if has_failed && begun.elapsed() >= absence { Ok(()) } else { Err(format!("{happened:?}")) }
     })?;
     fleet.cli(0).run(&["scale", "cut/db=1", "--wait=60s"])?;
-    let is_back = Instant::now();
-    fleet.wait_replicas(2, Timeout::SHORT, "the service to work again", |rows| {
+    fleet.wait_replicas(2, Timeout::LONG, "the service to work again", |rows| {
         rows.len() == REPLICAS && rows.iter().all(|row| row.health == "healthy")
     })?;
-    fleet.record(
-        "the database is back",
-        format!("its service works {:.1?} later", is_back.elapsed()),
-    );
+    // An attempt that began without the database must end first, and a busy engine needs seconds for that.
+    let delay = fleet.cluster().until(Timeout::NORMAL, "the events of the last start", || {
+        let happened = timeline.events().map_err(|error| error.to_string())?;
+        let last = |service, kind| of(&happened, service, kind).last().copied().unwrap_or_default();
+        let possible = last("db", EventKind::Healthy).max(last("app", EventKind::Ended));
+        let delay = Duration::from_nanos(last("app", EventKind::Started).saturating_sub(possible));
+        let is_complete = last("app", EventKind::Healthy) > last("app", EventKind::Ended);
+        if is_complete { Ok(delay) } else { Err(format!("{happened:?}")) }
+    })?;
+    fleet.record("the database is back", format!("its service is started {delay:.1?} later"));
+    assert!(delay < MAX_START_DELAY, "the service has waited for its next attempt");
     Ok(())
 }
