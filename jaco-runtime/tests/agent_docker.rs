@@ -106,8 +106,9 @@ async fn crashes_and_failing_checks_end_as_they_should() {
         retries: Some(1),
     });
     let mut greedy = service("head -c 100000000 /dev/zero | tail");
-    greedy.resources.memory_bytes = 8 << 20;
-    greedy.resources.memory_swap_bytes = 8 << 20;
+    // The runc of Debian 13 needs 12 MiB of the limit to start a container.
+    greedy.resources.memory_bytes = 32 << 20;
+    greedy.resources.memory_swap_bytes = 32 << 20;
     let mut missing = service("true");
     missing.image = "jaco-test/nothing:1".into();
     let mut wrong = service("true");
