@@ -11,10 +11,12 @@ use std::{
 
 use jaco_api::{error::ErrorCode, model::*};
 use jaco_runtime::{
-    ContainerRuntime, EngineStatus, RuntimeAgent, RuntimeError,
+    AgentOptions, ContainerRuntime, EngineStatus, RuntimeAgent, RuntimeError,
     container::{Container, ContainerStatus, Labels, NetworkRequest, VolumeRequest, label},
+    reconcile::NetworkReadiness,
     testing::{FakeRuntime, Op, sample},
 };
+use tokio::sync::{mpsc, watch};
 
 mod node;
 
@@ -528,6 +530,27 @@ fn set_addresses(assignment: &mut Assignment, prefix: &str) {
     for network in assignment.networks.values_mut() {
         network.subnet = Some(sample::subnet(prefix));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_container_with_name_servers_of_its_own_still_asks_its_node() {
+    let engine = FakeRuntime::new();
+    let dns = vec!["192.0.2.53".parse().unwrap()];
+    let mut assignment = one(ContainerSpec { dns, ..sample::spec("app:1") });
+    set_addresses(&mut assignment, "10.244.7.0/24");
+    let ready = ["10.244.7.1".parse().unwrap()].into();
+    let readiness = NetworkReadiness { ready, names: true, ..NetworkReadiness::default() };
+    let (_network, readiness) = watch::channel(Some(Arc::new(readiness)));
+    let (_state, assignments) = watch::channel(Some(Arc::new(assignment)));
+    let (sender, mut reports) = mpsc::channel(16);
+    let options = AgentOptions::new(Arc::new(engine.clone()), assignments, sender);
+    let _agent = RuntimeAgent::start(options.with_network_readiness(readiness));
+    while engine.count(Op::Start) == 0 {
+        tokio::time::timeout(Duration::from_secs(60), reports.recv()).await.unwrap();
+    }
+    let file = engine.file(&engine.containers()[0].id, "/etc/resolv.conf");
+    let text = String::from_utf8(file.expect("the node writes the file")).unwrap();
+    assert!(text.starts_with("nameserver 10.244.7.1\n") && !text.contains("192.0.2.53"), "{text}");
 }
 
 /// Returns the addresses in the labels of every network.
