@@ -244,6 +244,27 @@ async fn a_failed_replica_ends_waiting_with_its_reason() {
 }
 
 #[tokio::test]
+async fn a_reason_that_a_service_shares_with_its_replica_is_given_once() {
+    let of_replica = "shop.web.1 on node-a is failed: container_exited: exited with code 1";
+    for (of_service, expected) in [
+        ("shop.web.1: container_exited: exited with code 1", &[of_replica][..]),
+        ("no node has room", &["web: no node has room", of_replica]),
+    ] {
+        let fake = FakeCluster::default();
+        let mut shop = deployment(1, DeploymentState::Failed, 0);
+        shop.services[0].reason = Some(of_service.into());
+        fake.insert(shop);
+        let mut failed = replica("shop.web.1", ReplicaState::Failed);
+        let code = Some(ErrorCode::ContainerExited);
+        failed.reason = Some(Reason { code, message: "exited with code 1".into() });
+        fake.insert_replica(failed);
+        let result = fake.client().wait(&wait(Goal::Running, Some(1)), |_| ()).await.unwrap();
+        let WaitResult::Failed(reasons) = result else { panic!("{result:?}") };
+        assert_eq!(reasons, expected);
+    }
+}
+
+#[tokio::test]
 async fn a_goal_that_is_not_reached_can_be_an_error_with_the_last_output() {
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Failed, 0));

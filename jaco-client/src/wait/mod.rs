@@ -204,21 +204,29 @@ impl Wait {
         view.replicas_of(&self.deployment, self.service.as_ref())
     }
 
-    /// Returns the reasons of services that are not up, then the replicas that do not run.
+    /// Returns the reasons of services that are not up, then the replicas that do not run. Leaves out the reason of a
+    /// service if it is that of one of these replicas.
     fn obstacles(&self, view: &StatusView, deployment: &DeploymentStatus) -> Vec<String> {
+        let replicas: Vec<_> = self
+            .replicas(view)
+            .filter(|r| !matches!(r.state, ReplicaState::Running | ReplicaState::Completed))
+            .filter(|r| r.tick.is_none())
+            .collect();
         let services = deployment
             .services
             .iter()
             .filter(|s| self.service.as_ref().is_none_or(|name| s.name == *name))
             .filter(|s| !is_up(s))
-            .filter_map(|s| s.reason.as_ref().map(|why| format!("{}: {why}", s.name)));
-        let replicas = self
-            .replicas(view)
-            .filter(|r| !matches!(r.state, ReplicaState::Running | ReplicaState::Completed))
-            .filter(|r| r.tick.is_none())
-            .map(describe);
-        services.chain(replicas).collect()
+            .filter_map(|s| Some((&s.name, s.reason.as_deref()?)))
+            .filter(|(_, why)| !replicas.iter().any(|replica| is_reason_of(replica, why)))
+            .map(|(name, why)| format!("{name}: {why}"));
+        services.chain(replicas.iter().copied().map(describe)).collect()
     }
+}
+
+/// Returns true if the reason of a service only repeats that of this replica.
+fn is_reason_of(replica: &ReplicaStatus, why: &str) -> bool {
+    replica.reason.as_ref().is_some_and(|reason| why == format!("{}: {reason}", replica.id))
 }
 
 /// Returns true when a replica will not run until a person changes something: its restart policy allows no further start,
