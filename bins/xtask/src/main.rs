@@ -14,6 +14,7 @@ mod fuzz;
 mod machine;
 mod package;
 mod programs;
+mod released;
 mod rig;
 mod say;
 mod setup;

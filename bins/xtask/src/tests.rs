@@ -20,6 +20,7 @@ use crate::{
     error::{Result, TaskError},
     machine::{cargo, has, is_root, run, succeeds, target},
     programs::{self, program, tests},
+    released,
     rig::load_images,
     say, setup,
 };
@@ -181,7 +182,7 @@ impl Test {
             say::note(&format!("the background checks run at full priority: {error}"));
         }
         // First those that cargo does not start: the tests in process begin with a look at what is built.
-        let mut steps = vec![step("Packages", packages)];
+        let mut steps = vec![step("Packages", packages), step("Released items", released::check)];
         if self.sim_minutes > 0.0 {
             steps.push(step("Simulator: fresh seeds", || simulate(self.sim_minutes, seed)));
         }
