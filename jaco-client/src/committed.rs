@@ -49,7 +49,8 @@ impl<T> Committed<T> {
         Self { replicas, ..self }
     }
 
-    /// Waits at most five minutes until the change is complete.
+    /// Waits at most five minutes until the change is complete. A container that exits and is restarted does not end the
+    /// wait, because it may still recover.
     ///
     /// # Errors
     /// [`Error::NotReached`] with the reasons when it has failed, [`Error::NotInTime`] when it is not complete in time. The

@@ -47,6 +47,7 @@ pub mod testing;
 pub mod watch;
 
 pub use jaco_api as api;
+pub use jaco_backup::RecoveryKey;
 pub use jaco_client as client;
 pub use jaco_ingress as ingress;
 pub use jaco_net as net;

@@ -110,6 +110,9 @@ async fn an_engine_without_exec_conforms_if_it_says_so() {
     let report = conformance::run(&engine, IMAGE).await;
     report.assert_passed();
     assert_eq!(report.skipped(), [Capability::Exec].into());
+    let texts: BTreeSet<_> = report.outcomes().map(|(_, outcome)| outcome.to_string()).collect();
+    let skipped = format!("not tested, because the engine cannot {}", Capability::Exec);
+    assert_eq!(texts, ["passed".to_owned(), skipped].into());
 }
 
 #[tokio::test(start_paused = true)]

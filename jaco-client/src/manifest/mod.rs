@@ -55,7 +55,7 @@ type ResolvedWithContents = (Resolved, Vec<(Digest, Bytes)>);
 
 impl Manifest {
     /// Reads the manifest at `path`, like `jaco apply <path>`: a directory, its `jaco.yaml` or a compose file. Finds the
-    /// compose files as Docker Compose does, with the variables of this process.
+    /// compose files as Docker Compose does. Variables come from this process, and then from `.env` beside the compose file.
     ///
     /// # Errors
     /// When a file cannot be read or there is no compose file.

@@ -16,6 +16,18 @@ pub enum CaseOutcome {
     Failed(BrokenRule),
 }
 
+impl fmt::Display for CaseOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Passed => f.write_str("passed"),
+            Self::Skipped(capability) => {
+                write!(f, "not tested, because the engine cannot {capability}")
+            }
+            Self::Failed(broken) => write!(f, "failed: {broken}"),
+        }
+    }
+}
+
 /// The results of several cases. Its text names the broken rules and the capabilities that were not tested.
 #[derive(Debug, Clone, Default)]
 pub struct ConformanceReport {

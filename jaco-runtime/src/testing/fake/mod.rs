@@ -1,8 +1,4 @@
-//! A container engine in memory.
-//!
-//! The engine has real state: images, networks, volumes, and containers with small programs, health checks, logs, files
-//! and commands. It runs on tokio's clock. It refuses what a real engine would refuse, and every change has its event.
-//! Clones share the engine. Tests script the failures.
+//! Implements [`FakeRuntime`], a container engine in memory.
 
 mod engine;
 mod exec;
@@ -102,7 +98,11 @@ pub struct Call {
     pub subject: String,
 }
 
-/// A container engine in memory. See the module's documentation.
+/// A container engine in memory.
+///
+/// The engine has real state: images, networks, volumes, and containers with small programs, health checks, logs, files
+/// and commands. It runs on tokio's clock. It refuses what a real engine would refuse, and every change has its event.
+/// Clones share the engine. Tests script the failures.
 #[derive(Clone)]
 pub struct FakeRuntime {
     world: Arc<Mutex<FakeWorld>>,
