@@ -36,14 +36,14 @@ use crate::{Builder, Error, Notice, builder::NoticeHook, endpoint::ServerEndpoin
 /// | manage secrets, configs and tokens | [`set_file`](Self::set_file), [`issue_token`](Self::issue_token) |
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) inner: Arc<Inner>,
+    pub(crate) inner: Arc<ClientState>,
     /// True if calls wait for the restart of the only server. Streams that reconnect have pauses of their own.
     pub(crate) awaits_restart: bool,
 }
 
-pub(crate) struct Inner {
+pub(crate) struct ClientState {
     /// Never empty.
-    servers: Vec<Server>,
+    servers: Vec<ServerChannel>,
     /// Index of the server that answered last.
     current: AtomicUsize,
     pub(crate) authorization: Option<MetadataValue<Ascii>>,
@@ -54,7 +54,7 @@ pub(crate) struct Inner {
     outdated: AtomicBool,
 }
 
-struct Server {
+struct ServerChannel {
     endpoint: ServerEndpoint,
     channel: Mutex<Option<Channel>>,
     /// True once there was a connection to it.
@@ -147,14 +147,14 @@ impl Client {
     ) -> Self {
         let servers = endpoints
             .into_iter()
-            .map(|endpoint| Server {
+            .map(|endpoint| ServerChannel {
                 endpoint,
                 channel: Mutex::new(None),
                 reached: AtomicBool::new(false),
             })
             .collect();
         Self {
-            inner: Arc::new(Inner {
+            inner: Arc::new(ClientState {
                 servers,
                 current: AtomicUsize::new(0),
                 authorization,
@@ -183,8 +183,8 @@ impl Client {
     }
 }
 
-impl Inner {
-    fn server(&self) -> &Server {
+impl ClientState {
+    fn server(&self) -> &ServerChannel {
         &self.servers[self.current.load(Ordering::Relaxed) % self.servers.len()]
     }
 
@@ -218,9 +218,12 @@ impl Inner {
     /// the process does not come back.
     pub(crate) fn may_return(&self) -> bool {
         match self.servers.as_slice() {
-            [Server { endpoint: ServerEndpoint::Ready(_) | ServerEndpoint::OwnNode(_), .. }] => {
-                false
-            }
+            [
+                ServerChannel {
+                    endpoint: ServerEndpoint::Ready(_) | ServerEndpoint::OwnNode(_),
+                    ..
+                },
+            ] => false,
             [only] => only.reached.load(Ordering::Relaxed),
             _ => false,
         }

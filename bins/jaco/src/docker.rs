@@ -118,17 +118,17 @@ pub(crate) async fn build(
 }
 
 /// Starts to save an image by its id.
-pub(crate) fn save(id: &str, platform: Option<&str>) -> io::Result<SavedImage> {
+pub(crate) fn save(id: &str, platform: Option<&str>) -> io::Result<ImageSaveOutput> {
     let mut command = Command::new(PROGRAM);
     command.args(with_platform(&["image", "save"], platform)).arg(id);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    command.spawn().map(SavedImage)
+    command.spawn().map(ImageSaveOutput)
 }
 
 /// The archive that `docker image save` writes. Its end is an error if the program has failed.
-pub(crate) struct SavedImage(Child);
+pub(crate) struct ImageSaveOutput(Child);
 
-impl Read for SavedImage {
+impl Read for ImageSaveOutput {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.0.stdout.as_mut().map_or(Ok(0), |output| output.read(buffer))?;
         if read > 0 || buffer.is_empty() {
@@ -142,7 +142,7 @@ impl Read for SavedImage {
     }
 }
 
-impl Drop for SavedImage {
+impl Drop for ImageSaveOutput {
     fn drop(&mut self) {
         // It may have ended already.
         let _ = self.0.kill();

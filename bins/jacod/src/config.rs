@@ -24,7 +24,7 @@ use jaco_api::model::{AddressPools, InvalidAddresses, NodeName};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_saphyr::{Location, Spanned};
 
-pub(crate) use self::error::{ConfigError, Place};
+pub(crate) use self::error::{ConfigError, ConfigPosition};
 use self::values::{
     absolute, advertised, engine, filled, forwarder, listener, own_loopback,
     parse_forwarder_timeout, parse_log_limit, port, proxies, socket_address,
@@ -61,7 +61,7 @@ pub(crate) struct Config {
     /// UDP port of the mesh tunnels.
     pub(crate) wg_port: u16,
     /// WireGuard implementation of the mesh.
-    pub(crate) mesh: MeshMode,
+    pub(crate) mesh: MeshModeSetting,
     /// DNS servers for names outside the cluster. An empty list means those of the host.
     pub(crate) forwarders: Vec<SocketAddr>,
     /// Maximum time for an answer of one server.
@@ -85,7 +85,7 @@ pub(crate) struct Config {
     /// Address pools for a cluster that is created on this node. `None` means the default pools.
     pub(crate) address_pools: Option<AddressPools>,
     /// Log level.
-    pub(crate) log_level: LogLevel,
+    pub(crate) log_level: DaemonLogLevel,
     /// Log format.
     pub(crate) log_format: LogFormat,
 }
@@ -105,7 +105,7 @@ impl Default for Config {
             files_dir: "/run/jaco/files".into(),
             container_log_limit: Some(30 << 20),
             wg_port: 51820,
-            mesh: MeshMode::Auto,
+            mesh: MeshModeSetting::Auto,
             forwarders: Vec::new(),
             forwarder_timeout: Duration::from_secs(2),
             dns_listen: Vec::new(),
@@ -117,7 +117,7 @@ impl Default for Config {
             repair: Repair::Auto,
             metrics_addr: None,
             address_pools: None,
-            log_level: LogLevel::Info,
+            log_level: DaemonLogLevel::Info,
             log_format: LogFormat::Auto,
         }
     }
@@ -126,7 +126,7 @@ impl Default for Config {
 /// WireGuard implementation of the mesh.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum MeshMode {
+pub(crate) enum MeshModeSetting {
     Auto,
     Kernel,
     Userspace,
@@ -144,7 +144,7 @@ pub(crate) enum Repair {
 /// `dns`: settings of the DNS server for containers.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
-struct Dns {
+struct DnsSection {
     forwarders: Vec<Spanned<String>>,
     forwarder_timeout: Option<Spanned<String>>,
     listen: Vec<Spanned<String>>,
@@ -153,7 +153,7 @@ struct Dns {
 /// Log level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum LogLevel {
+pub(crate) enum DaemonLogLevel {
     Error,
     Warn,
     Info,
@@ -161,7 +161,7 @@ pub(crate) enum LogLevel {
     Trace,
 }
 
-impl LogLevel {
+impl DaemonLogLevel {
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Error => "error",
@@ -201,8 +201,11 @@ fn encoding_error(path: &Path, error: &std::string::FromUtf8Error) -> ConfigErro
     let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
     let line = good.iter().filter(|b| **b == b'\n').count() + 1;
     let column = good.iter().rev().take_while(|b| **b != b'\n').count() + 1;
-    let place =
-        Place { file: path.display().to_string(), line: line as u64, column: column as u64 };
+    let place = ConfigPosition {
+        file: path.display().to_string(),
+        line: line as u64,
+        column: column as u64,
+    };
     ConfigError::Parse { place, message: "the file is not UTF-8 text".to_owned() }
 }
 
@@ -247,8 +250,8 @@ schema! {
         files_dir: Spanned<String>,
         container_log_limit: Spanned<String>,
         wg_port: Spanned<String>,
-        mesh: MeshMode,
-        dns: Dns,
+        mesh: MeshModeSetting,
+        dns: DnsSection,
         http_addr: Spanned<String>,
         https_addr: Spanned<String>,
         https_port: Spanned<String>,
@@ -258,14 +261,14 @@ schema! {
         acme_staging_ca: Spanned<String>,
         acme_skip_staging: bool,
         acme_ca_bundle: Spanned<String>,
-        acme_challenge: Spanned<acme::Challenge>,
+        acme_challenge: Spanned<acme::ChallengeSetting>,
         acme_eab: acme::EabText,
         acme_dns: Spanned<acme::DnsText>,
         trusted_proxies: Vec<Spanned<String>>,
         repair: Repair,
         ipam_pool: Spanned<String>,
         metrics_addr: Spanned<String>,
-        log_level: LogLevel,
+        log_level: DaemonLogLevel,
         log_format: LogFormat,
     }
     later {
@@ -279,7 +282,7 @@ schema! {
 pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
     let read: Option<File> = serde_saphyr::from_str(text).map_err(|e| parse_error(file, &e))?;
     let read = read.unwrap_or_default();
-    let at = |at: Location| Place::of(file, Some(at));
+    let at = |at: Location| ConfigPosition::of(file, Some(at));
     if let Some((key, location)) = read.not_built() {
         return Err(ConfigError::NotBuilt { place: at(location), key });
     }
@@ -371,12 +374,12 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
             (None, written) => ("listen_addr", written.map(|w| w.referenced)),
         };
         let problem = "needs another port: listen_addr and cluster_addr must differ".to_owned();
-        return Err(ConfigError::Value { place: Place::of(file, written), key, problem });
+        return Err(ConfigError::Value { place: ConfigPosition::of(file, written), key, problem });
     }
     Ok(config)
 }
 
-impl Place {
+impl ConfigPosition {
     fn of(file: &str, at: Option<Location>) -> Self {
         let (line, column) = at.map_or((1, 1), |at| (at.line(), at.column()));
         Self { file: file.to_owned(), line, column }
@@ -393,7 +396,7 @@ fn parse_error(file: &str, error: &serde_saphyr::Error) -> ConfigError {
         Error::Unexpected { expected, .. } => format!("expected {expected}"),
         other => other.to_string(),
     };
-    ConfigError::Parse { place: Place::of(file, error.location()), message }
+    ConfigError::Parse { place: ConfigPosition::of(file, error.location()), message }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::{
     config::{self, Config},
     detect::{self, NoAddress},
     ingress::{self, IngressError},
-    logging::{Logging, LoggingError},
+    logging::{LogLevelHandle, LoggingError},
     reload::Reload,
     socket_store::DescriptorStore,
     successor::{self, Job},
@@ -66,7 +66,7 @@ impl DaemonError {
 
 /// Runs until a signal arrives or the node stops.
 pub(crate) fn run(config: Config, path: PathBuf, is_explicit: bool) -> Result<(), DaemonError> {
-    let logging = Logging::start(config.log_level, config.log_format)?;
+    let logging = LogLevelHandle::start(config.log_level, config.log_format)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -75,7 +75,7 @@ pub(crate) fn run(config: Config, path: PathBuf, is_explicit: bool) -> Result<()
     runtime.block_on(serve(config, logging, reload))
 }
 
-async fn serve(config: Config, logging: Logging, reload: Reload) -> Result<(), DaemonError> {
+async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Result<(), DaemonError> {
     let mut signals = Signals::new().map_err(DaemonError::Signals)?;
     // The container engine may be unavailable now. The node reports this and continues when the engine is back.
     let engine = DockerRuntime::lazy(&config.engine_socket).map_err(DaemonError::Engine)?;
@@ -174,10 +174,10 @@ fn dns_settings(config: &Config) -> Naming {
 /// Opens the mesh interface of this node. `None` if the mesh is off.
 async fn mesh(config: &Config) -> Result<Option<Mesh>, DaemonError> {
     let mode = match config.mesh {
-        config::MeshMode::Auto => MeshMode::Auto,
-        config::MeshMode::Kernel => MeshMode::Kernel,
-        config::MeshMode::Userspace => MeshMode::Userspace,
-        config::MeshMode::Off => MeshMode::Off,
+        config::MeshModeSetting::Auto => MeshMode::Auto,
+        config::MeshModeSetting::Kernel => MeshMode::Kernel,
+        config::MeshModeSetting::Userspace => MeshMode::Userspace,
+        config::MeshModeSetting::Off => MeshMode::Off,
     };
     let (device, choice) = mesh::open(mode, mesh::INTERFACE).await.map_err(DaemonError::Mesh)?;
     tracing::info!(device = ?choice.kind, reason = %choice.reason, "mesh");

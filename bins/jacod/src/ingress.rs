@@ -16,7 +16,7 @@ use jaco_ingress::{
 
 use crate::config::{
     Config,
-    acme::{Challenge, Dns, UpdateKey},
+    acme::{ChallengeSetting, DnsProviderSection, UpdateKey},
 };
 
 /// An error in the configuration of certificates.
@@ -66,10 +66,10 @@ pub(crate) fn acme(config: &Config) -> Result<AcmeOptions, IngressError> {
         extra_roots: extra_roots.transpose()?,
         external_account,
         challenge: match acme.challenge {
-            Challenge::Auto => None,
-            Challenge::Http01 => Some(ChallengeKind::Http01),
-            Challenge::TlsAlpn01 => Some(ChallengeKind::TlsAlpn01),
-            Challenge::Dns01 => Some(ChallengeKind::Dns01),
+            ChallengeSetting::Auto => None,
+            ChallengeSetting::Http01 => Some(ChallengeKind::Http01),
+            ChallengeSetting::TlsAlpn01 => Some(ChallengeKind::TlsAlpn01),
+            ChallengeSetting::Dns01 => Some(ChallengeKind::Dns01),
         },
         dns: acme.dns.as_ref().map(build_dns_provider).transpose()?,
         ..AcmeOptions::default()
@@ -83,10 +83,10 @@ pub(crate) fn cache(config: &Config) -> Result<SealedCertStore, IngressError> {
         .map_err(IngressError::Cache)
 }
 
-fn build_dns_provider(dns: &Dns) -> Result<Arc<dyn DnsProvider>, IngressError> {
+fn build_dns_provider(dns: &DnsProviderSection) -> Result<Arc<dyn DnsProvider>, IngressError> {
     Ok(match dns {
-        Dns::Exec { program, timeout } => Arc::new(ExecDns::new(program, *timeout)),
-        Dns::Update { server, zones, key, secondaries, timeout } => {
+        DnsProviderSection::Exec { program, timeout } => Arc::new(ExecDns::new(program, *timeout)),
+        DnsProviderSection::Update { server, zones, key, secondaries, timeout } => {
             let settings = Rfc2136Settings {
                 server: *server,
                 zones: zones.clone(),

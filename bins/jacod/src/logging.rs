@@ -10,10 +10,10 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use crate::config::{LogFormat, LogLevel};
+use crate::config::{DaemonLogLevel, LogFormat};
 
 /// Changes the log level while the daemon runs.
-pub(crate) struct Logging {
+pub(crate) struct LogLevelHandle {
     filter: reload::Handle<EnvFilter, Registry>,
 }
 
@@ -26,8 +26,8 @@ pub(crate) enum LoggingError {
     AlreadyStarted(#[from] tracing_subscriber::util::TryInitError),
 }
 
-impl Logging {
-    pub(crate) fn start(level: LogLevel, format: LogFormat) -> Result<Self, LoggingError> {
+impl LogLevelHandle {
+    pub(crate) fn start(level: DaemonLogLevel, format: LogFormat) -> Result<Self, LoggingError> {
         let (filter, handle) = reload::Layer::new(build_filter(level));
         let writer: Box<dyn Layer<_> + Send + Sync> = match resolve_format(format) {
             LogFormat::Journald => {
@@ -47,7 +47,7 @@ impl Logging {
     }
 
     /// Changes the log level.
-    pub(crate) fn set_level(&self, level: LogLevel) {
+    pub(crate) fn set_level(&self, level: DaemonLogLevel) {
         if let Err(error) = self.filter.reload(build_filter(level)) {
             tracing::error!(%error, "cannot change the log level");
         }
@@ -66,10 +66,10 @@ fn resolve_format(format: LogFormat) -> LogFormat {
 
 /// Returns a filter for JACO's own lines of this level. Lines of libraries start at `warn`, except for `error`
 /// and `trace`.
-fn build_filter(level: LogLevel) -> EnvFilter {
+fn build_filter(level: DaemonLogLevel) -> EnvFilter {
     let libraries = match level {
-        LogLevel::Trace => LevelFilter::TRACE,
-        LogLevel::Error => LevelFilter::ERROR,
+        DaemonLogLevel::Trace => LevelFilter::TRACE,
+        DaemonLogLevel::Error => LevelFilter::ERROR,
         _ => LevelFilter::WARN,
     };
     const OWN_CRATES: &[&str] = &[

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::{
     config::{self, Config},
-    logging::Logging,
+    logging::LogLevelHandle,
     systemd,
 };
 
@@ -17,7 +17,7 @@ pub(crate) struct Reload {
 
 impl Reload {
     /// Reads the file again. Only the log level changes. The log names the other keys that differ.
-    pub(crate) fn run(&self, logging: &Logging, has_started: bool) {
+    pub(crate) fn run(&self, logging: &LogLevelHandle, has_started: bool) {
         // Until the daemon is ready, the service manager would take the end of the reload for that of the start.
         if has_started {
             systemd::reloading();
@@ -28,7 +28,7 @@ impl Reload {
         }
     }
 
-    fn apply(&self, logging: &Logging) {
+    fn apply(&self, logging: &LogLevelHandle) {
         let config = match config::load(&self.path, self.is_explicit) {
             Ok(config) => config,
             Err(error) => {

@@ -315,15 +315,15 @@ fn attributes_of_a_service() {
         ),
         ("a global singleton", "labels: [jaco.io/singleton=on]\n    deploy: {mode: global}"),
         (
-            "wishes for the scheduler",
+            "requests for the scheduler",
             "labels: {jaco.io/singleton: maybe, jaco.io/reschedule-after: 30}\n    deploy: {labels: [jaco.io/singelton=true, jaco.io/reschedule-after=soon]}"
         ),
         (
-            "wishes that differ",
+            "requests that differ",
             "labels: {jaco.io/reschedule-after: 1m}\n    deploy: {labels: {jaco.io/reschedule-after: 2m}}"
         ),
         (
-            "wishes without effect",
+            "requests without effect",
             "volumes: [data:/data]\n    deploy: {labels: {jaco.io/reschedule-after: 1m}}\nvolumes: {data: {}}"
         ),
         ("networks", "networks: [front]\n    extra_hosts: ['a', 'a=b']\n    dns: [x]"),

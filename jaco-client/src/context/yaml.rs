@@ -26,7 +26,7 @@ fn is_too_long(name: &str) -> bool {
 
 /// Parses the file. An empty one has no contexts.
 pub(super) fn parse(text: &str) -> Result<Contexts, InvalidContexts> {
-    let mut reader = Reader::new(text)?;
+    let mut reader = YamlReader::new(text)?;
     let mut contexts = Contexts::default();
     if reader.events.as_slice().is_empty() {
         return Ok(contexts);
@@ -54,7 +54,7 @@ pub(super) fn parse(text: &str) -> Result<Contexts, InvalidContexts> {
 
 /// Returns the values of a mapping that are texts, by their keys. It may have others.
 pub(super) fn parse_texts(text: &str) -> Result<BTreeMap<String, String>, InvalidContexts> {
-    let mut reader = Reader::new(text)?;
+    let mut reader = YamlReader::new(text)?;
     let mut texts = BTreeMap::new();
     if reader.events.as_slice().is_empty() {
         return Ok(texts);
@@ -139,16 +139,16 @@ fn is_null(text: &str, style: ScalarStyle) -> bool {
     style == ScalarStyle::Plain && matches!(text, "" | "~" | "null" | "Null" | "NULL")
 }
 
-struct Reader<'a> {
+struct YamlReader<'a> {
     events: vec::IntoIter<(Event<'a>, Span)>,
     /// The texts that aliases can refer to.
     anchors: BTreeMap<usize, String>,
     line: usize,
 }
 
-type Entry<'f, 'a> = &'f mut dyn FnMut(&mut Reader<'a>, String) -> Result<(), InvalidContexts>;
+type Entry<'f, 'a> = &'f mut dyn FnMut(&mut YamlReader<'a>, String) -> Result<(), InvalidContexts>;
 
-impl<'a> Reader<'a> {
+impl<'a> YamlReader<'a> {
     fn new(text: &'a str) -> Result<Self, InvalidContexts> {
         let mut options = Options::default();
         options.emit_comments = false;

@@ -53,7 +53,7 @@ pub use error::NodeError;
 pub use metrics::NotReady;
 pub use network::{dns_zone::Naming, mesh::Mesh};
 #[cfg(any(test, feature = "testing"))]
-pub(crate) use registry::Challenge;
+pub(crate) use registry::LoginChallenge;
 pub use restore::RestoreError;
 pub use sockets::SocketStore;
 pub use status::readiness::Readiness;

@@ -49,7 +49,7 @@ struct Members {
 }
 
 #[derive(Serialize, Deserialize)]
-enum Payload {
+enum RaftEntryPayload {
     Blank,
     Command(Proposal),
     Members(Members),
@@ -58,7 +58,7 @@ enum Payload {
 #[derive(Serialize, Deserialize)]
 struct Line {
     position: Position,
-    payload: Payload,
+    payload: RaftEntryPayload,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -94,9 +94,9 @@ fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, FormatError> {
 
 pub(crate) fn write_entry(entry: &Entry) -> Record {
     let payload = match &entry.payload {
-        EntryPayload::Blank => Payload::Blank,
-        EntryPayload::Normal(proposal) => Payload::Command(proposal.clone()),
-        EntryPayload::Membership(m) => Payload::Members(m.into()),
+        EntryPayload::Blank => RaftEntryPayload::Blank,
+        EntryPayload::Normal(proposal) => RaftEntryPayload::Command(proposal.clone()),
+        EntryPayload::Membership(m) => RaftEntryPayload::Members(m.into()),
     };
     let line = Line { position: entry.log_id.into(), payload };
     Record { index: entry.log_id.index, bytes: write(&line) }
@@ -105,9 +105,9 @@ pub(crate) fn write_entry(entry: &Entry) -> Record {
 pub(crate) fn read_entry(record: &Record) -> Result<Entry, FormatError> {
     let line: Line = read(&record.bytes)?;
     let payload = match line.payload {
-        Payload::Blank => EntryPayload::Blank,
-        Payload::Command(proposal) => EntryPayload::Normal(proposal),
-        Payload::Members(m) => EntryPayload::Membership(m.try_into()?),
+        RaftEntryPayload::Blank => EntryPayload::Blank,
+        RaftEntryPayload::Command(proposal) => EntryPayload::Normal(proposal),
+        RaftEntryPayload::Members(m) => EntryPayload::Membership(m.try_into()?),
     };
     Ok(Entry { log_id: line.position.into(), payload })
 }

@@ -49,12 +49,12 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Calls members over mutual TLS. Clones share their connections.
 #[derive(Clone, Default)]
 pub struct GrpcTransport {
-    shared: Arc<Shared>,
+    shared: Arc<TransportState>,
 }
 
 #[derive(Default)]
-struct Shared {
-    trust: RwLock<Option<Trust>>,
+struct TransportState {
+    trust: RwLock<Option<PeerTrust>>,
     channels: Mutex<BTreeMap<(NodeId, SocketAddr, Lane), Channel>>,
 }
 
@@ -67,7 +67,7 @@ enum Lane {
 }
 
 #[derive(Clone)]
-struct Trust {
+struct PeerTrust {
     ca_pem: String,
     credentials: Credentials,
 }
@@ -93,7 +93,7 @@ impl GrpcTransport {
 
     /// Sets the trusted CA and this node's credentials for all further calls.
     pub fn trust(&self, ca_pem: &str, credentials: Credentials) {
-        let trust = Trust { ca_pem: ca_pem.to_owned(), credentials };
+        let trust = PeerTrust { ca_pem: ca_pem.to_owned(), credentials };
         *self.shared.trust.write_anyway() = Some(trust);
         self.shared.channels.lock_anyway().clear();
     }
@@ -189,7 +189,12 @@ fn chunks(header: Bytes, data: Bytes) -> impl Iterator<Item = pb::SnapshotChunk>
     std::iter::once(first).chain(rest)
 }
 
-fn connect(trust: &Trust, to: &Peer, addr: SocketAddr, lane: Lane) -> Result<Channel, CallError> {
+fn connect(
+    trust: &PeerTrust,
+    to: &Peer,
+    addr: SocketAddr,
+    lane: Lane,
+) -> Result<Channel, CallError> {
     let cluster = trust.credentials.identity().cluster;
     let expected = PeerIdentity { cluster, node: to.member.name.clone(), member: to.id };
     let config = pki::client_config(&trust.ca_pem, &trust.credentials, expected)?;

@@ -54,10 +54,10 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The raft group as one member takes part in it. Clones share it.
 #[derive(Clone)]
 pub struct Raft {
-    inner: Opaque<Inner>,
+    inner: Opaque<RaftParts>,
 }
 
-struct Inner {
+struct RaftParts {
     id: NodeId,
     group: OpenraftHandle,
     network: PeerNetwork,
@@ -77,7 +77,7 @@ impl fmt::Debug for Raft {
     }
 }
 
-impl Drop for Inner {
+impl Drop for RaftParts {
     fn drop(&mut self) {
         self.status_task.abort();
     }
@@ -123,7 +123,7 @@ impl Raft {
             request_handler: request_handler.clone(),
             turn: AtomicUsize::new(0),
         });
-        let inner = Inner {
+        let inner = RaftParts {
             id,
             group,
             network,

@@ -12,15 +12,15 @@ use tonic::{Request, Response, Status};
 use super::{
     Api,
     gate::caller,
-    stream::{Answers, Gone, Reader, answers},
+    stream::{Answers, Gone, StreamClient, answers},
 };
 use crate::{admission::VisibleDeployments, watch::StateWatch};
 
 /// The audit log.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct AuditService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl audit_server::Audit for Service {
+impl audit_server::Audit for AuditService {
     type StreamStream = Answers<pb::AuditEvent>;
 
     async fn stream(
@@ -37,7 +37,7 @@ impl audit_server::Audit for Service {
 async fn run(
     mut watch: StateWatch,
     filter: AuditSelection,
-    reader: Reader<pb::AuditEvent>,
+    reader: StreamClient<pb::AuditEvent>,
 ) -> Result<(), Gone> {
     let mut last = filter.after;
     loop {

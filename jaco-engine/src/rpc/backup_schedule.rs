@@ -18,10 +18,10 @@ use crate::backup::schedule::{ScheduleProgress, last_backup};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Shows the status of scheduled backups.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct BackupScheduleService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl backup_schedule_server::BackupSchedule for Service {
+impl backup_schedule_server::BackupSchedule for BackupScheduleService {
     async fn status(
         &self,
         _: Request<pb::BackupStatusRequest>,

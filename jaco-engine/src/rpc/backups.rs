@@ -25,7 +25,7 @@ use super::{
     Api, Membership,
     contents::fetch,
     gate::caller,
-    stream::{Answers, Gone, Reader, answers},
+    stream::{Answers, Gone, StreamClient, answers},
 };
 use crate::{
     admission,
@@ -45,10 +45,10 @@ const MAX_PARALLEL_FETCHES: usize = 4;
 const STALE_FETCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Takes backups.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct BackupService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl backups_server::Backups for Service {
+impl backups_server::Backups for BackupService {
     type TakeStream = Answers<pb::BackupPiece>;
 
     async fn take(
@@ -170,12 +170,12 @@ async fn send(
     source: BackupSource,
     membership: Arc<Membership>,
     who: Principal,
-    reader: Reader<pb::BackupPiece>,
+    reader: StreamClient<pb::BackupPiece>,
 ) -> Result<(), Gone> {
     let (index, stale) = (source.state.index(), source.stale);
     let (sender, mut pieces) = mpsc::channel(MAX_WAITING_PIECES);
     let writing = tokio::task::spawn_blocking(move || {
-        source.write(BufWriter::with_capacity(PIECE_BYTES, PieceWriter { sender }))
+        source.write(BufWriter::with_capacity(PIECE_BYTES, BackupPieceWriter { sender }))
     });
     while let Some(data) = pieces.recv().await {
         // If the client is gone, the receiver is dropped, which ends the thread.
@@ -217,11 +217,11 @@ fn convert(error: &BackupError) -> ApiError {
 }
 
 /// Passes what is written to the task that sends it. Waits while the client is slow.
-struct PieceWriter {
+struct BackupPieceWriter {
     sender: mpsc::Sender<Bytes>,
 }
 
-impl Write for PieceWriter {
+impl Write for BackupPieceWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let piece = Bytes::copy_from_slice(bytes);
         match self.sender.blocking_send(piece) {

@@ -22,10 +22,10 @@ use crate::{
 };
 
 /// Certificates of domains.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct CertService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl certs_server::Certs for Service {
+impl certs_server::Certs for CertService {
     type ListStream = Answers<pb::CertificateSummary>;
 
     async fn import(

@@ -19,10 +19,10 @@ use crate::{
 };
 
 /// Creates and joins clusters, and shows their status and settings.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct ClusterService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl cluster_server::Cluster for Service {
+impl cluster_server::Cluster for ClusterService {
     async fn init(
         &self,
         request: Request<pb::InitRequest>,

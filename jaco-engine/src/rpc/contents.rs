@@ -24,10 +24,10 @@ const PIECE_BYTES: usize = 256 << 10;
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Receives the files of manifests.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct ContentService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl contents_server::Contents for Service {
+impl contents_server::Contents for ContentService {
     async fn missing(
         &self,
         request: Request<pb::MissingContentsRequest>,

@@ -21,10 +21,10 @@ use crate::{
 };
 
 /// Changes and shows deployments.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct DeployService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl deploy_server::Deploy for Service {
+impl deploy_server::Deploy for DeployService {
     async fn apply(
         &self,
         request: Request<pb::ApplyRequest>,
@@ -182,7 +182,7 @@ impl deploy_server::Deploy for Service {
     }
 }
 
-impl Service {
+impl DeployService {
     async fn set_stopped(
         &self,
         who: &Principal,

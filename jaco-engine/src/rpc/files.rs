@@ -19,10 +19,10 @@ use crate::{
 };
 
 /// Secrets and configs of the cluster.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct FileService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl files_server::Files for Service {
+impl files_server::Files for FileService {
     async fn set(
         &self,
         request: Request<pb::SetFileRequest>,

@@ -26,10 +26,10 @@ use crate::{
 };
 
 /// Admits nodes.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct JoinService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl join_server::Join for Service {
+impl join_server::Join for JoinService {
     async fn enrol(
         &self,
         request: Request<pb::EnrolRequest>,

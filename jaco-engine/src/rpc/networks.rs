@@ -9,10 +9,10 @@ use super::{Api, gate::caller};
 use crate::{admission::VisibleDeployments, summary};
 
 /// Networks of deployments.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct NetworkService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl networks_server::Networks for Service {
+impl networks_server::Networks for NetworkService {
     async fn list(
         &self,
         request: Request<pb::ListNetworksRequest>,

@@ -29,10 +29,10 @@ use crate::{
 const JOIN_TOKEN_LIFE: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Shows and changes the nodes of the cluster.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct NodeService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl nodes_server::Nodes for Service {
+impl nodes_server::Nodes for NodeService {
     type ListStream = Answers<pb::NodeSummary>;
     type DiagnoseStream = Answers<pb::DoctorReport>;
 
@@ -193,7 +193,7 @@ impl nodes_server::Nodes for Service {
     }
 }
 
-impl Service {
+impl NodeService {
     /// Deletes the cluster together with its last node.
     async fn dissolve(&self, node: &Node, force: bool) -> Result<(), ApiError> {
         if force {

@@ -17,10 +17,10 @@ use crate::{
 };
 
 /// Stores, deletes and lists logins.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct RegistryService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl registries_server::Registries for Service {
+impl registries_server::Registries for RegistryService {
     async fn login(
         &self,
         request: Request<pb::RegistryLoginRequest>,

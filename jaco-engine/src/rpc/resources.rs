@@ -12,10 +12,10 @@ use crate::{
 };
 
 /// Volumes and published ports of deployments.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct ResourceService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl resources_server::Resources for Service {
+impl resources_server::Resources for ResourceService {
     async fn volumes(
         &self,
         request: Request<pb::ListVolumesRequest>,

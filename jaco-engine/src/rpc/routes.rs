@@ -22,10 +22,10 @@ use crate::{
 };
 
 /// Routes of domains.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct RouteService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl routes_server::Routes for Service {
+impl routes_server::Routes for RouteService {
     type InspectStream = Answers<pb::RouteReport>;
 
     async fn inspect(

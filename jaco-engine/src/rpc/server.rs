@@ -61,30 +61,32 @@ impl Server {
             .register_encoded_file_descriptor_set(pb::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
             .build_v1()?;
-        let deploy = DeployServer::new(deploy::Service(Arc::clone(&api)))
+        let deploy = DeployServer::new(deploy::DeployService(Arc::clone(&api)))
             .max_decoding_message_size(MAX_REQUEST_BYTES);
-        let images = ImagesServer::new(images::Service(Arc::clone(&api)))
+        let images = ImagesServer::new(images::ImageService(Arc::clone(&api)))
             .max_decoding_message_size(images::MAX_MESSAGE_BYTES);
-        let services = Routes::new(ClusterServer::new(cluster::Service(Arc::clone(&api))))
-            .add_service(NodesServer::new(nodes::Service(Arc::clone(&api))))
+        let services = Routes::new(ClusterServer::new(cluster::ClusterService(Arc::clone(&api))))
+            .add_service(NodesServer::new(nodes::NodeService(Arc::clone(&api))))
             .add_service(deploy)
             .add_service(images)
-            .add_service(ContentsServer::new(contents::Service(Arc::clone(&api))))
-            .add_service(WatchServer::new(watch::Service(Arc::clone(&api))))
-            .add_service(LogsServer::new(logs::Service(Arc::clone(&api))))
-            .add_service(ExecServer::new(exec::Service(Arc::clone(&api))))
-            .add_service(FilesServer::new(files::Service(Arc::clone(&api))))
-            .add_service(CertsServer::new(certs::Service(Arc::clone(&api))))
-            .add_service(NetworksServer::new(networks::Service(Arc::clone(&api))))
-            .add_service(ResourcesServer::new(resources::Service(Arc::clone(&api))))
-            .add_service(RoutesServer::new(routes::Service(Arc::clone(&api))))
-            .add_service(TokenServer::new(token::Service(Arc::clone(&api))))
-            .add_service(AuditServer::new(audit::Service(Arc::clone(&api))))
-            .add_service(BackupsServer::new(backups::Service(Arc::clone(&api))))
-            .add_service(BackupScheduleServer::new(backup_schedule::Service(Arc::clone(&api))))
-            .add_service(UpgradesServer::new(upgrades::Service(Arc::clone(&api))))
-            .add_service(RegistriesServer::new(registries::Service(Arc::clone(&api))))
-            .add_service(JoinServer::new(join::Service(Arc::clone(&api))))
+            .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))
+            .add_service(WatchServer::new(watch::WatchService(Arc::clone(&api))))
+            .add_service(LogsServer::new(logs::LogService(Arc::clone(&api))))
+            .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
+            .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))
+            .add_service(CertsServer::new(certs::CertService(Arc::clone(&api))))
+            .add_service(NetworksServer::new(networks::NetworkService(Arc::clone(&api))))
+            .add_service(ResourcesServer::new(resources::ResourceService(Arc::clone(&api))))
+            .add_service(RoutesServer::new(routes::RouteService(Arc::clone(&api))))
+            .add_service(TokenServer::new(token::TokenService(Arc::clone(&api))))
+            .add_service(AuditServer::new(audit::AuditService(Arc::clone(&api))))
+            .add_service(BackupsServer::new(backups::BackupService(Arc::clone(&api))))
+            .add_service(BackupScheduleServer::new(backup_schedule::BackupScheduleService(
+                Arc::clone(&api),
+            )))
+            .add_service(UpgradesServer::new(upgrades::UpgradeService(Arc::clone(&api))))
+            .add_service(RegistriesServer::new(registries::RegistryService(Arc::clone(&api))))
+            .add_service(JoinServer::new(join::JoinService(Arc::clone(&api))))
             .add_service(healthy)
             .add_service(reflection);
         Ok(Self { api, services })
@@ -93,7 +95,7 @@ impl Server {
     /// Adds the services for members on the API port.
     #[must_use]
     pub(crate) fn with_internal(mut self, peers: &PeerServer) -> Self {
-        let relay = RelayServer::new(relay::Relay(Arc::clone(&self.api)));
+        let relay = RelayServer::new(relay::RelayService(Arc::clone(&self.api)));
         self.services = self.services.add_service(peers.internal()).add_service(relay);
         self
     }

@@ -18,7 +18,7 @@ const MAX_WAITING_ANSWERS: usize = 16;
 pub(crate) type Answers<T> = ReceiverStream<Result<T, Status>>;
 
 /// The client of a stream, to which the stream's task sends its answers.
-pub(crate) struct Reader<T> {
+pub(crate) struct StreamClient<T> {
     sender: mpsc::Sender<Result<T, Status>>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct Reader<T> {
 #[derive(Debug)]
 pub(crate) struct Gone;
 
-impl<T> Reader<T> {
+impl<T> StreamClient<T> {
     /// Sends one answer, as soon as the client has room for it.
     pub(crate) async fn send(&self, answer: T) -> Result<(), Gone> {
         self.sender.send(Ok(answer)).await.map_err(|_| Gone)
@@ -43,7 +43,7 @@ impl<T> Reader<T> {
 }
 
 #[cfg(test)]
-impl<T> Reader<T> {
+impl<T> StreamClient<T> {
     /// Returns a client and what it receives.
     pub(crate) fn pair() -> (Self, mpsc::Receiver<Result<T, Status>>) {
         let (sender, receiver) = mpsc::channel(MAX_WAITING_ANSWERS);
@@ -54,10 +54,10 @@ impl<T> Reader<T> {
 /// Creates a stream of answers, and starts the task that sends them.
 pub(crate) fn answers<T: Send + 'static>(
     api: &Arc<Api>,
-    work: impl FnOnce(Reader<T>) -> BoxFuture<'static, Result<(), Gone>>,
+    work: impl FnOnce(StreamClient<T>) -> BoxFuture<'static, Result<(), Gone>>,
 ) -> Response<Answers<T>> {
     let (sender, receiver) = mpsc::channel(MAX_WAITING_ANSWERS);
-    let (task, stopping) = (work(Reader { sender: sender.clone() }), api.stopping.clone());
+    let (task, stopping) = (work(StreamClient { sender: sender.clone() }), api.stopping.clone());
     api.streams.spawn(async move {
         tokio::select! {
             _ = task => {}

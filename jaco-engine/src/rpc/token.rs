@@ -17,10 +17,10 @@ use crate::{
 };
 
 /// Operator tokens.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct TokenService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl token_server::Token for Service {
+impl token_server::Token for TokenService {
     async fn issue(
         &self,
         request: Request<pb::IssueTokenRequest>,

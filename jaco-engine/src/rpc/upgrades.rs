@@ -42,10 +42,10 @@ pub trait OwnUpgrade: Send + Sync {
 }
 
 /// Shows and changes the upgrades of nodes.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct UpgradeService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl upgrades_server::Upgrades for Service {
+impl upgrades_server::Upgrades for UpgradeService {
     async fn status(
         &self,
         request: Request<pb::UpgradeStatusRequest>,

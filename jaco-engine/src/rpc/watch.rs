@@ -19,7 +19,7 @@ use super::{
     gate::caller,
     port_reports::wait_for_port_reports,
     rows::{Changes, RowSelection},
-    stream::{Answers, Gone, Reader, answers},
+    stream::{Answers, Gone, StreamClient, answers},
     usage,
 };
 use crate::{
@@ -35,10 +35,10 @@ use crate::{
 const UPDATE_DELAY: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// Shows deployments and replicas, and follows their changes.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct WatchService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl watch_server::Watch for Service {
+impl watch_server::Watch for WatchService {
     type StatusStream = Answers<pb::StatusBatch>;
     type EventsStream = Answers<pb::ReplicaEvent>;
     type UsageStream = Answers<pb::UsageReport>;
@@ -153,7 +153,7 @@ struct StatusFollower {
 }
 
 impl StatusFollower {
-    async fn run(mut self, reader: Reader<pb::StatusBatch>) -> Result<(), Gone> {
+    async fn run(mut self, reader: StreamClient<pb::StatusBatch>) -> Result<(), Gone> {
         let mut sent = Arc::<State>::default();
         loop {
             let newest = self.state.newest();
@@ -191,7 +191,7 @@ struct EventFilter {
 async fn events(
     mut watch: StateWatch,
     filter: EventFilter,
-    reader: Reader<pb::ReplicaEvent>,
+    reader: StreamClient<pb::ReplicaEvent>,
 ) -> Result<(), Gone> {
     let mut last = filter.after;
     loop {

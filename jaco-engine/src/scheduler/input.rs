@@ -27,7 +27,7 @@ pub(super) struct ServiceInput<'a> {
     /// Replicas with the current content on nodes where they may stay.
     pub(super) current: Vec<&'a Replica>,
     /// Replicas to replace: they have other content or are on the wrong node.
-    pub(super) outgoing: Vec<Outgoing<'a>>,
+    pub(super) outgoing: Vec<OutgoingReplica<'a>>,
     /// Replicas whose lost node is not waited for any longer. They are replaced at once, and stay
     /// where they are only while no other node can take their successors, or while they may still
     /// serve clients and their successors have not started.
@@ -54,7 +54,7 @@ pub(super) struct ServiceInput<'a> {
 
 /// A replica that is to be replaced.
 #[derive(Clone, Copy)]
-pub(super) struct Outgoing<'a> {
+pub(super) struct OutgoingReplica<'a> {
     pub(super) replica: &'a Replica,
     /// True if it cannot stay on its node.
     pub(super) moves: bool,
@@ -162,7 +162,7 @@ impl<'a> ServiceInput<'a> {
             return self.lost.push(replica);
         }
         if outdated || moves {
-            self.outgoing.push(Outgoing { replica, moves, outdated, forced, lost });
+            self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
         } else {
             self.current.push(replica);
         }
@@ -206,7 +206,7 @@ impl<'a> ServiceInput<'a> {
                 self.given_up.push(replica);
             } else if replaced.contains(&replica.id) {
                 let (moves, outdated, forced, lost) = (true, false, false, false);
-                self.outgoing.push(Outgoing { replica, moves, outdated, forced, lost });
+                self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
             } else {
                 self.current.push(replica);
             }

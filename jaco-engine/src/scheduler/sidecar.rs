@@ -6,7 +6,7 @@
 use jaco_api::model::{Intent, MainContainerRef, Mode, Replica, ReplicaId, ServiceName};
 
 use super::{
-    input::{Outgoing, ServiceInput, monitor},
+    input::{OutgoingReplica, ServiceInput, monitor},
     pass::Pass,
     restart::{ReplicaProgress, progress},
 };
@@ -34,7 +34,7 @@ impl<'a> ServiceInput<'a> {
                 let node = state.node(replica.node);
                 let lost = node.is_none_or(|n| !n.condition.holds_replicas());
                 let (moves, outdated, forced) = (false, true, false);
-                self.outgoing.push(Outgoing { replica, moves, outdated, forced, lost });
+                self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
             }
             Some(_) => self.current.push(replica),
         }

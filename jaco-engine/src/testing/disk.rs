@@ -24,7 +24,7 @@ use crate::raft::{
     storage::{Cell, Completion, Record, StorageError, StoredSnapshot},
 };
 
-use platter::{Change, Completions, DiskContents, closed};
+use platter::{Completions, DiskChange, DiskContents, closed};
 
 /// An entry of the raft log in its stored format.
 pub type Entry = Bytes;
@@ -169,7 +169,7 @@ impl SimulatedDisk {
         self.flush();
     }
 
-    fn write(&self, incarnation: u64, change: Change, done: Option<Completion>) {
+    fn write(&self, incarnation: u64, change: DiskChange, done: Option<Completion>) {
         let refused = {
             let mut contents = self.lock();
             if contents.incarnation == incarnation {
@@ -206,19 +206,19 @@ impl RaftStorage for OpenDisk {
         self.disk.lock().written.read(range)
     }
     fn append(&self, records: Vec<Record>, done: Completion) {
-        self.disk.write(self.incarnation, Change::Append(records), Some(done));
+        self.disk.write(self.incarnation, DiskChange::Append(records), Some(done));
     }
     fn truncate(&self, from: u64) {
-        self.disk.write(self.incarnation, Change::Truncate(from), None);
+        self.disk.write(self.incarnation, DiskChange::Truncate(from), None);
     }
     fn purge(&self, through: u64, mark: Bytes) {
-        self.disk.write(self.incarnation, Change::Purge(through, mark), None);
+        self.disk.write(self.incarnation, DiskChange::Purge(through, mark), None);
     }
     fn cell(&self, cell: Cell) -> Option<Bytes> {
         self.disk.lock().written.cell(cell)
     }
     fn set_cell(&self, cell: Cell, value: Bytes, done: Option<Completion>) {
-        self.disk.write(self.incarnation, Change::Set(cell, value), done);
+        self.disk.write(self.incarnation, DiskChange::Set(cell, value), done);
     }
     fn snapshot(&self) -> Result<Option<StoredSnapshot>, StorageError> {
         let contents = self.disk.lock();

@@ -2,7 +2,7 @@
 
 pub use crate::raft::storage::files::{header, record, segment, snapshot, snapshot_of};
 use crate::{
-    node::Challenge,
+    node::LoginChallenge,
     raft::{format, storage::Record},
 };
 
@@ -15,9 +15,9 @@ pub fn entry(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// Reads how a registry wants clients to log in. Returns the URL of its server for tokens, if it has one.
 pub fn token_realm(header: &str) -> Option<String> {
-    match Challenge::from_headers([header])? {
-        Challenge::Bearer { realm, .. } => Some(realm),
-        Challenge::Basic => None,
+    match LoginChallenge::from_headers([header])? {
+        LoginChallenge::Bearer { realm, .. } => Some(realm),
+        LoginChallenge::Basic => None,
     }
 }
 

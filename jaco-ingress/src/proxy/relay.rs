@@ -130,12 +130,12 @@ fn read_next<R: AsyncRead>(
 
 /// Copies data between two connections. It can be interrupted at any time, and continued with the same connections.
 #[derive(Debug, Default)]
-pub(super) struct Relay {
+pub(super) struct ConnectionRelay {
     to: RelayDirection,
     back: RelayDirection,
 }
 
-impl Relay {
+impl ConnectionRelay {
     /// Creates a relay between the client and the server of a WebSocket.
     pub(super) fn for_websocket() -> Self {
         let mut relay = Self::default();
@@ -222,7 +222,7 @@ mod tests {
         A: AsyncRead + AsyncWrite + Unpin,
         B: AsyncRead + AsyncWrite + Unpin,
     {
-        Relay::default().run(&mut a, &mut b, idle).await
+        ConnectionRelay::default().run(&mut a, &mut b, idle).await
     }
 
     #[tokio::test(start_paused = true)]

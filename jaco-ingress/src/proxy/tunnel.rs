@@ -12,7 +12,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    relay::Relay,
+    relay::ConnectionRelay,
     websocket::{close_frame, masked_close_frame},
 };
 
@@ -48,7 +48,8 @@ where
     A: AsyncRead + AsyncWrite + Unpin,
     B: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut relay = if is_websocket { Relay::for_websocket() } else { Relay::default() };
+    let mut relay =
+        if is_websocket { ConnectionRelay::for_websocket() } else { ConnectionRelay::default() };
     tokio::select! {
         ended = relay.run(&mut client, &mut replica, idle) => return ended,
         () = stop.pause.cancelled() => {}
@@ -63,7 +64,7 @@ where
 
 /// Closes a tunnel when both sides are silent.
 async fn close_at_pause<A, B>(
-    mut relay: Relay,
+    mut relay: ConnectionRelay,
     mut client: A,
     mut replica: B,
 ) -> io::Result<(u64, u64)>

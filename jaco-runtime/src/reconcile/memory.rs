@@ -69,7 +69,7 @@ pub(crate) type RunId = (String, Option<Timestamp>);
 
 /// The run that was seen last.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Run {
+struct LastRun {
     id: RunId,
     /// Age of the run when it was first seen, and the time of that.
     age: Duration,
@@ -92,7 +92,7 @@ pub(crate) enum End {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct WorkerMemory {
     generation: u64,
-    run: Option<Run>,
+    run: Option<LastRun>,
     counted: Option<RunId>,
     failures: u32,
     /// True until the first look at the containers, and after the engine was down.
@@ -259,7 +259,7 @@ impl WorkerMemory {
             };
             let age = if self.settled.as_ref() == Some(&id) { age.max(SETTLED) } else { age };
             let (first_seen, alive) = (now.at, true);
-            self.run = Some(Run { id: id.clone(), age, first_seen, healthy: None, alive });
+            self.run = Some(LastRun { id: id.clone(), age, first_seen, healthy: None, alive });
             self.dependencies = DependencyMemory::default();
         }
         if self.counted.as_ref() != Some(&id) {

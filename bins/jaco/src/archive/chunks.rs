@@ -36,11 +36,11 @@ impl Read for Incoming {
 }
 
 /// Writes an outgoing archive. Blocks, so it needs its own thread.
-pub(crate) struct Outgoing {
+pub(crate) struct OutgoingArchive {
     pub(crate) sender: mpsc::Sender<io::Result<Bytes>>,
 }
 
-impl Write for Outgoing {
+impl Write for OutgoingArchive {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let piece = Bytes::copy_from_slice(bytes);
         self.sender.blocking_send(Ok(piece)).map_err(|_| io::ErrorKind::BrokenPipe)?;
@@ -66,9 +66,9 @@ pub(crate) fn read_chunks(
 }
 
 /// Shows on terminals how many bytes were copied.
-pub(crate) struct Progress(ProgressBar);
+pub(crate) struct CopyProgress(ProgressBar);
 
-impl Progress {
+impl CopyProgress {
     pub(crate) fn new(out: &Output) -> Self {
         if !out.draws {
             return Self(ProgressBar::hidden());
@@ -85,7 +85,7 @@ impl Progress {
     }
 }
 
-impl Drop for Progress {
+impl Drop for CopyProgress {
     fn drop(&mut self) {
         self.0.finish_and_clear();
     }

@@ -23,7 +23,7 @@ pub(crate) struct Copied {
 
 /// The result of packing or unpacking.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct CopyOutcome {
     /// The amount of data that was copied.
     pub copied: Copied,
     /// The sockets, pipes and devices that were skipped.
@@ -40,9 +40,9 @@ fn local(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Erro
 ///
 /// # Errors
 /// [`Error::Local`].
-pub(crate) fn pack(path: &Path, name: &str, into: impl Write) -> Result<Outcome, Error> {
+pub(crate) fn pack(path: &Path, name: &str, into: impl Write) -> Result<CopyOutcome, Error> {
     let mut tar = tar::Builder::new(into);
-    let mut outcome = Outcome::default();
+    let mut outcome = CopyOutcome::default();
     let meta = fs::symlink_metadata(path).map_err(local("read", path))?;
     add(&mut tar, path, Path::new(name), &meta, &mut outcome)?;
     tar.into_inner().and_then(|mut into| into.flush()).map_err(local("send", path))?;
@@ -54,7 +54,7 @@ fn add(
     path: &Path,
     name: &Path,
     meta: &Metadata,
-    outcome: &mut Outcome,
+    outcome: &mut CopyOutcome,
 ) -> Result<(), Error> {
     let mut header = tar::Header::new_gnu();
     header.set_metadata(meta);
@@ -126,8 +126,8 @@ impl<R: Read> Read for ExactReader<R> {
 ///
 /// # Errors
 /// [`Error::Local`]; [`Error::Copy`] when the archive contains a path outside of `to`.
-pub(crate) fn unpack(archive: impl Read, to: &Path, has_top: bool) -> Result<Outcome, Error> {
-    let mut outcome = Outcome::default();
+pub(crate) fn unpack(archive: impl Read, to: &Path, has_top: bool) -> Result<CopyOutcome, Error> {
+    let mut outcome = CopyOutcome::default();
     let broken = |source| Error::Local { operation: "read", path: "the archive".into(), source };
     let mut archive = tar::Archive::new(archive);
     // Sets the permissions of directories last because they may forbid writing.
@@ -242,7 +242,7 @@ mod tests {
         dir
     }
 
-    fn packed(path: &Path, name: &str) -> (Vec<u8>, Outcome) {
+    fn packed(path: &Path, name: &str) -> (Vec<u8>, CopyOutcome) {
         let mut tar = Vec::new();
         let outcome = pack(path, name, &mut tar).unwrap();
         (tar, outcome)

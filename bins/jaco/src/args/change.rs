@@ -110,7 +110,7 @@ fn find_defect(goal: &Wait, view: &StatusView) -> Option<String> {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct ChangeReport<'a> {
     deployment: &'a DeploymentName,
     #[serde(flatten)]
     changed: Changed,
@@ -126,7 +126,7 @@ pub fn report(
     done: &str,
     out: &mut Output,
 ) -> Result<(), Error> {
-    out.result(&Report { deployment, changed }, |out| {
+    out.result(&ChangeReport { deployment, changed }, |out| {
         if changed.changed {
             out.line(&format!("{done} (revision {})", changed.revision))
         } else {

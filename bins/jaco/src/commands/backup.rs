@@ -17,7 +17,7 @@ use jaco_client::{ApiError, BackupOptions, Client, ErrorCode};
 use serde::Serialize;
 
 use crate::{
-    archive::chunks::Progress, args::secret::read_secret, cli::Format, dial::Environment,
+    archive::chunks::CopyProgress, args::secret::read_secret, cli::Format, dial::Environment,
     error::Error, output::Output, systemd,
 };
 
@@ -70,7 +70,7 @@ pub async fn run(args: &BackupArgs, client: &Client, out: &mut Output) -> Result
     let mut options = BackupOptions::default();
     options.recipients = read_recipients(args, out)?;
     options.stale = args.stale;
-    let progress = Progress::new(out);
+    let progress = CopyProgress::new(out);
     let write = |piece: &[u8]| {
         progress.add(piece.len());
         file.write_all(piece)

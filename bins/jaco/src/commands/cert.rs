@@ -55,7 +55,7 @@ pub struct ImportArgs {
 }
 
 #[derive(Serialize)]
-struct Removed<'a> {
+struct CertRemovalReport<'a> {
     domain: &'a str,
     removed: bool,
 }
@@ -71,7 +71,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Renew { domain } => renew(&domain, client, out).await,
         Command::Remove { domain } => {
             client.remove_cert(&domain).await?;
-            let done = Removed { domain: &domain, removed: true };
+            let done = CertRemovalReport { domain: &domain, removed: true };
             out.result(&done, |out| out.line(&format!("Removed the certificate for {domain}")))
         }
     }

@@ -51,7 +51,7 @@ pub struct AddArgs {
 
 /// A context as it is printed, without the token.
 #[derive(Serialize)]
-struct Row<'a> {
+struct ContextRow<'a> {
     name: &'a str,
     current: bool,
     servers: &'a [String],
@@ -161,10 +161,10 @@ fn add(
     store(&all, &args.name, env, out, "Added context")
 }
 
-fn rows(all: &Contexts) -> Vec<Row<'_>> {
+fn rows(all: &Contexts) -> Vec<ContextRow<'_>> {
     all.contexts
         .iter()
-        .map(|(name, context)| Row {
+        .map(|(name, context)| ContextRow {
             name,
             current: all.current.as_ref() == Some(name),
             servers: &context.servers,

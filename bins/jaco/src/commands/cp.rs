@@ -18,8 +18,8 @@ use tokio::{sync::mpsc, task::JoinHandle};
 
 use crate::{
     archive::{
-        chunks::{CHUNK_BYTES, Incoming, Outgoing, Progress, read_chunks},
-        tree::{self, Outcome},
+        chunks::{CHUNK_BYTES, CopyProgress, Incoming, OutgoingArchive, read_chunks},
+        tree::{self, CopyOutcome},
     },
     args::complete,
     error::Error,
@@ -190,7 +190,7 @@ async fn fetch(
     from: &RemoteSource,
     to: &Path,
     out: &Output,
-) -> Result<Outcome, Error> {
+) -> Result<CopyOutcome, Error> {
     let to = choose_local_path(to, &from.name, from.directory, from.contents)?;
     let mut pieces = client.copy_out(&from.replica, &from.path).await?;
     let (sender, receiver) = mpsc::channel(MAX_QUEUED_CHUNKS);
@@ -203,7 +203,7 @@ async fn fetch(
         }
         tree::unpack(incoming, &to, has_top)
     });
-    let progress = Progress::new(out);
+    let progress = CopyProgress::new(out);
     let received = async {
         while let Some(piece) = pieces.try_next().await? {
             progress.add(piece.len());
@@ -272,7 +272,7 @@ async fn send(
     (replica, path): (&ReplicaId, &str),
     follow: bool,
     out: &Output,
-) -> Result<Outcome, Error> {
+) -> Result<CopyOutcome, Error> {
     let text = from.to_string_lossy();
     let (bare, contents) = contents_of(&text);
     let failed = |source| Error::Local { operation: "read", path: from.to_owned(), source };
@@ -291,7 +291,7 @@ async fn send(
     let (sender, receiver) = mpsc::channel(MAX_QUEUED_CHUNKS);
     let packing = tokio::task::spawn_blocking(move || {
         let outgoing =
-            io::BufWriter::with_capacity(CHUNK_BYTES, Outgoing { sender: sender.clone() });
+            io::BufWriter::with_capacity(CHUNK_BYTES, OutgoingArchive { sender: sender.clone() });
         let packed = tree::pack(&source, &top, outgoing);
         if let Err(error) = &packed {
             // Without an error, the node would take a truncated archive for complete.
@@ -299,7 +299,7 @@ async fn send(
         }
         packed
     });
-    let progress = Progress::new(out);
+    let progress = CopyProgress::new(out);
     let pieces =
         stream::unfold(
             receiver,
@@ -318,7 +318,7 @@ async fn send(
     }
 }
 
-async fn join_task(work: JoinHandle<Result<Outcome, Error>>) -> Result<Outcome, Error> {
+async fn join_task(work: JoinHandle<Result<CopyOutcome, Error>>) -> Result<CopyOutcome, Error> {
     let stopped = |e| Error::Local {
         operation: "process",
         path: "the archive".into(),
@@ -327,7 +327,7 @@ async fn join_task(work: JoinHandle<Result<Outcome, Error>>) -> Result<Outcome, 
     work.await.map_err(stopped)?
 }
 
-fn report(outcome: &Outcome, out: &mut Output) -> Result<(), Error> {
+fn report(outcome: &CopyOutcome, out: &mut Output) -> Result<(), Error> {
     for path in &outcome.skipped {
         out.warn(&format!("skipped {}: it is not a file, directory or link", path.display()));
     }

@@ -29,7 +29,7 @@ pub struct DeleteArgs {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct DeletionReport<'a> {
     deployment: &'a DeploymentName,
     volumes: &'a [String],
     volumes_removed: bool,
@@ -41,7 +41,7 @@ struct Report<'a> {
 /// `deployment_not_found`.
 pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let deleted = client.delete(&args.deployment, args.volumes).await?;
-    let report = Report {
+    let report = DeletionReport {
         deployment: &args.deployment,
         volumes: &deleted.volumes,
         volumes_removed: args.volumes,

@@ -44,7 +44,7 @@ pub struct SetArgs {
 }
 
 #[derive(Serialize)]
-struct Deleted<'a> {
+struct FileDeletionReport<'a> {
     name: &'a FileName,
     deleted: bool,
 }
@@ -64,7 +64,7 @@ pub async fn run(
         Command::List => list(kind, client, out).await,
         Command::Delete { name } => {
             client.delete_file(kind, &name).await?;
-            let done = Deleted { name: &name, deleted: true };
+            let done = FileDeletionReport { name: &name, deleted: true };
             out.result(&done, |out| out.line(&format!("Deleted {kind} {name}")))
         }
     }

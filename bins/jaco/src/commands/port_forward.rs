@@ -65,7 +65,7 @@ impl FromStr for Ports {
 
 /// A forwarded port, as it is printed.
 #[derive(Debug, Serialize)]
-struct Listening {
+struct ForwardedPortReport {
     local: SocketAddr,
     target: String,
     port: u16,
@@ -85,7 +85,8 @@ pub async fn run(args: &PortForwardArgs, client: &Client, out: &mut Output) -> R
         let failed = |source| Error::Listen { address, source };
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;
-        let shown = Listening { local, target: args.container.to_string(), port: ports.remote };
+        let shown =
+            ForwardedPortReport { local, target: args.container.to_string(), port: ports.remote };
         out.item(&shown, |out| {
             out.line(&format!("{local} -> {} port {}", shown.target, shown.port))
         })?;

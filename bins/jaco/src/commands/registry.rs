@@ -49,7 +49,7 @@ pub struct LoginArgs {
 }
 
 #[derive(Serialize)]
-struct Deleted<'a> {
+struct LogoutReport<'a> {
     registry: &'a RegistryPath,
     deleted: bool,
 }
@@ -63,7 +63,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Login(args) => log_in(args, client, out).await,
         Command::Logout { registry } => {
             client.log_out_of_registry(&registry).await?;
-            let done = Deleted { registry: &registry, deleted: true };
+            let done = LogoutReport { registry: &registry, deleted: true };
             out.result(&done, |out| out.line(&format!("Deleted the login for {registry}")))
         }
         Command::List => list(client, out).await,

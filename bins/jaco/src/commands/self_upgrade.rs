@@ -12,8 +12,8 @@ use crate::{
     error::Error,
     output::Output,
     upgrade::{
-        LocalDaemon, RecordFile, ReleaseSource, TimeLimits, Upgrade, UpgradeError, UpgradeFailure,
-        UpgradeOptions, UpgradeRequest, UpgradeState, refuse_host,
+        HostUpgrade, HostUpgradeOptions, LocalDaemon, ReceivedUpgradeRequest, ReleaseSource,
+        StoredUpgradeRecord, TimeLimits, UpgradeError, UpgradeFailure, UpgradeState, refuse_host,
     },
 };
 
@@ -98,7 +98,7 @@ pub async fn run(
     let is_check = options.check;
     let upgraded = match host {
         Ok(host) => {
-            let upgrade = Upgrade {
+            let upgrade = HostUpgrade {
                 host: &host,
                 installation: host.installation.clone(),
                 state,
@@ -121,9 +121,9 @@ fn options(
     args: &SelfUpgradeArgs,
     source: Option<ReleaseSource>,
     env: &Environment,
-) -> UpgradeOptions {
+) -> HostUpgradeOptions {
     let user = ["SUDO_USER", "USER"].into_iter().find_map(|name| env.var(name));
-    UpgradeOptions {
+    HostUpgradeOptions {
         source,
         check: args.check,
         allow_downgrade: args.allow_downgrade,
@@ -134,18 +134,20 @@ fn options(
 
 /// Returns the options for a request of the daemon, which comes from an upgrade of the cluster, and the reason why it cannot
 /// be carried out. That must be in the record, because the cluster waits for it.
-fn requested_options(request: UpgradeRequest) -> (UpgradeOptions, Option<UpgradeError>) {
-    let UpgradeRequest { url, allow_downgrade, back } = request;
+fn requested_options(
+    request: ReceivedUpgradeRequest,
+) -> (HostUpgradeOptions, Option<UpgradeError>) {
+    let ReceivedUpgradeRequest { url, allow_downgrade, back } = request;
     let (source, invalid) = match url.parse::<ReleaseSource>() {
         _ if back => (None, None),
         Ok(source) => (Some(source), None),
         Err(error) => (None, Some(error)),
     };
-    (UpgradeOptions { source, check: false, allow_downgrade, hold: true, user: None }, invalid)
+    (HostUpgradeOptions { source, check: false, allow_downgrade, hold: true, user: None }, invalid)
 }
 
 fn print(
-    upgraded: Result<RecordFile, Box<UpgradeFailure>>,
+    upgraded: Result<StoredUpgradeRecord, Box<UpgradeFailure>>,
     is_check: bool,
     out: &mut Output,
 ) -> Result<(), Error> {
@@ -187,7 +189,7 @@ mod tests {
     fn a_request_that_cannot_be_carried_out_has_a_record() {
         let request = |url: &str, back| {
             let url = url.to_owned();
-            requested_options(UpgradeRequest { url, allow_downgrade: false, back })
+            requested_options(ReceivedUpgradeRequest { url, allow_downgrade: false, back })
         };
         assert!(request("", true).1.is_none());
         assert!(request("https://example.com/jaco.tar.gz", false).1.is_none());

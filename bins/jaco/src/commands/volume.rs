@@ -25,7 +25,7 @@ pub enum Command {
 }
 
 #[derive(Serialize)]
-struct Removed<'a> {
+struct VolumeRemovalReport<'a> {
     volume: &'a str,
     removed: bool,
 }
@@ -40,7 +40,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Remove { volumes, force } => {
             for volume in &volumes {
                 client.remove_volume(volume, force).await?;
-                let done = Removed { volume, removed: true };
+                let done = VolumeRemovalReport { volume, removed: true };
                 out.item(&done, |out| out.line(&format!("Removing volume {volume}")))?;
             }
             Ok(())

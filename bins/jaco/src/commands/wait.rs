@@ -37,7 +37,7 @@ pub struct WaitArgs {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct WaitReport {
     target: String,
     reached: String,
 }
@@ -65,6 +65,6 @@ pub async fn run(
         timeout: timeout.unwrap_or(DEFAULT_WAIT),
     };
     change::wait(&wait, client, out).await?;
-    let report = Report { target: args.target.to_string(), reached: goal.to_string() };
+    let report = WaitReport { target: args.target.to_string(), reached: goal.to_string() };
     out.result(&report, |out| out.line(&format!("{}: {goal}", args.target)))
 }

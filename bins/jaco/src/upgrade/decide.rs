@@ -10,7 +10,7 @@ use super::{
 
 /// A version that could replace the present one.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Candidate<'a> {
+pub(super) struct CandidateVersion<'a> {
     pub(super) version: &'a NodeVersion,
     /// True if the version has checked that it can read the data. The first one could not do that.
     pub(super) has_checked_data: bool,
@@ -18,12 +18,12 @@ pub(super) struct Candidate<'a> {
 
 /// Decides if a version may replace the running one. `held` is the version that the data stays readable for.
 pub(super) fn permit(
-    candidate: Candidate<'_>,
+    candidate: CandidateVersion<'_>,
     running: &NodeVersion,
     allow_downgrade: bool,
     held: Option<&str>,
 ) -> Result<(), UpgradeError> {
-    let Candidate { version, has_checked_data } = candidate;
+    let CandidateVersion { version, has_checked_data } = candidate;
     let offered = version.describe();
     if is_older(&version.version, &running.version) && !allow_downgrade {
         return Err(UpgradeError::Older { offered });
@@ -110,7 +110,7 @@ mod tests {
     fn an_older_version_needs_permission_and_data_that_it_can_read() {
         let permitted = |version: &str, has_checked_data, allow_downgrade, held| {
             let version = NodeVersion::from(version);
-            let candidate = Candidate { version: &version, has_checked_data };
+            let candidate = CandidateVersion { version: &version, has_checked_data };
             permit(candidate, &NodeVersion::from("0.1.1"), allow_downgrade, held).is_ok()
         };
         assert!(permitted("0.1.2", true, false, None));

@@ -20,7 +20,7 @@ pub(crate) struct RunningDaemon {
 }
 
 /// The daemon and its service manager.
-pub(crate) trait Host {
+pub(crate) trait UpgradedHost {
     /// Returns the daemon that answers now, or the reason why none does.
     async fn daemon(&self) -> Result<RunningDaemon, String>;
 

@@ -15,12 +15,12 @@ use tokio::{
 
 use super::{
     error::UpgradeError,
-    host::{Host, RunningDaemon, UpgradeStage},
+    host::{RunningDaemon, UpgradeStage, UpgradedHost},
     install::Installation,
     package::PackageManager,
     process::{DaemonProcess, find_silent, is_running, listener},
     program::DaemonCommand,
-    service::ServiceManager,
+    service::DaemonStarter,
     source::ReleaseSource,
 };
 use crate::{daemon_start::DaemonStart, dial::Environment, output::StderrWriter, systemd};
@@ -120,8 +120,8 @@ impl LocalDaemon {
     ) -> Result<LocalHost, UpgradeError> {
         let installation = self.installation(prefix, source).await?;
         let manager = match restart_command {
-            Some(line) => ServiceManager::Other(line),
-            None => ServiceManager::find(self.process.as_ref()).await?,
+            Some(line) => DaemonStarter::Other(line),
+            None => DaemonStarter::find(self.process.as_ref()).await?,
         };
         let restarts = AtomicU32::new(0);
         Ok(LocalHost { socket: self.socket.clone(), manager, installation, restarts, stderr })
@@ -131,14 +131,14 @@ impl LocalDaemon {
 /// The daemon and the service manager of this host.
 pub(crate) struct LocalHost {
     socket: PathBuf,
-    manager: ServiceManager,
+    manager: DaemonStarter,
     pub(crate) installation: Installation,
     /// Automatic restarts before the last one of this program.
     restarts: AtomicU32,
     stderr: StderrWriter,
 }
 
-impl Host for LocalHost {
+impl UpgradedHost for LocalHost {
     async fn daemon(&self) -> Result<RunningDaemon, String> {
         let answer = async {
             let pid = listener(&self.socket).await?;

@@ -30,6 +30,6 @@ pub(crate) use error::UpgradeError;
 pub(crate) use host::TimeLimits;
 pub(crate) use local::LocalDaemon;
 pub(crate) use outcome::{UpgradeFailure, refuse_host};
-pub(crate) use run::{Upgrade, UpgradeOptions};
+pub(crate) use run::{HostUpgrade, HostUpgradeOptions};
 pub(crate) use source::ReleaseSource;
-pub(crate) use state::{RecordFile, UpgradeRequest, UpgradeState};
+pub(crate) use state::{ReceivedUpgradeRequest, StoredUpgradeRecord, UpgradeState};

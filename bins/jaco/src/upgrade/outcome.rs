@@ -7,24 +7,24 @@ use jaco_api::model::{NodeVersion, Timestamp, UpgradeOutcome, UpgradeRecord};
 use super::{
     decide::describe,
     error::UpgradeError,
-    run::UpgradeOptions,
-    state::{RecordFile, UpgradeState},
+    run::HostUpgradeOptions,
+    state::{StoredUpgradeRecord, UpgradeState},
 };
 
 /// An upgrade that did not lead to the other version.
 #[derive(Debug)]
 pub(crate) struct UpgradeFailure {
-    pub(crate) record: RecordFile,
+    pub(crate) record: StoredUpgradeRecord,
     pub(crate) cause: UpgradeError,
 }
 
 /// Refuses an upgrade because the programs of the host cannot be replaced at all. `running` is the present version.
 pub(crate) fn refuse_host(
     state: &UpgradeState,
-    options: &UpgradeOptions,
+    options: &HostUpgradeOptions,
     running: &NodeVersion,
     cause: UpgradeError,
-) -> Result<RecordFile, Box<UpgradeFailure>> {
+) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
     let mut record = begin_record(options);
     record.upgrade.from = running.running();
     record.upgrade.outcome = UpgradeOutcome::Refused;
@@ -36,7 +36,7 @@ pub(crate) fn refuse_host(
 }
 
 /// Returns the record of an upgrade that has not ended.
-pub(super) fn begin_record(options: &UpgradeOptions) -> RecordFile {
+pub(super) fn begin_record(options: &HostUpgradeOptions) -> StoredUpgradeRecord {
     let upgrade = UpgradeRecord {
         from: String::new(),
         to: String::new(),
@@ -45,16 +45,16 @@ pub(super) fn begin_record(options: &UpgradeOptions) -> RecordFile {
         message: String::new(),
         finished_at: None,
     };
-    RecordFile { upgrade, held: false, held_before: false, user: options.user.clone() }
+    StoredUpgradeRecord { upgrade, held: false, held_before: false, user: options.user.clone() }
 }
 
 /// Writes the line about the end, and the record unless only a check was requested.
 pub(super) fn end_record(
     state: &UpgradeState,
-    options: &UpgradeOptions,
-    mut record: RecordFile,
+    options: &HostUpgradeOptions,
+    mut record: StoredUpgradeRecord,
     mut cause: Option<UpgradeError>,
-) -> Result<RecordFile, Box<UpgradeFailure>> {
+) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
     record.upgrade.message = describe(&record.upgrade, cause.as_ref());
     record.upgrade.finished_at = Some(Timestamp::from_system_time(SystemTime::now()));
     if !options.check
@@ -71,7 +71,7 @@ pub(super) fn end_record(
 
 /// Describes a failure without a record on the disk. `problem` is that of the other version, if it was started.
 pub(super) fn fail(
-    mut record: RecordFile,
+    mut record: StoredUpgradeRecord,
     problem: Option<String>,
     cause: UpgradeError,
 ) -> UpgradeFailure {

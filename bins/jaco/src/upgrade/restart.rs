@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use super::{
     decide::judge,
-    host::{Host, RunningDaemon, TimeLimits},
+    host::{RunningDaemon, TimeLimits, UpgradedHost},
 };
 
 /// Number of crashes after which a daemon is given up before its time is over.
@@ -13,7 +13,7 @@ const MAX_CRASHES: u32 = 3;
 
 /// Starts the installed version. `was_member` tells if the node belonged to a cluster before. The error is the reason why the
 /// version is not ready.
-pub(super) async fn start<H: Host>(
+pub(super) async fn start<H: UpgradedHost>(
     host: &H,
     limits: TimeLimits,
     version: &NodeVersion,
@@ -40,7 +40,7 @@ pub(super) async fn start<H: Host>(
 }
 
 /// Starts the installed version again, unless `daemon`, which had it before, still runs and is ready.
-pub(super) async fn start_again<H: Host>(
+pub(super) async fn start_again<H: UpgradedHost>(
     host: &H,
     limits: TimeLimits,
     daemon: &RunningDaemon,

@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use jaco_api::model::{NodeVersion, UpgradeOutcome, UpgradeRecord};
 
 use super::{
-    decide::{Candidate, describe, permit, stays_held, version_to_hold},
+    decide::{CandidateVersion, describe, permit, stays_held, version_to_hold},
     error::UpgradeError,
-    host::{Host, RunningDaemon, TimeLimits, UpgradeStage},
+    host::{RunningDaemon, TimeLimits, UpgradeStage, UpgradedHost},
     install::{Installation, StagedVersion},
     keys::ReleaseKeys,
     outcome::{UpgradeFailure, begin_record, end_record, fail},
@@ -18,13 +18,13 @@ use super::{
     release::{fetch_verified, unpack},
     restart::{start, start_again},
     source::ReleaseSource,
-    state::{RecordFile, UpgradeState},
+    state::{StoredUpgradeRecord, UpgradeState},
     version::is_same_build,
 };
 
 /// The options of an upgrade.
 #[derive(Debug, Clone)]
-pub(crate) struct UpgradeOptions {
+pub(crate) struct HostUpgradeOptions {
     /// The release. `None` returns to the version before.
     pub(crate) source: Option<ReleaseSource>,
     /// Changes nothing.
@@ -37,7 +37,7 @@ pub(crate) struct UpgradeOptions {
 }
 
 /// An upgrade of one host.
-pub(crate) struct Upgrade<'a, H> {
+pub(crate) struct HostUpgrade<'a, H> {
     pub(crate) host: &'a H,
     pub(crate) installation: Installation,
     pub(crate) state: UpgradeState,
@@ -45,7 +45,7 @@ pub(crate) struct Upgrade<'a, H> {
     /// The file with further release keys.
     pub(crate) keys: PathBuf,
     pub(crate) limits: TimeLimits,
-    pub(crate) options: UpgradeOptions,
+    pub(crate) options: HostUpgradeOptions,
 }
 
 /// The other version, which has passed all checks.
@@ -60,9 +60,9 @@ enum VersionFiles {
     Installed(String),
 }
 
-impl<H: Host> Upgrade<'_, H> {
+impl<H: UpgradedHost> HostUpgrade<'_, H> {
     /// Upgrades the host, unless only a check is requested.
-    pub(crate) async fn run(&self) -> Result<RecordFile, Box<UpgradeFailure>> {
+    pub(crate) async fn run(&self) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         let mut record = begin_record(&self.options);
         let lock = match self.options.user {
             Some(_) => self.state.lock(),
@@ -110,9 +110,9 @@ impl<H: Host> Upgrade<'_, H> {
         &self,
         daemon: &RunningDaemon,
         present: Prepared,
-        interrupted: Option<RecordFile>,
-        record: RecordFile,
-    ) -> Result<RecordFile, Box<UpgradeFailure>> {
+        interrupted: Option<StoredUpgradeRecord>,
+        record: StoredUpgradeRecord,
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         if let Err(cause) = self.keep(present, &record).await {
             return self.refuse(record, cause).await;
         }
@@ -155,7 +155,7 @@ impl<H: Host> Upgrade<'_, H> {
         &self,
         daemon: &RunningDaemon,
         readable: Option<&str>,
-        interrupted: Option<&RecordFile>,
+        interrupted: Option<&StoredUpgradeRecord>,
     ) -> Result<Prepared, UpgradeError> {
         let (directory, files) = match &self.options.source {
             Some(source) => {
@@ -180,7 +180,7 @@ impl<H: Host> Upgrade<'_, H> {
         if !is_same_build(&version, &daemon.version) {
             other.check_config().await?;
             let has_checked_data = other.check_data().await?;
-            let candidate = Candidate { version: &version, has_checked_data };
+            let candidate = CandidateVersion { version: &version, has_checked_data };
             let allow_downgrade = self.options.allow_downgrade || self.options.source.is_none();
             permit(candidate, &daemon.version, allow_downgrade, readable)?;
             self.host.reached(UpgradeStage::Checked).await;
@@ -203,7 +203,11 @@ impl<H: Host> Upgrade<'_, H> {
     }
 
     /// Makes the version that runs the installed one. An interrupted upgrade may have left another one.
-    async fn keep(&self, running: Prepared, record: &RecordFile) -> Result<(), UpgradeError> {
+    async fn keep(
+        &self,
+        running: Prepared,
+        record: &StoredUpgradeRecord,
+    ) -> Result<(), UpgradeError> {
         let installed = self.installation.installed_version();
         if installed.is_none_or(|installed| is_same_build(&installed, &running.version)) {
             return Ok(());
@@ -218,8 +222,8 @@ impl<H: Host> Upgrade<'_, H> {
         daemon: &RunningDaemon,
         prepared: Prepared,
         readable: Option<&str>,
-        mut record: RecordFile,
-    ) -> Result<RecordFile, Box<UpgradeFailure>> {
+        mut record: StoredUpgradeRecord,
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         let Prepared { version, files } = prepared;
         let is_new = matches!(files, VersionFiles::Staged(_));
         let previous = self.installation.previous();
@@ -265,7 +269,7 @@ impl<H: Host> Upgrade<'_, H> {
         &self,
         files: VersionFiles,
         held: &str,
-        record: &RecordFile,
+        record: &StoredUpgradeRecord,
     ) -> Result<(String, String), UpgradeError> {
         // It comes before the hold, because the daemon ends a hold if the last record says so.
         self.state.set_record(record)?;
@@ -293,7 +297,11 @@ impl<H: Host> Upgrade<'_, H> {
     }
 
     /// Puts a version beside the present one. Returns the name of its directory.
-    async fn add(&self, files: VersionFiles, record: &RecordFile) -> Result<String, UpgradeError> {
+    async fn add(
+        &self,
+        files: VersionFiles,
+        record: &StoredUpgradeRecord,
+    ) -> Result<String, UpgradeError> {
         while let Some(step) = self.installation.next_conversion() {
             self.installation.convert(&step, &record.upgrade.from)?;
             self.host.reached(UpgradeStage::Converted).await;
@@ -307,7 +315,10 @@ impl<H: Host> Upgrade<'_, H> {
     }
 
     /// Ends an upgrade whose version is ready.
-    async fn succeed(&self, mut record: RecordFile) -> Result<RecordFile, Box<UpgradeFailure>> {
+    async fn succeed(
+        &self,
+        mut record: StoredUpgradeRecord,
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         record.upgrade.outcome = UpgradeOutcome::Succeeded;
         let record = self.finish(record, None).await?;
         if !record.held {
@@ -322,18 +333,18 @@ impl<H: Host> Upgrade<'_, H> {
     /// Ends an upgrade that has changed nothing.
     async fn refuse(
         &self,
-        mut record: RecordFile,
+        mut record: StoredUpgradeRecord,
         cause: UpgradeError,
-    ) -> Result<RecordFile, Box<UpgradeFailure>> {
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         record.upgrade.outcome = UpgradeOutcome::Refused;
         self.finish(record, Some(cause)).await
     }
 
     async fn finish(
         &self,
-        record: RecordFile,
+        record: StoredUpgradeRecord,
         cause: Option<UpgradeError>,
-    ) -> Result<RecordFile, Box<UpgradeFailure>> {
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         let finished = end_record(&self.state, &self.options, record, cause);
         self.host.reached(UpgradeStage::Finished).await;
         finished

@@ -16,14 +16,14 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The program that starts the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum ServiceManager {
+pub(super) enum DaemonStarter {
     /// systemd, with the unit of the daemon.
     Systemd(String),
     /// Another one, with the command that restarts the daemon.
     Other(String),
 }
 
-impl ServiceManager {
+impl DaemonStarter {
     /// Finds the unit of a daemon. Nothing else in the unit may be restarted with it.
     pub(super) async fn find(daemon: Option<&DaemonProcess>) -> Result<Self, UpgradeError> {
         let Some(daemon) = daemon else {
@@ -104,9 +104,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid");
         let line = format!("echo \"$JACOD_PID\" >{}", file.display());
-        ServiceManager::Other(line).restart(Some(42)).await.unwrap();
+        DaemonStarter::Other(line).restart(Some(42)).await.unwrap();
         assert_eq!(std::fs::read_to_string(file).unwrap(), "42\n");
-        let error = ServiceManager::Other("exit 3".to_owned()).restart(None).await.unwrap_err();
+        let error = DaemonStarter::Other("exit 3".to_owned()).restart(None).await.unwrap_err();
         assert!(error.to_string().contains("exit 3") && error.to_string().contains("status: 3"));
     }
 }

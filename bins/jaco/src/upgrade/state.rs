@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The content of `record.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct RecordFile {
+pub(crate) struct StoredUpgradeRecord {
     #[serde(flatten)]
     pub(crate) upgrade: UpgradeRecord,
     /// True if the node is held at an earlier version after the upgrade, so that the cluster can return to it.
@@ -37,7 +37,7 @@ pub(crate) struct RecordFile {
     pub(crate) user: Option<String>,
 }
 
-impl RecordFile {
+impl StoredUpgradeRecord {
     /// Tells if the node is held after this upgrade. `running` is the version that runs now; empty if that is unknown.
     fn is_held(&self, running: &str) -> bool {
         let UpgradeRecord { from, to, outcome, .. } = &self.upgrade;
@@ -52,7 +52,7 @@ impl RecordFile {
 
 /// The content of `request.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub(crate) struct UpgradeRequest {
+pub(crate) struct ReceivedUpgradeRequest {
     #[serde(default)]
     pub(crate) url: String,
     #[serde(default)]
@@ -100,17 +100,17 @@ impl UpgradeState {
     }
 
     /// Returns the record of the last upgrade. One that cannot be read counts as none.
-    pub(super) fn record(&self) -> Option<RecordFile> {
+    pub(super) fn record(&self) -> Option<StoredUpgradeRecord> {
         serde_json::from_slice(&fs::read(self.directory.join("record.json")).ok()?).ok()
     }
 
-    pub(super) fn set_record(&self, record: &RecordFile) -> Result<(), UpgradeError> {
+    pub(super) fn set_record(&self, record: &StoredUpgradeRecord) -> Result<(), UpgradeError> {
         let text = serde_json::to_string(record).expect("a record has only texts and a time");
         self.write("record.json", &text)
     }
 
     /// Returns the request of the daemon, and removes it, so that it is carried out once.
-    pub(crate) fn take_request(&self) -> Result<UpgradeRequest, UpgradeError> {
+    pub(crate) fn take_request(&self) -> Result<ReceivedUpgradeRequest, UpgradeError> {
         let path = self.directory.join("request.json");
         let text = fs::read(&path).map_err(UpgradeError::file("read", &path))?;
         fs::remove_file(&path).map_err(UpgradeError::file("remove", &path))?;

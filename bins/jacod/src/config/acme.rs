@@ -30,9 +30,9 @@ pub(crate) struct Acme {
     pub(crate) skip_staging: bool,
     /// PEM file with additional root certificates for the connection to the CA.
     pub(crate) ca_bundle: Option<PathBuf>,
-    pub(crate) challenge: Challenge,
-    pub(crate) eab: Option<ExternalAccount>,
-    pub(crate) dns: Option<Dns>,
+    pub(crate) challenge: ChallengeSetting,
+    pub(crate) eab: Option<ExternalAccountSection>,
+    pub(crate) dns: Option<DnsProviderSection>,
 }
 
 impl Default for Acme {
@@ -44,7 +44,7 @@ impl Default for Acme {
             staging_ca: None,
             skip_staging: false,
             ca_bundle: None,
-            challenge: Challenge::Auto,
+            challenge: ChallengeSetting::Auto,
             eab: None,
             dns: None,
         }
@@ -53,7 +53,7 @@ impl Default for Acme {
 
 /// Type of the ACME challenge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-pub(crate) enum Challenge {
+pub(crate) enum ChallengeSetting {
     #[serde(rename = "auto")]
     Auto,
     #[serde(rename = "http-01")]
@@ -66,7 +66,7 @@ pub(crate) enum Challenge {
 
 /// External account binding: an existing account at the CA.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ExternalAccount {
+pub(crate) struct ExternalAccountSection {
     pub(crate) key_id: String,
     /// File with its key, in base64url.
     pub(crate) key_file: PathBuf,
@@ -74,7 +74,7 @@ pub(crate) struct ExternalAccount {
 
 /// Publishes the TXT records of DNS challenges.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Dns {
+pub(crate) enum DnsProviderSection {
     /// A program of the operator.
     Exec { program: PathBuf, timeout: Duration },
     /// A name server that accepts dynamic updates (RFC 2136).
@@ -132,7 +132,7 @@ pub(super) struct Text {
     pub(super) staging_ca: Option<Spanned<String>>,
     pub(super) skip_staging: Option<bool>,
     pub(super) ca_bundle: Option<Spanned<String>>,
-    pub(super) challenge: Option<Spanned<Challenge>>,
+    pub(super) challenge: Option<Spanned<ChallengeSetting>>,
     pub(super) eab: Option<EabText>,
     pub(super) dns: Option<Spanned<DnsText>>,
 }
@@ -151,7 +151,7 @@ pub(super) fn read(
         None => None,
     };
     let challenge = text.challenge.as_ref().map_or(defaults.challenge, |written| written.value);
-    if let (Challenge::Dns01, None, Some(written)) = (challenge, &dns, &text.challenge) {
+    if let (ChallengeSetting::Dns01, None, Some(written)) = (challenge, &dns, &text.challenge) {
         let problem = "dns-01 needs `acme_dns`, which sets where records are published";
         return Err(misplaced("acme_challenge", written.referenced, problem));
     }
@@ -174,7 +174,7 @@ pub(super) fn read(
         eab: match text.eab {
             Some(EabText { key_id, key_file }) => {
                 let key_file = path("acme_eab", key_file, refuse)?;
-                Some(ExternalAccount { key_id: key_id.value, key_file })
+                Some(ExternalAccountSection { key_id: key_id.value, key_file })
             }
             None => None,
         },
@@ -186,11 +186,11 @@ fn dns(
     text: DnsText,
     refuse: impl Fn(&'static str, &Spanned<String>, String) -> ConfigError + Copy,
     misplaced: impl Fn(&str) -> ConfigError,
-) -> Result<Dns, ConfigError> {
+) -> Result<DnsProviderSection, ConfigError> {
     match (text.exec, text.server) {
         (Some(program), None) => {
             let program = path("acme_dns", program, refuse)?;
-            Ok(Dns::Exec { program, timeout: DNS_PROVIDER_TIMEOUT })
+            Ok(DnsProviderSection::Exec { program, timeout: DNS_PROVIDER_TIMEOUT })
         }
         (None, Some(server)) => {
             let address = |written: &Spanned<String>| {
@@ -207,7 +207,7 @@ fn dns(
                 }),
                 None => None,
             };
-            Ok(Dns::Update {
+            Ok(DnsProviderSection::Update {
                 server: address(&server)?,
                 zones: text.zones.into_iter().map(|zone| zone.value).collect(),
                 key,

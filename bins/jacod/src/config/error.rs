@@ -14,24 +14,24 @@ pub(crate) enum ConfigError {
     },
     /// The file is not valid YAML, or does not match the schema.
     #[error("{place}: {message}")]
-    Parse { place: Place, message: String },
+    Parse { place: ConfigPosition, message: String },
     /// A value is not valid for its key.
     #[error("{place}: `{key}` {problem}")]
-    Value { place: Place, key: &'static str, problem: String },
+    Value { place: ConfigPosition, key: &'static str, problem: String },
     /// The key belongs to a feature that this version does not support.
     #[error("{place}: `{key}` is not supported by this version; remove it")]
-    NotBuilt { place: Place, key: &'static str },
+    NotBuilt { place: ConfigPosition, key: &'static str },
 }
 
 /// A place in a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ConfigPosition {
     pub(crate) file: String,
     pub(crate) line: u64,
     pub(crate) column: u64,
 }
 
-impl std::fmt::Display for Place {
+impl std::fmt::Display for ConfigPosition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}:{}", self.file, self.line, self.column)
     }

@@ -65,7 +65,7 @@ fn every_key_has_an_effect() {
     assert_eq!(all.files_dir, Path::new("/f"));
     assert_eq!(all.container_log_limit, Some(100 << 20));
     assert_eq!(parse("f", "container_log_limit: engine").unwrap().container_log_limit, None);
-    assert_eq!((all.wg_port, all.mesh), (51821, MeshMode::Userspace));
+    assert_eq!((all.wg_port, all.mesh), (51821, MeshModeSetting::Userspace));
     assert_eq!(all.forwarders, ["10.0.0.1:53".parse().unwrap(), "10.0.0.2:5353".parse().unwrap()]);
     assert_eq!(all.forwarder_timeout, Duration::from_millis(500));
     assert_eq!(all.http_addr, Some("127.0.0.1:8080".parse().unwrap()));
@@ -79,10 +79,11 @@ fn every_key_has_an_effect() {
     assert_eq!(acme.staging_ca.as_deref(), Some("https://dry.example/directory"));
     assert_eq!(acme.email.as_deref(), Some("ops@example.com"));
     assert_eq!(acme.ca_bundle.as_deref(), Some(Path::new("/ca.pem")));
-    assert_eq!(acme.challenge, acme::Challenge::TlsAlpn01);
+    assert_eq!(acme.challenge, acme::ChallengeSetting::TlsAlpn01);
     let eab = acme.eab.as_ref().unwrap();
     assert_eq!((eab.key_id.as_str(), eab.key_file.as_path()), ("k", Path::new("/eab")));
-    let Some(acme::Dns::Update { server, zones, key, secondaries, .. }) = &acme.dns else {
+    let Some(acme::DnsProviderSection::Update { server, zones, key, secondaries, .. }) = &acme.dns
+    else {
         panic!("{acme:?}")
     };
     assert_eq!(
@@ -93,7 +94,7 @@ fn every_key_has_an_effect() {
     assert_eq!(secondaries.len(), 1);
     let exec = parse("f", "acme_dns: {exec: /bin/dns}\nacme_challenge: dns-01").unwrap().acme.dns;
     assert!(
-        matches!(exec, Some(acme::Dns::Exec { program, .. }) if program == Path::new("/bin/dns"))
+        matches!(exec, Some(acme::DnsProviderSection::Exec { program, .. }) if program == Path::new("/bin/dns"))
     );
     let proxies: Vec<_> = all.trusted_proxies.iter().map(ToString::to_string).collect();
     assert_eq!(proxies, ["10.0.0.5/32", "10.1.0.0/16"]);
@@ -101,7 +102,7 @@ fn every_key_has_an_effect() {
     assert_eq!(all.dns_listen, ["127.0.0.54:53".parse().unwrap()]);
     assert_eq!(all.address_pools.unwrap().to_string(), "10.128.0.0/12:26");
     assert_eq!(all.metrics_addr, Some("127.0.0.1:9".parse().unwrap()));
-    assert_eq!((all.log_level, all.log_format), (LogLevel::Debug, LogFormat::Json));
+    assert_eq!((all.log_level, all.log_format), (DaemonLogLevel::Debug, LogFormat::Json));
 }
 
 #[test]
@@ -167,7 +168,7 @@ fn every_problem_names_its_place() {
 #[test]
 fn keys_of_features_to_come_are_refused_as_such() {
     let error = parse("jacod.yaml", "data_dir: /d\ndashboard_addr:\n  - 10.0.0.1\n").unwrap_err();
-    let at = |place: &Place| place.line == 3;
+    let at = |place: &ConfigPosition| place.line == 3;
     assert!(matches!(&error, ConfigError::NotBuilt { key: "dashboard_addr", place } if at(place)));
     for key in ["dashboard_addr", "node_status_interval", "otlp_endpoint"] {
         let error = parse("f", &format!("{key}: x\n")).unwrap_err();

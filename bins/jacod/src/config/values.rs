@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use jaco_api::model::Span;
 use serde_saphyr::{Location, Spanned};
 
-use super::{ConfigError, Place};
+use super::{ConfigError, ConfigPosition};
 
 pub(super) fn absolute(
     key: &'static str,
@@ -81,7 +81,7 @@ pub(super) fn listener(
 pub(super) fn port(
     key: &'static str,
     written: Option<&Spanned<String>>,
-    place: impl Fn(Location) -> Place,
+    place: impl Fn(Location) -> ConfigPosition,
 ) -> Result<Option<u16>, ConfigError> {
     let Some(written) = written else { return Ok(None) };
     match written.value.parse() {

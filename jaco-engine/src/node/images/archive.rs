@@ -134,7 +134,7 @@ impl LoadedImage {
     pub(super) fn archive(self) -> TarSource {
         let (sender, pieces) = mpsc::channel(MAX_WAITING_PIECES);
         tokio::task::spawn_blocking(move || {
-            let output = PieceWriter { sender: sender.clone() };
+            let output = ImagePieceWriter { sender: sender.clone() };
             if let Err(error) = self.write(BufWriter::with_capacity(PIECE_BYTES, output)) {
                 // Without a receiver, nobody needs the error.
                 let _ = sender.blocking_send(Err(error));
@@ -168,11 +168,11 @@ impl LoadedImage {
 }
 
 /// Passes what is written to the engine. Waits while the engine is slow.
-struct PieceWriter {
+struct ImagePieceWriter {
     sender: mpsc::Sender<io::Result<Bytes>>,
 }
 
-impl Write for PieceWriter {
+impl Write for ImagePieceWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let piece = Bytes::copy_from_slice(bytes);
         self.sender.blocking_send(Ok(piece)).map_err(|_| gone())?;

@@ -7,7 +7,7 @@ const SEPARATORS: [char; 3] = [' ', '\t', ','];
 
 /// The way in which a registry accepts a login.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Challenge {
+pub(crate) enum LoginChallenge {
     /// The login is a part of each request.
     Basic,
     /// Requests need a token, for which a server takes the login.
@@ -19,7 +19,7 @@ pub(crate) enum Challenge {
     },
 }
 
-impl Challenge {
+impl LoginChallenge {
     /// Reads the `WWW-Authenticate` headers of an answer. Of several ways, the one with a token is taken, like in
     /// container engines. Returns `None` if all are unknown.
     pub(crate) fn from_headers<'h>(headers: impl IntoIterator<Item = &'h str>) -> Option<Self> {
@@ -87,33 +87,33 @@ fn read_value(text: &str) -> (String, &str) {
 mod tests {
     use super::*;
 
-    fn bearer(realm: &str, service: Option<&str>) -> Option<Challenge> {
+    fn bearer(realm: &str, service: Option<&str>) -> Option<LoginChallenge> {
         let service = service.map(str::to_owned);
-        Some(Challenge::Bearer { realm: realm.to_owned(), service })
+        Some(LoginChallenge::Bearer { realm: realm.to_owned(), service })
     }
 
     #[test]
     fn a_token_is_preferred_to_a_login_in_each_request() {
         let hub = r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b""#;
         let expected = bearer("https://auth.docker.io/token", Some("registry.docker.io"));
-        assert_eq!(Challenge::from_headers([hub]), expected);
-        assert_eq!(Challenge::from_headers([r#"Basic realm="x""#, hub]), expected);
+        assert_eq!(LoginChallenge::from_headers([hub]), expected);
+        assert_eq!(LoginChallenge::from_headers([r#"Basic realm="x""#, hub]), expected);
         let both = r#"Basic realm="a, b", BEARER service = y , realm="https://x/\"1\"""#;
-        assert_eq!(Challenge::from_headers([both]), bearer(r#"https://x/"1""#, Some("y")));
+        assert_eq!(LoginChallenge::from_headers([both]), bearer(r#"https://x/"1""#, Some("y")));
     }
 
     #[test]
     fn other_headers_are_no_obstacle() {
         for (header, expected) in [
-            ("Basic", Some(Challenge::Basic)),
-            ("Negotiate abc==, basic realm=x", Some(Challenge::Basic)),
+            ("Basic", Some(LoginChallenge::Basic)),
+            ("Negotiate abc==, basic realm=x", Some(LoginChallenge::Basic)),
             ("Bearer service=x", None),
             ("Negotiate", None),
             ("==,\"", None),
             ("Bearer realm=\"https://x", bearer("https://x", None)),
             ("", None),
         ] {
-            assert_eq!(Challenge::from_headers([header]), expected, "{header}");
+            assert_eq!(LoginChallenge::from_headers([header]), expected, "{header}");
         }
     }
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::{
-    challenge::Challenge,
+    challenge::LoginChallenge,
     client::{RegistryAnswer, RegistryClient},
     error::RegistryError,
 };
@@ -59,10 +59,11 @@ impl LoginCheck<'_> {
             return Err(self.unexpected(&answer));
         }
         let headers = answer.headers.get_all(WWW_AUTHENTICATE).into_iter();
-        let challenge = Challenge::from_headers(headers.filter_map(|header| header.to_str().ok()));
+        let challenge =
+            LoginChallenge::from_headers(headers.filter_map(|header| header.to_str().ok()));
         let authorization = match challenge {
-            Some(Challenge::Basic) => self.basic(),
-            Some(Challenge::Bearer { realm, service }) => {
+            Some(LoginChallenge::Basic) => self.basic(),
+            Some(LoginChallenge::Bearer { realm, service }) => {
                 let is_plain = url.starts_with("http://");
                 let token = self.request_token(&realm, service.as_deref(), is_plain).await?;
                 format!("Bearer {token}")

@@ -12,6 +12,6 @@ mod logins;
 mod tests;
 
 #[cfg(any(test, feature = "testing"))]
-pub(crate) use challenge::Challenge;
+pub(crate) use challenge::LoginChallenge;
 pub(crate) use check::{ENGINE_CERTIFICATES, check_login};
 pub(crate) use logins::ClusterLogins;

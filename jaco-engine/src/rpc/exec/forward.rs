@@ -16,7 +16,7 @@ use super::location::{ExecTarget, Location, RemoteNode};
 use crate::rpc::{
     Api, Duplex,
     relay::{MessageSender, pass_on, relayed},
-    stream::{Answers, Gone, Reader, answers},
+    stream::{Answers, Gone, StreamClient, answers},
 };
 
 /// Maximum bytes of one message.
@@ -122,7 +122,7 @@ async fn exchange(
     place: pb::ReplicaPlace,
     connection: Box<dyn Duplex>,
     mut data: BoxStream<'static, Result<Bytes, Status>>,
-    reader: Reader<pb::ForwardOutput>,
+    reader: StreamClient<pb::ForwardOutput>,
 ) -> Result<(), Gone> {
     reader.send(message(Output::Opened(place))).await?;
     let (mut from, mut to) = tokio::io::split(connection);

@@ -40,10 +40,10 @@ use super::{
 const MAX_REPLICAS: usize = 3;
 
 /// Runs commands in containers, copies their files and connects to their ports.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct ExecService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl exec_server::Exec for Service {
+impl exec_server::Exec for ExecService {
     type RunStream = Answers<pb::ExecOutput>;
     type CopyOutStream = Answers<pb::CopyPiece>;
     type ForwardStream = Answers<pb::ForwardOutput>;

@@ -39,10 +39,10 @@ use crate::{
 pub(super) const MAX_MESSAGE_BYTES: usize = 16 << 20;
 
 /// Receives images from clients, lists those of the nodes, and removes unneeded ones.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct ImageService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl images_server::Images for Service {
+impl images_server::Images for ImageService {
     type PruneStream = Answers<pb::PrunedNode>;
 
     async fn missing(
@@ -103,7 +103,7 @@ impl images_server::Images for Service {
     }
 }
 
-impl Service {
+impl ImageService {
     /// Checks that this node accepts an image from the caller.
     fn admit(
         &self,

@@ -16,7 +16,7 @@ use jaco_api::{
 use tokio::time::Instant;
 
 use super::{
-    super::stream::{Gone, Reader},
+    super::stream::{Gone, StreamClient},
     LogSelector, MAX_LINES, ReplicaLogQuery,
     order::sort_by_time,
     outputs::{Item, OutputFailure, Outputs},
@@ -112,7 +112,7 @@ impl LogMerger {
         }
     }
 
-    pub(super) async fn run(mut self, reader: Reader<pb::LogBatch>) -> Result<(), Gone> {
+    pub(super) async fn run(mut self, reader: StreamClient<pb::LogBatch>) -> Result<(), Gone> {
         let mut first = true;
         loop {
             let state = self.watch.newest();

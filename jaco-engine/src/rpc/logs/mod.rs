@@ -25,7 +25,7 @@ use self::{
 use super::{
     Api,
     gate::caller,
-    stream::{Answers, Gone, Reader, answers},
+    stream::{Answers, Gone, StreamClient, answers},
 };
 use crate::{admission, state::State, summary};
 
@@ -65,10 +65,10 @@ pub trait LogSource: Send + Sync {
 }
 
 /// Streams the merged output of containers.
-pub(crate) struct Service(pub(crate) Arc<Api>);
+pub(crate) struct LogService(pub(crate) Arc<Api>);
 
 #[tonic::async_trait]
-impl logs_server::Logs for Service {
+impl logs_server::Logs for LogService {
     type StreamStream = Answers<pb::LogBatch>;
 
     async fn stream(
@@ -118,7 +118,10 @@ impl logs_server::Logs for Service {
 }
 
 /// Sends the last lines of containers that are gone, if there are any.
-async fn send_former(former: pb::LogBatch, reader: &Reader<pb::LogBatch>) -> Result<(), Gone> {
+async fn send_former(
+    former: pb::LogBatch,
+    reader: &StreamClient<pb::LogBatch>,
+) -> Result<(), Gone> {
     if former.lines.is_empty() { Ok(()) } else { reader.send(former).await }
 }
 

@@ -15,7 +15,7 @@ use jaco_api::{
 };
 
 use super::{
-    super::stream::{Gone, Reader},
+    super::stream::{Gone, StreamClient},
     LogSelector, MAX_LINES, ReplicaLogLine, ReplicaLogQuery,
     outputs::{Item, OutputFailure, Outputs},
     position::{Unread, first_read},
@@ -122,7 +122,7 @@ impl OrderedLogs {
         Self { sources, batch: pb::LogBatch::default(), missing: BTreeSet::new() }
     }
 
-    pub(super) async fn run(mut self, reader: Reader<pb::LogBatch>) -> Result<(), Gone> {
+    pub(super) async fn run(mut self, reader: StreamClient<pb::LogBatch>) -> Result<(), Gone> {
         let sources = std::mem::take(&mut self.sources);
         let sending = async {
             let late = self.merge(sources, Some(LINE_TIMEOUT), &reader).await?;
@@ -140,7 +140,7 @@ impl OrderedLogs {
         &mut self,
         mut sources: Vec<ContainerOutput>,
         limit: Option<Duration>,
-        reader: &Reader<pb::LogBatch>,
+        reader: &StreamClient<pb::LogBatch>,
     ) -> Result<Vec<ContainerOutput>, Gone> {
         let mut queue = LineQueue::default();
         let first = join_all(sources.iter_mut().map(|source| source.next_within(limit))).await;
@@ -197,7 +197,7 @@ impl OrderedLogs {
         self.batch.gaps.push(pb::LogGap { replica, node, message });
     }
 
-    async fn flush(&mut self, reader: &Reader<pb::LogBatch>) -> Result<(), Gone> {
+    async fn flush(&mut self, reader: &StreamClient<pb::LogBatch>) -> Result<(), Gone> {
         if self.batch.lines.is_empty() && self.batch.gaps.is_empty() {
             return Ok(());
         }
@@ -248,7 +248,7 @@ mod tests {
             batch: pb::LogBatch::default(),
             missing: BTreeSet::new(),
         };
-        let (reader, mut sent) = Reader::pair();
+        let (reader, mut sent) = StreamClient::pair();
         let late = logs.merge(sources, Some(LINE_TIMEOUT), &reader).await.unwrap();
         assert!(logs.merge(late, None, &reader).await.unwrap().is_empty());
         logs.flush(&reader).await.unwrap();

@@ -19,7 +19,7 @@ use tonic::{Code, Status, transport::Channel};
 
 pub(crate) use peers::JoinedPeers;
 pub(super) use pipe::{MessageSender, pass_back, pass_on};
-pub(crate) use service::Relay;
+pub(crate) use service::RelayService;
 
 /// Provides connections to other members.
 pub trait Peers: Send + Sync {

@@ -11,7 +11,7 @@ use tonic::{Response, Status, Streaming};
 use super::{
     super::{
         Api,
-        stream::{Answers, Gone, Reader, answers},
+        stream::{Answers, Gone, StreamClient, answers},
     },
     relayed,
 };
@@ -72,7 +72,7 @@ async fn carry<T: Send + 'static>(
     node: NodeName,
     filling: impl Future<Output = Result<(), Gone>> + Send,
     mut outputs: Streaming<T>,
-    reader: Reader<T>,
+    reader: StreamClient<T>,
 ) -> Result<(), Gone> {
     let mut filling = std::pin::pin!(filling);
     let mut filled = false;

@@ -28,15 +28,15 @@ use crate::{
 
 /// The service of one node for other members.
 #[derive(Clone)]
-pub(crate) struct Relay(pub(crate) Arc<Api>);
+pub(crate) struct RelayService(pub(crate) Arc<Api>);
 
 /// A container of this node on which a member may act.
-struct Admitted {
+struct AdmittedContainer {
     replica: ReplicaId,
     container: String,
 }
 
-impl Relay {
+impl RelayService {
     /// Refuses callers that are not present members.
     fn member<T>(&self, request: &Request<T>) -> Result<Arc<Membership>, ApiError> {
         let denied = |why: &str| ApiError::new(ErrorCode::PermissionDenied, why);
@@ -60,14 +60,14 @@ impl Relay {
         membership: &Membership,
         what: &'static str,
         header: Option<pb::RelayHeader>,
-    ) -> Result<Admitted, ApiError> {
+    ) -> Result<AdmittedContainer, ApiError> {
         let header = header.unwrap_or_default();
         let identity: Identity = parse("identity", &header.identity)?;
         let asked: NodeName = parse("node", &header.node)?;
         let replica: ReplicaId = parse("replica", &header.replica)?;
         self.0.containers.check(membership.cluster, &replica, &header.container).await?;
         tracing::info!(%identity, uid = header.uid, %asked, %replica, what, "call of another node");
-        Ok(Admitted { replica, container: header.container })
+        Ok(AdmittedContainer { replica, container: header.container })
     }
 }
 
@@ -76,7 +76,7 @@ fn no_start() -> ApiError {
 }
 
 #[tonic::async_trait]
-impl relay_server::Relay for Relay {
+impl relay_server::Relay for RelayService {
     type RunStream = Answers<pb::ExecOutput>;
     type CopyOutStream = Answers<pb::CopyPiece>;
     type ForwardStream = Answers<pb::ForwardOutput>;
@@ -98,7 +98,8 @@ impl relay_server::Relay for Relay {
         };
         let command = start.command.unwrap_or_default();
         let command = ExecCommand::try_from(command).map_err(ApiError::from)?;
-        let Admitted { replica, container } = self.admit(&membership, "run", start.header).await?;
+        let AdmittedContainer { replica, container } =
+            self.admit(&membership, "run", start.header).await?;
         let typed = messages.map(|message| match message.ok()?.message? {
             relay_run::Message::Input(input) => Some(input),
             relay_run::Message::Start(_) => None,
@@ -163,7 +164,7 @@ impl relay_server::Relay for Relay {
             return Err(no_start().into());
         };
         let port = port(start.port)?;
-        let Admitted { replica, container } =
+        let AdmittedContainer { replica, container } =
             self.admit(&membership, "forward", start.header).await?;
         let connection = connect(&self.0, &replica, &container, port).await?;
         let data: BoxStream<'static, Result<_, Status>> = messages

@@ -9,7 +9,7 @@ use crate::{
     assignment::depend,
     command::Action,
     scheduler::{
-        filter::explain, input::Outgoing, pass::Pass, restart::is_reachable,
+        filter::explain, input::OutgoingReplica, pass::Pass, restart::is_reachable,
         rollout::preparation_failed, scale_down::scale_down_order,
     },
 };
@@ -78,7 +78,7 @@ impl<'a> Steps<'_, 'a> {
     /// replica.
     pub(super) fn replace_in_place(&mut self, pass: &mut Pass<'a>) {
         let service = self.service;
-        let (together, alone): (Vec<&Outgoing<'_>>, Vec<_>) = service
+        let (together, alone): (Vec<&OutgoingReplica<'_>>, Vec<_>) = service
             .outgoing
             .iter()
             .partition(|o| self.follows(o.replica) || self.is_replaced_with_main(pass, o.replica));
@@ -145,7 +145,7 @@ impl<'a> Steps<'_, 'a> {
     }
 
     /// Decides the next step for a replica with old content.
-    fn next_step(&mut self, pass: &mut Pass<'a>, outgoing: &Outgoing<'_>) -> NextStep {
+    fn next_step(&mut self, pass: &mut Pass<'a>, outgoing: &OutgoingReplica<'_>) -> NextStep {
         let (replica, planned) = (outgoing.replica, self.service.planned);
         let lacks_volume = pass.lacks_volume(replica);
         // The replica that is created next needs room on a node, too. Replicas that operators give

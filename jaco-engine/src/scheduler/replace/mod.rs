@@ -19,7 +19,7 @@ use jaco_api::model::{
 use self::sidecar::ChangedMainReplicas;
 use super::{
     addresses::AddressCheck,
-    input::{Outgoing, ServiceInput, active_rollout},
+    input::{OutgoingReplica, ServiceInput, active_rollout},
     lost,
     pass::Pass,
     place::CandidateNodes,
@@ -289,7 +289,7 @@ impl<'a> Steps<'_, 'a> {
         let service = self.service;
         if service.replaces_in_place() {
             let stays = |r: &&Replica| !self.is_removed(r);
-            let moves = |o: &Outgoing<'_>| o.moves && !self.is_removed(o.replica);
+            let moves = |o: &OutgoingReplica<'_>| o.moves && !self.is_removed(o.replica);
             count(service.present().filter(stays).count()) < self.desired
                 || service.outgoing.iter().any(moves)
         } else {

@@ -6,7 +6,7 @@ use jaco_api::model::{NodeId, Replica};
 
 use super::{Steps, awaits_reports, count};
 use crate::scheduler::{
-    input::Outgoing, pass::Pass, restart::is_reachable, scale_down::scale_down_order,
+    input::OutgoingReplica, pass::Pass, restart::is_reachable, scale_down::scale_down_order,
 };
 
 impl<'a> Steps<'_, 'a> {
@@ -113,7 +113,8 @@ impl<'a> Steps<'_, 'a> {
     /// moves is not updated, and the rollout may end before it has moved.
     fn keeps_outdated(&self, current: u32) -> bool {
         let outgoing = &self.service.outgoing;
-        let count_outdated = |all: &[Outgoing<'_>]| all.iter().filter(|o| o.outdated).count();
+        let count_outdated =
+            |all: &[OutgoingReplica<'_>]| all.iter().filter(|o| o.outdated).count();
         // Mostly, no replica moves. Then those that wait for a successor have old content.
         outgoing.iter().all(|o| o.outdated)
             || count_outdated(&self.find_replaced(current)) < count_outdated(outgoing)
@@ -130,7 +131,7 @@ impl<'a> Steps<'_, 'a> {
     /// Returns the old replicas that are not needed any more when there are `current` replicas with
     /// the current content. Those that do not serve go when there is a replacement. Those that
     /// serve, or may serve when their node is back, go when enough others run.
-    fn find_replaced(&self, current: u32) -> Vec<Outgoing<'a>> {
+    fn find_replaced(&self, current: u32) -> Vec<OutgoingReplica<'a>> {
         let service = self.service;
         let mut excess = (current + count(service.outgoing.len())).saturating_sub(self.desired);
         let serving = count(service.outgoing.iter().filter(|o| service.serves(o.replica)).count());
@@ -138,8 +139,9 @@ impl<'a> Steps<'_, 'a> {
         let enough = settled + serving >= self.desired;
         let mut spare = (settled + serving).saturating_sub(self.desired);
         let mut candidates = service.outgoing.clone();
-        let replicas_on_node =
-            |o: &Outgoing<'_>| service.present().filter(|r| r.node == o.replica.node).count();
+        let replicas_on_node = |o: &OutgoingReplica<'_>| {
+            service.present().filter(|r| r.node == o.replica.node).count()
+        };
         candidates.sort_by_key(|o| {
             (
                 service.serves(o.replica),

@@ -39,18 +39,18 @@ pub(super) struct DiskContents {
 }
 
 pub(super) struct Write {
-    pub(super) change: Change,
+    pub(super) change: DiskChange,
     pub(super) done: Option<Completion>,
 }
 
-pub(super) enum Change {
+pub(super) enum DiskChange {
     Append(Vec<Record>),
     Truncate(u64),
     Purge(u64, Bytes),
     Set(Cell, Bytes),
 }
 
-impl Change {
+impl DiskChange {
     fn apply(self, to: &MemoryStorage) {
         match self {
             Self::Append(records) => to.append(records, Box::new(|_| ())),
@@ -79,7 +79,7 @@ impl DiskContents {
     /// Applies a write. Returns a completion that must be called at once, if there is one.
     pub(super) fn write(
         &mut self,
-        change: Change,
+        change: DiskChange,
         done: Option<Completion>,
     ) -> Option<(Completion, Result<(), Arc<StorageError>>)> {
         if self.broken {
@@ -89,7 +89,7 @@ impl DiskContents {
             return done.map(|done| (done, Err(error)));
         }
         match &change {
-            Change::Append(records) => {
+            DiskChange::Append(records) => {
                 let (first, next) = (records.first().map(|r| r.index), self.written.extent().end);
                 if !self.written.extent().is_empty() && first.is_some_and(|first| first != next) {
                     let found = first.unwrap_or_default();
@@ -98,9 +98,9 @@ impl DiskContents {
                 }
                 self.archive.extend(records.iter().map(|r| (r.index, r.bytes.clone())));
             }
-            Change::Truncate(from) => drop(self.archive.split_off(from)),
-            Change::Purge(through, mark) => self.drop_replaced_entries(*through, mark),
-            Change::Set(..) => {}
+            DiskChange::Truncate(from) => drop(self.archive.split_off(from)),
+            DiskChange::Purge(through, mark) => self.drop_replaced_entries(*through, mark),
+            DiskChange::Set(..) => {}
         }
         change.copy().apply(&self.written);
         let (completions, done) = if self.lies { (done, None) } else { (None, done) };
@@ -135,9 +135,9 @@ impl DiskContents {
         let kept = self.rng.random_range(0..=self.queue.len());
         let settled = self.settle(kept).into_iter();
         let mut completions: Completions = settled.map(|(done, _)| closed(done)).collect();
-        if let Some(Write { change: Change::Append(records), .. }) = self.queue.front() {
+        if let Some(Write { change: DiskChange::Append(records), .. }) = self.queue.front() {
             let torn = self.rng.random_range(0..=records.len());
-            Change::Append(records[..torn].to_vec()).apply(&self.durable);
+            DiskChange::Append(records[..torn].to_vec()).apply(&self.durable);
         }
         completions.extend(self.queue.drain(..).filter_map(|write| write.done).map(closed));
         self.flushing = false;
@@ -147,7 +147,7 @@ impl DiskContents {
     }
 }
 
-impl Change {
+impl DiskChange {
     fn copy(&self) -> Self {
         match self {
             Self::Append(records) => Self::Append(records.clone()),

@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use tokio::time::Instant;
 
-use super::response::Refusal;
+use super::response::ProxyRefusal;
 use crate::{
     proxy::downstream::client_limits::mask_client_address,
     route::{Credential, IngressRouteOptions, RateLimit},
@@ -65,17 +65,17 @@ impl AccessControl {
             && self.rate == options.rate_limit
     }
 
-    pub(crate) fn check(&self, client: IpAddr, headers: &HeaderMap) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, client: IpAddr, headers: &HeaderMap) -> Result<(), ProxyRefusal> {
         let within = |blocks: &[ipnet::IpNet]| blocks.iter().any(|block| block.contains(&client));
         if within(&self.deny) || !(self.allow.is_empty() || within(&self.allow)) {
-            return Err(Refusal::NotAllowed);
+            return Err(ProxyRefusal::NotAllowed);
         }
         // The rate is checked before the password, so that it also limits password guessing.
         if !self.rate.is_none_or(|rate| self.take_token(rate, client)) {
-            return Err(Refusal::TooMany);
+            return Err(ProxyRefusal::TooMany);
         }
         if self.digests.as_ref().is_some_and(|known| !is_authorized(known, headers)) {
-            return Err(Refusal::Unauthorized);
+            return Err(ProxyRefusal::Unauthorized);
         }
         Ok(())
     }
@@ -156,8 +156,8 @@ mod tests {
         });
         let ask = |client| access.check(client, &HeaderMap::new());
         assert_eq!(ask(at(1)), Ok(()));
-        assert_eq!(ask(at(7)), Err(Refusal::NotAllowed));
-        assert_eq!(ask([11, 0, 0, 1].into()), Err(Refusal::NotAllowed));
+        assert_eq!(ask(at(7)), Err(ProxyRefusal::NotAllowed));
+        assert_eq!(ask([11, 0, 0, 1].into()), Err(ProxyRefusal::NotAllowed));
     }
 
     #[test]
@@ -175,9 +175,9 @@ mod tests {
         };
         assert_eq!(ask("ann:s3:cret"), Ok(()));
         for wrong in ["ann:", "ann:s3", "bob:s3:cret", ""] {
-            assert_eq!(ask(wrong), Err(Refusal::Unauthorized), "{wrong}");
+            assert_eq!(ask(wrong), Err(ProxyRefusal::Unauthorized), "{wrong}");
         }
-        assert_eq!(access.check(at(1), &HeaderMap::new()), Err(Refusal::Unauthorized));
+        assert_eq!(access.check(at(1), &HeaderMap::new()), Err(ProxyRefusal::Unauthorized));
         assert!(!format!("{access:?}").contains("s3"));
     }
 }

@@ -8,7 +8,7 @@ use std::{
 use http::{HeaderValue, Version, header, request::Parts};
 use jaco_api::sync::LockExt as _;
 
-use super::response::Refusal;
+use super::response::ProxyRefusal;
 use crate::route::host_of;
 
 /// The authority of a request.
@@ -35,7 +35,7 @@ impl AuthorityCache {
         &self,
         request: &Parts,
         local: SocketAddr,
-    ) -> Result<Arc<RequestAuthority>, Refusal> {
+    ) -> Result<Arc<RequestAuthority>, ProxyRefusal> {
         let address;
         let raw = match find_authority(request)? {
             Some(raw) => raw,
@@ -54,7 +54,7 @@ impl AuthorityCache {
     }
 }
 
-pub(crate) const INVALID_HOST: Refusal = Refusal::BadRequest("invalid host");
+pub(crate) const INVALID_HOST: ProxyRefusal = ProxyRefusal::BadRequest("invalid host");
 
 impl RequestAuthority {
     fn parse(raw: &[u8]) -> Option<Self> {
@@ -70,22 +70,22 @@ impl RequestAuthority {
 
 /// Returns the only authority of a request. Two different ones could be used to poison a cache in front of this node.
 /// Returns `None` if there is none, which HTTP/1.0 allows. Some health checks make use of it.
-fn find_authority(request: &Parts) -> Result<Option<&[u8]>, Refusal> {
+fn find_authority(request: &Parts) -> Result<Option<&[u8]>, ProxyRefusal> {
     let mut lines = request.headers.get_all(header::HOST).iter();
     let (host, second) = (lines.next().map(HeaderValue::as_bytes), lines.next());
     if second.is_some() {
-        return Err(Refusal::BadRequest("duplicate Host header"));
+        return Err(ProxyRefusal::BadRequest("duplicate Host header"));
     }
     let target = request.uri.authority().map(|target| target.as_str().as_bytes());
     match (target, host) {
         (Some(target), Some(host)) if host.eq_ignore_ascii_case(target) => Ok(Some(host)),
         // In HTTP/1.1 an absolute target takes precedence over the `Host` header; in HTTP/2 the two must agree.
         (Some(_), Some(_)) if request.version == Version::HTTP_2 => {
-            Err(Refusal::BadRequest("the Host header differs from :authority"))
+            Err(ProxyRefusal::BadRequest("the Host header differs from :authority"))
         }
         (Some(one), _) | (None, Some(one)) => Ok(Some(one)),
         (None, None) if request.version == Version::HTTP_10 => Ok(None),
-        (None, None) => Err(Refusal::BadRequest("missing Host header")),
+        (None, None) => Err(ProxyRefusal::BadRequest("missing Host header")),
     }
 }
 
@@ -119,15 +119,15 @@ mod tests {
                     "http://b.test/",
                     &["a.test"],
                     new,
-                    Err(Refusal::BadRequest("the Host header differs from :authority")),
+                    Err(ProxyRefusal::BadRequest("the Host header differs from :authority")),
                 ),
                 (
                     "/",
                     &["a.test", "a.test"],
                     old,
-                    Err(Refusal::BadRequest("duplicate Host header")),
+                    Err(ProxyRefusal::BadRequest("duplicate Host header")),
                 ),
-                ("/", &[], old, Err(Refusal::BadRequest("missing Host header"))),
+                ("/", &[], old, Err(ProxyRefusal::BadRequest("missing Host header"))),
                 ("/", &[], Version::HTTP_10, Ok("10.0.0.1")),
                 ("/", &["a b"], old, Err(INVALID_HOST)),
                 ("/", &["\u{e9}.test"], old, Err(INVALID_HOST)),

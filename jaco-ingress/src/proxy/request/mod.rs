@@ -26,8 +26,8 @@ use self::{
     authority::{INVALID_HOST, RequestAuthority},
     body::RequestBody,
     forwarded::{ClientInfo, ForwardingContext, ForwardingHeaders},
-    response::{Refusal, RequestRecord, ResponseBody, redirect, text_response},
-    upgrade::Upgrade,
+    response::{ProxyRefusal, RequestRecord, ResponseBody, redirect, text_response},
+    upgrade::ProtocolUpgrade,
 };
 use super::{
     HTTPS_PORT,
@@ -91,7 +91,7 @@ pub(super) async fn handle_request(
                 }
                 Err(refusal) => Err(refusal),
             };
-            let mut response = result.unwrap_or_else(Refusal::response);
+            let mut response = result.unwrap_or_else(ProxyRefusal::response);
             record.status = response.status();
             response.body_mut().attach_record(record);
             response
@@ -121,10 +121,10 @@ fn match_request(
     server: &HttpServer,
     peer: &ConnectedPeer,
     request: &Parts,
-) -> Result<MatchedRequest, Refusal> {
+) -> Result<MatchedRequest, ProxyRefusal> {
     let authority = peer.authority.resolve(request, peer.local_address)?;
     if matches!(request.method, Method::CONNECT | Method::TRACE) {
-        return Err(Refusal::Method);
+        return Err(ProxyRefusal::Method);
     }
     let path = match request.uri.path() {
         "*" => "/",
@@ -133,10 +133,10 @@ fn match_request(
     let path = normal(path);
     let live = server.shared.live.load();
     if let Some(token) = path.strip_prefix(CHALLENGE_PREFIX) {
-        let challenge = live.config.challenges.get(token).ok_or(Refusal::NoChallenge)?;
+        let challenge = live.config.challenges.get(token).ok_or(ProxyRefusal::NoChallenge)?;
         return Ok(MatchedRequest::Challenge(Box::new(challenge_response(challenge))));
     }
-    let route = live.table.find(&authority.host, &path).ok_or(Refusal::NoRoute)?;
+    let route = live.table.find(&authority.host, &path).ok_or(ProxyRefusal::NoRoute)?;
     Ok(MatchedRequest::Route(Arc::clone(route), authority))
 }
 
@@ -169,7 +169,7 @@ impl RequestContext<'_> {
         route: &LiveRoute,
         body: Incoming,
         record: &mut RequestRecord,
-    ) -> Result<RequestPlan, Refusal> {
+    ) -> Result<RequestPlan, ProxyRefusal> {
         let options = &*route.options;
         let head = &mut record.request;
         if !self.client.secure && route.requires_https {
@@ -189,14 +189,14 @@ impl RequestContext<'_> {
             return Ok(RequestPlan::Respond(Box::new(response)));
         }
         if options.max_body.is_some_and(|most| body.size_hint().lower() > most) {
-            return Err(Refusal::TooLarge);
+            return Err(ProxyRefusal::TooLarge);
         }
         let on_upgrade = head.extensions.remove::<OnUpgrade>();
         let upgrade = (head.version == Version::HTTP_11)
             .then(|| headers::requested_upgrade(&head.headers).zip(on_upgrade))
             .flatten()
             .map(|(protocol, on_upgrade)| {
-                Box::new(Upgrade { protocol, on_upgrade, peer: Arc::clone(self.peer) })
+                Box::new(ProtocolUpgrade { protocol, on_upgrade, peer: Arc::clone(self.peer) })
             });
         let gzip = options.compress && compress::accepts_gzip(&head.headers);
         let target = self.rewrite(route, record, upgrade.as_deref())?;
@@ -237,8 +237,8 @@ impl RequestContext<'_> {
         &self,
         route: &LiveRoute,
         record: &mut RequestRecord,
-        upgrade: Option<&Upgrade>,
-    ) -> Result<Option<Uri>, Refusal> {
+        upgrade: Option<&ProtocolUpgrade>,
+    ) -> Result<Option<Uri>, ProxyRefusal> {
         let options = &*route.options;
         let RequestRecord { request, authority, forwarding_headers, .. } = record;
         let strips = options.strip_path && !route.prefix.is_empty();
@@ -284,7 +284,10 @@ impl RequestContext<'_> {
 }
 
 /// Returns the protocol that is used with the replica.
-fn upstream_protocol(options: &IngressRouteOptions, upgrade: Option<&Upgrade>) -> UpstreamProtocol {
+fn upstream_protocol(
+    options: &IngressRouteOptions,
+    upgrade: Option<&ProtocolUpgrade>,
+) -> UpstreamProtocol {
     match upgrade {
         Some(_) => UpstreamProtocol::Http1,
         None => options.protocol,
@@ -308,7 +311,7 @@ fn rewrite_target(
     authority: &RequestAuthority,
     strip: Option<&str>,
     http2: bool,
-) -> Result<Option<Uri>, Refusal> {
+) -> Result<Option<Uri>, ProxyRefusal> {
     let path = match (uri.path_and_query(), strip) {
         (Some(path), Some(prefix)) => strip_route_prefix(path, prefix)?,
         _ if !http2 => return Ok(None),
@@ -324,7 +327,7 @@ fn rewrite_target(
         Some(uri::Authority::try_from(authority.raw.as_bytes()).map_err(|_| INVALID_HOST)?);
     parts.path_and_query = Some(path);
     let target = Uri::from_parts(parts);
-    target.map(Some).map_err(|_| Refusal::BadRequest("invalid path"))
+    target.map(Some).map_err(|_| ProxyRefusal::BadRequest("invalid path"))
 }
 
 /// Turns the response of a replica into the response for the client.
@@ -358,11 +361,11 @@ fn finish_response(
     response
 }
 
-fn strip_route_prefix(path: &PathAndQuery, prefix: &str) -> Result<PathAndQuery, Refusal> {
+fn strip_route_prefix(path: &PathAndQuery, prefix: &str) -> Result<PathAndQuery, ProxyRefusal> {
     let rest = strip_prefix(path.path(), prefix);
     let text = match path.query() {
         Some(query) => format!("{rest}?{query}"),
         None => rest.into_owned(),
     };
-    text.try_into().map_err(|_| Refusal::BadRequest("invalid path"))
+    text.try_into().map_err(|_| ProxyRefusal::BadRequest("invalid path"))
 }

@@ -253,7 +253,7 @@ impl Body for ResponseBody {
 
 /// The reason for which a request was not forwarded or got no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum ProxyRefusal {
     BadRequest(&'static str),
     NoRoute,
     NoChallenge,
@@ -269,7 +269,7 @@ pub(crate) enum Refusal {
     TimedOut,
 }
 
-impl From<BodyFault> for Refusal {
+impl From<BodyFault> for ProxyRefusal {
     fn from(fault: BodyFault) -> Self {
         match fault {
             BodyFault::TooLarge => Self::TooLarge,
@@ -279,7 +279,7 @@ impl From<BodyFault> for Refusal {
     }
 }
 
-impl Refusal {
+impl ProxyRefusal {
     pub(crate) fn status(self) -> StatusCode {
         match self {
             Self::BadRequest(_) => StatusCode::BAD_REQUEST,
@@ -349,7 +349,7 @@ pub(crate) fn text_response(status: StatusCode, text: &str) -> Response<Response
 /// Creates a redirect.
 pub(crate) fn redirect(status: StatusCode, to: &str) -> Response<ResponseBody> {
     let Ok(location) = HeaderValue::from_str(to) else {
-        return Refusal::BadRequest("this URL cannot be redirected").response();
+        return ProxyRefusal::BadRequest("this URL cannot be redirected").response();
     };
     let mut response = text_response(status, "moved");
     response.headers_mut().insert(header::LOCATION, location);

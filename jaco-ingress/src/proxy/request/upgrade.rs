@@ -9,7 +9,7 @@ use hyper_util::rt::TokioIo;
 
 use super::{
     headers,
-    response::{Refusal, ResponseBody, UpstreamBody},
+    response::{ProxyRefusal, ResponseBody, UpstreamBody},
 };
 use crate::proxy::{
     downstream::{
@@ -21,14 +21,14 @@ use crate::proxy::{
 };
 
 /// An upgrade that a client asked for.
-pub(crate) struct Upgrade {
+pub(crate) struct ProtocolUpgrade {
     pub(crate) protocol: HeaderValue,
     pub(crate) on_upgrade: OnUpgrade,
     /// Counts the tunnel as a connection of its client.
     pub(crate) peer: Arc<ConnectedPeer>,
 }
 
-impl Upgrade {
+impl ProtocolUpgrade {
     /// Returns true if the client offered this protocol.
     fn offers(&self, agreed: &HeaderValue) -> bool {
         let offered = self.protocol.to_str().unwrap_or("").split(',').map(str::trim);
@@ -44,22 +44,22 @@ pub(crate) fn switch_protocols(
     server: &Arc<HttpServer>,
     response: Response<UpstreamBody>,
     in_flight: InFlight,
-    upgrade: Upgrade,
-) -> Result<Response<ResponseBody>, Refusal> {
-    let agreed = response.headers().get(header::UPGRADE).cloned().ok_or(Refusal::Broken)?;
+    upgrade: ProtocolUpgrade,
+) -> Result<Response<ResponseBody>, ProxyRefusal> {
+    let agreed = response.headers().get(header::UPGRADE).cloned().ok_or(ProxyRefusal::Broken)?;
     if !upgrade.offers(&agreed) {
-        return Err(Refusal::Broken);
+        return Err(ProxyRefusal::Broken);
     }
     let (parts, body) = response.into_parts();
     // Only HTTP/1.1 requests can ask for an upgrade.
-    let UpstreamBody::Http1(body) = body else { return Err(Refusal::Broken) };
-    let (stream, buffer) = body.into_parts().ok_or(Refusal::Broken)?;
+    let UpstreamBody::Http1(body) = body else { return Err(ProxyRefusal::Broken) };
+    let (stream, buffer) = body.into_parts().ok_or(ProxyRefusal::Broken)?;
     let upstream = PrefixedStream::with_buffer(buffer, stream);
     let idle = server.shared.limits.tunnel_idle;
     let stop = server.tunnels.stop.clone();
     let is_websocket = agreed.as_bytes().eq_ignore_ascii_case(b"websocket");
     server.tunnels.tasks.spawn(async move {
-        let Upgrade { on_upgrade, peer, .. } = upgrade;
+        let ProtocolUpgrade { on_upgrade, peer, .. } = upgrade;
         let _guards = (TunnelGuard::new(in_flight), peer);
         let client = tokio::select! {
             client = on_upgrade => client,

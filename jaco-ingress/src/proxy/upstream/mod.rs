@@ -33,8 +33,8 @@ use super::{
     request::{
         body::{RequestBody, UploadProgress},
         headers,
-        response::{Exchange, Refusal, RequestRecord, ResponseBody, UpstreamBody},
-        upgrade::{self, Upgrade},
+        response::{Exchange, ProxyRefusal, RequestRecord, ResponseBody, UpstreamBody},
+        upgrade::{self, ProtocolUpgrade},
     },
 };
 use crate::route::{Sticky, UpstreamProtocol};
@@ -53,7 +53,7 @@ pub(super) struct Outbound {
     /// True if the request can be sent twice without harm.
     pub(super) repeatable: bool,
     pub(super) progress: Option<Arc<UploadProgress>>,
-    pub(super) upgrade: Option<Box<Upgrade>>,
+    pub(super) upgrade: Option<Box<ProtocolUpgrade>>,
     pub(super) protocol: UpstreamProtocol,
     pub(super) response_timeout: Duration,
     pub(super) timers: TimerPool,
@@ -63,7 +63,7 @@ pub(super) struct Outbound {
 struct FailedAttempt {
     /// True if the request can be sent to another replica.
     retryable: bool,
-    refusal: Refusal,
+    refusal: ProxyRefusal,
 }
 
 /// Sends the request to a replica of the route and returns its response.
@@ -72,14 +72,14 @@ pub(super) async fn forward(
     route: &LiveRoute,
     outbound: &mut Outbound,
     record: &mut RequestRecord,
-) -> Result<Response<ResponseBody>, Refusal> {
+) -> Result<Response<ResponseBody>, ProxyRefusal> {
     if route.replicas.is_empty() {
-        return Err(Refusal::NoReplica);
+        return Err(ProxyRefusal::NoReplica);
     }
     let cookie_tag =
         route.sticky_cookie().and_then(|name| find_cookie(&record.request.headers, name));
     let mut tried: Vec<SocketAddr> = Vec::new();
-    let mut refusal = Refusal::NoReplica;
+    let mut refusal = ProxyRefusal::NoReplica;
     let mut pending_tag = cookie_tag.clone();
     while tried.len() < MAX_REPLICAS {
         let sticky_replica = pending_tag.take().and_then(|tag| {
@@ -144,7 +144,7 @@ async fn send_to_replica(
                     reason,
                     "cannot connect to the replica"
                 );
-                return Err(FailedAttempt { retryable: true, refusal: Refusal::Unreachable });
+                return Err(FailedAttempt { retryable: true, refusal: ProxyRefusal::Unreachable });
             }
         };
         let mut failed = match send(server, connection, outbound, record).await {
@@ -161,14 +161,14 @@ async fn send_to_replica(
         if let Some(fault) = outbound.progress.as_ref().and_then(|progress| progress.fault()) {
             return Err(FailedAttempt { retryable: false, refusal: fault.into() });
         }
-        failed.retryable |= outbound.repeatable && failed.refusal != Refusal::TimedOut;
+        failed.retryable |= outbound.repeatable && failed.refusal != ProxyRefusal::TimedOut;
         // A replica may close an idle connection at any time. That is not a failure of the replica.
         if !(failed.retryable && reused && stale < MAX_STALE_RETRIES) {
             route.counters.upstream_errors.fetch_add(1, Relaxed);
             return Err(failed);
         }
     }
-    Err(FailedAttempt { retryable: false, refusal: Refusal::Broken })
+    Err(FailedAttempt { retryable: false, refusal: ProxyRefusal::Broken })
 }
 
 /// Sends the rest of the request body after the response has started.
@@ -238,7 +238,7 @@ async fn send_http2(
 
 fn fail_exchange(retryable: bool, reason: &(dyn std::error::Error + 'static)) -> FailedAttempt {
     tracing::debug!(reason, retryable, "request to the replica failed");
-    FailedAttempt { retryable, refusal: Refusal::Broken }
+    FailedAttempt { retryable, refusal: ProxyRefusal::Broken }
 }
 
 /// Waits for a response. Fails if it does not arrive within `response_timeout` after the last part of the request was
@@ -258,7 +258,7 @@ async fn await_response<T>(
         match progress {
             Some(progress) if progress.awaits_client() => last = Instant::now(),
             Some(progress) if progress.last_activity() > last => last = progress.last_activity(),
-            _ => return Err(FailedAttempt { retryable: false, refusal: Refusal::TimedOut }),
+            _ => return Err(FailedAttempt { retryable: false, refusal: ProxyRefusal::TimedOut }),
         }
     }
 }
@@ -269,10 +269,10 @@ fn accept_response(
     response: Response<UpstreamBody>,
     upload: UploadTask,
     in_flight: InFlight,
-    upgrade: Option<Box<Upgrade>>,
-) -> Result<Response<ResponseBody>, Refusal> {
+    upgrade: Option<Box<ProtocolUpgrade>>,
+) -> Result<Response<ResponseBody>, ProxyRefusal> {
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
-        let upgrade = upgrade.ok_or(Refusal::Broken)?;
+        let upgrade = upgrade.ok_or(ProxyRefusal::Broken)?;
         return upgrade::switch_protocols(server, response, in_flight, *upgrade);
     }
     let mut response =

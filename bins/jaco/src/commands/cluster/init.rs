@@ -19,7 +19,7 @@ pub struct InitArgs {
 }
 
 #[derive(Serialize)]
-struct Created<'a> {
+struct InitReport<'a> {
     #[serde(flatten)]
     cluster: &'a Initialized,
     /// Absent if the cluster has none.
@@ -36,7 +36,7 @@ pub async fn run(args: &InitArgs, client: &Client, out: &mut Output) -> Result<(
     // The cluster exists, so a problem with the key must not hide the operator token.
     let created = recovery_key::create(client).await;
     let key = created.as_ref().ok().map(|key| key.secret.as_str());
-    out.result(&Created { cluster: &made, recovery_key: key }, |out| {
+    out.result(&InitReport { cluster: &made, recovery_key: key }, |out| {
         out.line(&format!("Cluster:        {}", made.cluster_id))?;
         out.line(&format!("Node:           {}", made.node))?;
         out.line(&format!("API:            {}", made.api_addr))?;

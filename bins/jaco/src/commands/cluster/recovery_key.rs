@@ -27,7 +27,7 @@ pub(super) struct NewKey {
 }
 
 #[derive(Serialize)]
-struct Created<'a> {
+struct RecoveryKeyReport<'a> {
     recovery_key: &'a str,
 }
 
@@ -62,7 +62,7 @@ fn may_be_set(error: &jaco_client::Error) -> bool {
 /// As [`create`], and the reason why the cluster has not confirmed the key.
 pub(super) async fn replace(client: &Client, out: &mut Output) -> Result<(), Error> {
     let NewKey { secret, unconfirmed } = create(client).await?;
-    out.result(&Created { recovery_key: &secret }, |out| out.line(&secret))?;
+    out.result(&RecoveryKeyReport { recovery_key: &secret }, |out| out.line(&secret))?;
     out.flush()?;
     if let Some(error) = unconfirmed {
         out.warn(UNCONFIRMED);

@@ -16,7 +16,7 @@ pub struct TransferArgs {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct LeaderReport {
     leader: NodeName,
 }
 
@@ -26,6 +26,6 @@ struct Report {
 /// `unknown_node`; `conflict` when the node is not a voter; `no_leader` when it did not become the leader.
 pub async fn run(args: &TransferArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let leader = client.transfer_leader(args.node.as_ref()).await?;
-    let report = Report { leader };
+    let report = LeaderReport { leader };
     out.result(&report, |out| out.line(&format!("{} is the leader", report.leader)))
 }

@@ -5,7 +5,7 @@ use jaco_api::model::{ImageName, NodeName, StoredImage};
 use jaco_client::{Client, PushedImage};
 
 use crate::{
-    archive::chunks::Progress,
+    archive::chunks::CopyProgress,
     docker,
     error::Error,
     output::{Output, style::bytes},
@@ -49,7 +49,7 @@ pub(crate) async fn send(
     client: &Client,
     out: &Output,
 ) -> Result<PushedImage, Error> {
-    let progress = Progress::new(out);
+    let progress = CopyProgress::new(out);
     let (bar, id, platform) = (progress.counter(), image.id.clone(), platform.map(str::to_owned));
     let open = move || docker::save(&id, platform.as_deref());
     let pushed = client.push_image(name, image, open, move |bytes| bar.inc(bytes)).await?;

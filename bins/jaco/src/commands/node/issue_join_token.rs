@@ -20,7 +20,7 @@ pub struct IssueArgs {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct JoinTokenReport<'a> {
     #[serde(flatten)]
     issued: &'a JoinToken,
     command: &'a str,
@@ -35,7 +35,7 @@ pub async fn run(args: &IssueArgs, client: &Client, out: &mut Output) -> Result<
     // Minimal systems have only root and no `sudo`.
     let sudo = if out.is_root { "" } else { "sudo " };
     let command = format!("{sudo}jaco node join --peer {} --token {}", issued.peer, issued.token);
-    out.result(&Report { issued: &issued, command: &command }, |out| {
+    out.result(&JoinTokenReport { issued: &issued, command: &command }, |out| {
         out.line(&command)?;
         if args.show_ca { out.text(&issued.ca_pem) } else { Ok(()) }
     })?;

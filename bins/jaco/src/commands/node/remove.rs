@@ -31,7 +31,7 @@ pub struct RemoveArgs {
 }
 
 #[derive(Serialize)]
-struct Report<'a> {
+struct NodeRemovalReport<'a> {
     node: &'a NodeName,
     removing: bool,
 }
@@ -42,7 +42,7 @@ struct Report<'a> {
 /// `unknown_node`, `drain_blocked`, or when the node was not removed in time.
 pub async fn run(args: &RemoveArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     client.remove_node(&args.node, args.force).await?;
-    out.result(&Report { node: &args.node, removing: true }, |out| {
+    out.result(&NodeRemovalReport { node: &args.node, removing: true }, |out| {
         out.line(&format!("{} is being removed", args.node))
     })?;
     out.flush()?;

@@ -20,12 +20,12 @@ use tokio::sync::Notify;
 use crate::upgrade::{
     UpgradeError,
     disk::write_program,
-    host::{Host, RunningDaemon, TimeLimits, UpgradeStage},
+    host::{RunningDaemon, TimeLimits, UpgradeStage, UpgradedHost},
     install::{Installation, PROGRAMS},
     outcome::UpgradeFailure,
     program::DaemonCommand,
-    run::{Upgrade, UpgradeOptions},
-    state::{RecordFile, UpgradeState},
+    run::{HostUpgrade, HostUpgradeOptions},
+    state::{StoredUpgradeRecord, UpgradeState},
 };
 
 pub(super) const OLD: &str = "0.1.0";
@@ -144,7 +144,7 @@ impl FakeHost {
     }
 }
 
-impl Host for FakeHost {
+impl UpgradedHost for FakeHost {
     async fn daemon(&self) -> Result<RunningDaemon, String> {
         self.daemon.lock().unwrap().clone().ok_or_else(|| "nobody listens".to_owned())
     }
@@ -246,8 +246,8 @@ impl TestHost {
         self.dir.path().join(name)
     }
 
-    pub(super) fn options(&self) -> UpgradeOptions {
-        UpgradeOptions {
+    pub(super) fn options(&self) -> HostUpgradeOptions {
+        HostUpgradeOptions {
             source: Some(self.path("jaco.tar.gz").to_str().unwrap().parse().unwrap()),
             check: false,
             allow_downgrade: false,
@@ -262,13 +262,13 @@ impl TestHost {
 
     pub(super) async fn upgrade(
         &self,
-        options: UpgradeOptions,
-    ) -> Result<RecordFile, Box<UpgradeFailure>> {
+        options: HostUpgradeOptions,
+    ) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         self.prepare(options).run().await
     }
 
-    fn prepare(&self, options: UpgradeOptions) -> Upgrade<'_, FakeHost> {
-        Upgrade {
+    fn prepare(&self, options: HostUpgradeOptions) -> HostUpgrade<'_, FakeHost> {
+        HostUpgrade {
             host: &self.host,
             installation: self.host.installation.clone(),
             state: self.state(),
@@ -285,7 +285,7 @@ impl TestHost {
     }
 
     /// Kills an upgrade after a number of steps. Returns false if it ends before.
-    pub(super) async fn kill_upgrade(&mut self, options: UpgradeOptions, steps: usize) -> bool {
+    pub(super) async fn kill_upgrade(&mut self, options: HostUpgradeOptions, steps: usize) -> bool {
         self.host.kill_after = Some(self.host.steps.load(Ordering::Relaxed) + steps);
         let was_killed = {
             let upgrade = self.prepare(options);

@@ -7,14 +7,14 @@ use std::{fs, os::unix::fs::symlink, time::Duration};
 use jaco_api::{error::ErrorCode, model::UpgradeOutcome};
 
 use self::fixture::{NEW, OLD, TestHost, Version};
-use super::{UpgradeError, run::UpgradeOptions, state::RecordFile};
+use super::{UpgradeError, run::HostUpgradeOptions, state::StoredUpgradeRecord};
 
-fn back(host: &TestHost) -> UpgradeOptions {
-    UpgradeOptions { source: None, ..host.options() }
+fn back(host: &TestHost) -> HostUpgradeOptions {
+    HostUpgradeOptions { source: None, ..host.options() }
 }
 
 /// Runs an upgrade that must end with the old version. Returns the line about it, and its code.
-async fn refused(host: &TestHost, options: UpgradeOptions) -> (String, Option<ErrorCode>) {
+async fn refused(host: &TestHost, options: HostUpgradeOptions) -> (String, Option<ErrorCode>) {
     let failure = host.upgrade(options).await.unwrap_err();
     assert_eq!(host.installed_version(), OLD);
     assert_eq!(host.host.ready_version().as_deref(), Some(OLD));
@@ -62,7 +62,7 @@ async fn a_way_back_has_time_until_a_daemon_that_hangs_has_ended() {
 async fn a_check_changes_nothing() {
     let host = TestHost::new(Version::old(), Version::new(NEW));
     let before = host.files();
-    let options = UpgradeOptions { check: true, ..host.options() };
+    let options = HostUpgradeOptions { check: true, ..host.options() };
     let record = host.upgrade(options.clone()).await.unwrap();
     assert_eq!(record.upgrade.message, "jaco 0.1.0 runs, and 0.1.1 can replace it");
     host.damage("SHA256SUMS");
@@ -167,7 +167,7 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
     assert_eq!(host.installed_version(), NEW);
 
     let host = TestHost::new(Version::old(), Version::new(NEW));
-    let held = UpgradeOptions { hold: true, user: None, ..host.options() };
+    let held = HostUpgradeOptions { hold: true, user: None, ..host.options() };
     assert!(host.upgrade(held).await.unwrap().held);
     assert_eq!(host.state().held_version().as_deref(), Some(OLD));
     // An upgrade by hand in between does not end the hold of the cluster.
@@ -176,7 +176,7 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
     assert_eq!(host.state().held_version().as_deref(), Some(OLD));
     host.upgrade(back(&host)).await.unwrap();
     host.release(Version::old());
-    let options = UpgradeOptions { allow_downgrade: true, ..host.options() };
+    let options = HostUpgradeOptions { allow_downgrade: true, ..host.options() };
     host.upgrade(options).await.unwrap();
     assert_eq!(
         (host.installed_version(), host.host.ready_version()),
@@ -188,7 +188,7 @@ async fn the_first_version_returns_only_while_the_data_is_held_for_it() {
 #[tokio::test]
 async fn an_interrupted_way_back_leaves_the_node_held() {
     let mut host = TestHost::new(Version::new(OLD), Version::new(NEW));
-    let held = UpgradeOptions { hold: true, user: None, ..host.options() };
+    let held = HostUpgradeOptions { hold: true, user: None, ..host.options() };
     host.upgrade(held).await.unwrap();
     // The second step is the record, which says that the hold will end.
     assert!(host.kill_upgrade(back(&host), 1).await);
@@ -199,7 +199,7 @@ async fn an_interrupted_way_back_leaves_the_node_held() {
 }
 
 /// Checks a host after its upgrade was killed: it runs one version after a reboot, and the command continues.
-async fn continue_after_kill(host: &TestHost, step: usize, reboots: bool) -> RecordFile {
+async fn continue_after_kill(host: &TestHost, step: usize, reboots: bool) -> StoredUpgradeRecord {
     let installed = host.installed_version();
     assert!([OLD, NEW].contains(&installed.as_str()), "{installed} after step {step}");
     if reboots {
@@ -220,7 +220,7 @@ async fn a_request_of_the_cluster_waits_for_another_upgrade() {
     let lock = host.state().lock().unwrap();
     let failure = host.upgrade(host.options()).await.unwrap_err();
     assert!(matches!(failure.cause, UpgradeError::Busy), "{}", failure.cause);
-    let requested = UpgradeOptions { hold: true, user: None, ..host.options() };
+    let requested = HostUpgradeOptions { hold: true, user: None, ..host.options() };
     let (record, ()) = tokio::join!(host.upgrade(requested), async { drop(lock) });
     assert_eq!(record.unwrap().upgrade.outcome, UpgradeOutcome::Succeeded);
 }

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::{
-    ledger::{Ledger, Place},
-    record::{self, Content, SEGMENT_HEADER_BYTES, SegmentHeader},
+    ledger::{Ledger, RecordLocation},
+    record::{self, RecordContent, SEGMENT_HEADER_BYTES, SegmentHeader},
     scan::{Damage, scan},
     snapshot,
 };
@@ -38,10 +38,14 @@ pub fn segment(bytes: &[u8], newest: bool) -> Option<Vec<u8>> {
         record::encode(&mut out, header.salt, found.durable, &found.content);
         match (number, found.content) {
             // A long log would test the memory, not the parser.
-            (0, Content::Checkpoint(c)) if c.next.saturating_sub(c.start) > 1 << 20 => return None,
-            (0, Content::Checkpoint(checkpoint)) => ledger = Ledger::restore(&checkpoint).ok()?,
+            (0, RecordContent::Checkpoint(c)) if c.next.saturating_sub(c.start) > 1 << 20 => {
+                return None;
+            }
+            (0, RecordContent::Checkpoint(checkpoint)) => {
+                ledger = Ledger::restore(&checkpoint).ok()?
+            }
             (_, content) => {
-                let place = Place { segment: header.sequence, offset, len: found.len };
+                let place = RecordLocation { segment: header.sequence, offset, len: found.len };
                 ledger.replay(content, place).ok()?;
             }
         }

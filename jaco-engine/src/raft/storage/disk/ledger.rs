@@ -4,7 +4,7 @@ use std::{collections::VecDeque, ops::Range};
 
 use bytes::Bytes;
 
-use super::record::{Checkpoint, Content};
+use super::record::{Checkpoint, RecordContent};
 use crate::raft::storage::{Cell, StorageError};
 
 /// Maximum number of entries of a log: more slots would fill the memory of a host.
@@ -12,7 +12,7 @@ const MAX_ENTRIES: u64 = 1 << 26;
 
 /// The place of a record on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct RecordLocation {
     pub(super) segment: u64,
     pub(super) offset: u64,
     /// Length including the header.
@@ -21,9 +21,9 @@ pub(super) struct Place {
 
 /// One entry: in memory, on disk, or both.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Slot {
+pub(super) struct LedgerEntry {
     pub(super) bytes: Option<Bytes>,
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<RecordLocation>,
     /// Distinguishes an entry from an earlier one with the same index.
     pub(super) ticket: u64,
 }
@@ -32,7 +32,7 @@ pub(super) struct Slot {
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     start: u64,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<LedgerEntry>,
     cells: [Option<Bytes>; 3],
     /// Bytes of entries held in memory.
     cached: usize,
@@ -54,7 +54,7 @@ impl Ledger {
         let count = checkpoint.next.saturating_sub(checkpoint.start);
         Self {
             start: checkpoint.start,
-            slots: (0..count).map(|_| Slot::default()).collect(),
+            slots: (0..count).map(|_| LedgerEntry::default()).collect(),
             cells: checkpoint.cells.clone(),
             cached: 0,
             first_cached: checkpoint.start,
@@ -74,11 +74,11 @@ impl Ledger {
     pub(super) fn set_cell(&mut self, cell: Cell, value: Bytes) {
         self.cells[cell as usize] = Some(value);
     }
-    pub(super) fn slot(&self, index: u64) -> Option<&Slot> {
+    pub(super) fn slot(&self, index: u64) -> Option<&LedgerEntry> {
         self.slots.get(usize::try_from(index.checked_sub(self.start)?).ok()?)
     }
 
-    pub(super) fn append(&mut self, index: u64, slot: Slot) -> Result<(), StorageError> {
+    pub(super) fn append(&mut self, index: u64, slot: LedgerEntry) -> Result<(), StorageError> {
         if self.slots.is_empty() {
             self.start = index;
             self.first_cached = index;
@@ -114,12 +114,12 @@ impl Ledger {
         }
         self.first_cached = self.first_cached.max(self.start);
     }
-    fn uncache(&mut self, slot: &Slot) {
+    fn uncache(&mut self, slot: &LedgerEntry) {
         self.cached -= slot.bytes.as_ref().map_or(0, Bytes::len);
     }
 
     /// Records the place of an entry that has become durable. The entry need not stay in memory.
-    pub(super) fn place(&mut self, index: u64, ticket: u64, place: Place) {
+    pub(super) fn place(&mut self, index: u64, ticket: u64, place: RecordLocation) {
         let Some(at) = index.checked_sub(self.start).and_then(|at| usize::try_from(at).ok()) else {
             return;
         };
@@ -138,22 +138,26 @@ impl Ledger {
     }
 
     /// Applies a record that was read back; `place` is the place of an entry.
-    pub(super) fn replay(&mut self, content: Content, place: Place) -> Result<(), &'static str> {
+    pub(super) fn replay(
+        &mut self,
+        content: RecordContent,
+        place: RecordLocation,
+    ) -> Result<(), &'static str> {
         match content {
-            Content::Entry { index, .. } => {
-                let slot = Slot { place: Some(place), ..Slot::default() };
+            RecordContent::Entry { index, .. } => {
+                let slot = LedgerEntry { place: Some(place), ..LedgerEntry::default() };
                 return self.append(index, slot).map_err(|_| "an entry does not follow the last");
             }
-            Content::Cell { cell, value } => self.set_cell(cell, value),
-            Content::Truncate { from } => self.truncate(from),
-            Content::Purge { through, mark } => self.purge(through, mark),
-            Content::Checkpoint(_) => return Err("a checkpoint is not the first record"),
+            RecordContent::Cell { cell, value } => self.set_cell(cell, value),
+            RecordContent::Truncate { from } => self.truncate(from),
+            RecordContent::Purge { through, mark } => self.purge(through, mark),
+            RecordContent::Checkpoint(_) => return Err("a checkpoint is not the first record"),
         }
         Ok(())
     }
     /// Returns the first and the last entry that is neither in memory nor on disk.
     pub(super) fn missing(&self) -> Option<(u64, u64)> {
-        let lost = |slot: &Slot| slot.place.is_none() && slot.bytes.is_none();
+        let lost = |slot: &LedgerEntry| slot.place.is_none() && slot.bytes.is_none();
         let first = self.slots.iter().position(lost)? as u64;
         let last = self.slots.iter().rposition(lost)? as u64;
         Some((self.start + first, self.start + last))
@@ -171,11 +175,11 @@ mod tests {
         assert!(at(1 << 40).is_err() && at(u64::MAX).is_err());
     }
 
-    fn slot(ticket: u64) -> Slot {
-        Slot { bytes: Some(Bytes::from_static(b"0123456789")), place: None, ticket }
+    fn slot(ticket: u64) -> LedgerEntry {
+        LedgerEntry { bytes: Some(Bytes::from_static(b"0123456789")), place: None, ticket }
     }
-    fn place() -> Place {
-        Place { segment: 1, offset: 0, len: 9 }
+    fn place() -> RecordLocation {
+        RecordLocation { segment: 1, offset: 0, len: 9 }
     }
 
     #[test]

@@ -36,8 +36,8 @@ use tokio::sync::mpsc;
 
 pub(crate) use self::running::read_running;
 use self::{
-    ledger::{Ledger, Place, Slot},
-    record::Content,
+    ledger::{Ledger, LedgerEntry, RecordLocation},
+    record::RecordContent,
     segment::{Segment, io_error},
     writer::{Closing, Operation, Writer},
 };
@@ -86,7 +86,7 @@ impl DiskOptions {
 #[derive(Debug)]
 pub struct DiskStorage {
     directory: PathBuf,
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskLog>,
     closing: Arc<Closing>,
     queue: mpsc::UnboundedSender<Operation>,
     writer: Mutex<Option<JoinHandle<()>>>,
@@ -98,23 +98,23 @@ pub struct DiskStorage {
 
 /// The data that the writer and the readers share.
 #[derive(Debug)]
-struct Shared {
-    inner: Mutex<Inner>,
+struct SharedDiskLog {
+    inner: Mutex<DiskLogState>,
 }
 
 #[derive(Debug)]
-struct Inner {
+struct DiskLogState {
     ledger: Ledger,
     segments: BTreeMap<u64, Arc<Segment>>,
     fault: Option<Arc<StorageError>>,
 }
 
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+impl SharedDiskLog {
+    fn lock(&self) -> MutexGuard<'_, DiskLogState> {
         self.inner.lock_anyway()
     }
     /// Records the places of entries that have become durable.
-    fn record_places(&self, entries: &[(u64, u64, Place)], budget: usize) {
+    fn record_places(&self, entries: &[(u64, u64, RecordLocation)], budget: usize) {
         let mut inner = self.lock();
         for (index, ticket, place) in entries {
             inner.ledger.place(*index, *ticket, *place);
@@ -159,8 +159,12 @@ impl DiskStorage {
         let lock = lock(&directory.join("LOCK"))?;
         let recovered = recover::recover(&directory)?;
         let ledger = Ledger::default();
-        let shared = Arc::new(Shared {
-            inner: Mutex::new(Inner { ledger, segments: recovered.segments.clone(), fault: None }),
+        let shared = Arc::new(SharedDiskLog {
+            inner: Mutex::new(DiskLogState {
+                ledger,
+                segments: recovered.segments.clone(),
+                fault: None,
+            }),
         });
         let closing = Arc::<Closing>::default();
         let writer = Writer::new(&directory, options, shared.clone(), closing.clone(), &recovered);
@@ -184,7 +188,7 @@ impl DiskStorage {
         })
     }
 
-    fn send(&self, contents: Vec<Content>, tickets: Vec<u64>, done: Option<Completion>) {
+    fn send(&self, contents: Vec<RecordContent>, tickets: Vec<u64>, done: Option<Completion>) {
         let operation = Operation::Write { contents, tickets, done };
         if let Err(mpsc::error::SendError(Operation::Write { done: Some(done), .. })) =
             self.queue.send(operation)
@@ -216,7 +220,7 @@ impl RaftStorage for DiskStorage {
     fn read(&self, range: Range<u64>) -> Result<Vec<Record>, StorageError> {
         enum Source {
             Memory(Bytes),
-            Disk(Arc<Segment>, Place),
+            Disk(Arc<Segment>, RecordLocation),
         }
         let sources: Vec<(u64, Source)> = {
             let inner = self.shared.lock();
@@ -240,7 +244,7 @@ impl RaftStorage for DiskStorage {
             let bytes = match source {
                 Source::Memory(bytes) => bytes,
                 Source::Disk(segment, place) => match segment.read(place)?.content {
-                    Content::Entry { index: found, bytes } if found == index => bytes,
+                    RecordContent::Entry { index: found, bytes } if found == index => bytes,
                     _ => return Err(segment.corrupt(place.offset, "another record lies there")),
                 },
             };
@@ -262,7 +266,7 @@ impl RaftStorage for DiskStorage {
         let (mut contents, mut tickets) = (Vec::new(), Vec::new());
         for Record { index, bytes } in records {
             let ticket = self.tickets.fetch_add(1, Ordering::Relaxed);
-            let slot = Slot { bytes: Some(bytes.clone()), place: None, ticket };
+            let slot = LedgerEntry { bytes: Some(bytes.clone()), place: None, ticket };
             // Checked above.
             let _ = inner.ledger.append(index, slot);
             contents.push(writer::entry(index, bytes));
@@ -274,13 +278,13 @@ impl RaftStorage for DiskStorage {
     fn truncate(&self, from: u64) {
         let mut inner = self.shared.lock();
         inner.ledger.truncate(from);
-        self.send(vec![Content::Truncate { from }], Vec::new(), None);
+        self.send(vec![RecordContent::Truncate { from }], Vec::new(), None);
     }
 
     fn purge(&self, through: u64, mark: Bytes) {
         let mut inner = self.shared.lock();
         inner.ledger.purge(through, mark.clone());
-        self.send(vec![Content::Purge { through, mark }], Vec::new(), None);
+        self.send(vec![RecordContent::Purge { through, mark }], Vec::new(), None);
     }
 
     fn cell(&self, cell: Cell) -> Option<Bytes> {
@@ -290,7 +294,7 @@ impl RaftStorage for DiskStorage {
     fn set_cell(&self, cell: Cell, value: Bytes, done: Option<Completion>) {
         let mut inner = self.shared.lock();
         inner.ledger.set_cell(cell, value.clone());
-        self.send(vec![Content::Cell { cell, value }], Vec::new(), done);
+        self.send(vec![RecordContent::Cell { cell, value }], Vec::new(), done);
     }
 
     fn snapshot(&self) -> Result<Option<StoredSnapshot>, StorageError> {

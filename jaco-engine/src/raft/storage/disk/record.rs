@@ -66,7 +66,7 @@ impl SegmentHeader {
 
 /// The content of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Content {
+pub(super) enum RecordContent {
     /// An entry of the log.
     Entry { index: u64, bytes: Bytes },
     /// A new value of a cell.
@@ -100,30 +100,30 @@ const PURGE: u8 = 4;
 const CHECKPOINT: u8 = 5;
 
 /// Appends a record to a buffer.
-pub(super) fn encode(out: &mut Vec<u8>, salt: u32, durable: u64, content: &Content) {
+pub(super) fn encode(out: &mut Vec<u8>, salt: u32, durable: u64, content: &RecordContent) {
     let at = out.len();
     out.extend([0; RECORD_HEADER_BYTES]);
     let kind = match content {
-        Content::Entry { index, bytes } => {
+        RecordContent::Entry { index, bytes } => {
             out.extend(index.to_le_bytes());
             out.extend_from_slice(bytes);
             ENTRY
         }
-        Content::Cell { cell, value } => {
+        RecordContent::Cell { cell, value } => {
             out.push(*cell as u8);
             out.extend_from_slice(value);
             CELL
         }
-        Content::Truncate { from } => {
+        RecordContent::Truncate { from } => {
             out.extend(from.to_le_bytes());
             TRUNCATE
         }
-        Content::Purge { through, mark } => {
+        RecordContent::Purge { through, mark } => {
             out.extend(through.to_le_bytes());
             out.extend_from_slice(mark);
             PURGE
         }
-        Content::Checkpoint(checkpoint) => {
+        RecordContent::Checkpoint(checkpoint) => {
             encode_checkpoint(out, checkpoint);
             CHECKPOINT
         }
@@ -167,7 +167,7 @@ fn encode_checkpoint(out: &mut Vec<u8>, checkpoint: &Checkpoint) {
 /// A record that was read completely.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct DecodedRecord {
-    pub(super) content: Content,
+    pub(super) content: RecordContent,
     /// Bytes of the segment that were durable when it was written.
     pub(super) durable: u64,
     /// Length including the header.
@@ -187,15 +187,16 @@ pub(super) fn decode(salt: u32, bytes: &[u8]) -> Option<DecodedRecord> {
     Some(DecodedRecord { content, durable, len: whole })
 }
 
-fn decode_body(kind: u8, body: &[u8]) -> Option<Content> {
+fn decode_body(kind: u8, body: &[u8]) -> Option<RecordContent> {
     let mut reader = ByteReader(body);
     let content = match kind {
-        ENTRY => Content::Entry { index: reader.index()?, bytes: reader.rest() },
-        CELL => {
-            Content::Cell { cell: *Cell::ALL.get(usize::from(reader.u8()?))?, value: reader.rest() }
-        }
-        TRUNCATE => Content::Truncate { from: reader.index()? },
-        PURGE => Content::Purge { through: reader.index()?, mark: reader.rest() },
+        ENTRY => RecordContent::Entry { index: reader.index()?, bytes: reader.rest() },
+        CELL => RecordContent::Cell {
+            cell: *Cell::ALL.get(usize::from(reader.u8()?))?,
+            value: reader.rest(),
+        },
+        TRUNCATE => RecordContent::Truncate { from: reader.index()? },
+        PURGE => RecordContent::Purge { through: reader.index()?, mark: reader.rest() },
         CHECKPOINT => {
             let mut checkpoint = Checkpoint {
                 start: reader.index()?,
@@ -208,7 +209,7 @@ fn decode_body(kind: u8, body: &[u8]) -> Option<Content> {
                     *cell = Some(Bytes::copy_from_slice(reader.take(usize::try_from(len).ok()?)?));
                 }
             }
-            Content::Checkpoint(checkpoint)
+            RecordContent::Checkpoint(checkpoint)
         }
         _ => return None,
     };
@@ -262,14 +263,14 @@ impl<'a> ByteReader<'a> {
 mod tests {
     use super::*;
 
-    fn samples() -> Vec<Content> {
+    fn samples() -> Vec<RecordContent> {
         let bytes = Bytes::from_static(b"abc");
         vec![
-            Content::Entry { index: 7, bytes: bytes.clone() },
-            Content::Cell { cell: Cell::Committed, value: bytes.clone() },
-            Content::Truncate { from: 3 },
-            Content::Purge { through: 2, mark: bytes.clone() },
-            Content::Checkpoint(Checkpoint {
+            RecordContent::Entry { index: 7, bytes: bytes.clone() },
+            RecordContent::Cell { cell: Cell::Committed, value: bytes.clone() },
+            RecordContent::Truncate { from: 3 },
+            RecordContent::Purge { through: 2, mark: bytes.clone() },
+            RecordContent::Checkpoint(Checkpoint {
                 start: 1,
                 next: 9,
                 cells: [None, Some(bytes), Some(Bytes::new())],
@@ -301,7 +302,8 @@ mod tests {
             encode(&mut out, 5, 24, &content);
             let body = [&out[RECORD_HEADER_BYTES..], b"x"].concat();
             let found = decode(5, &encode_raw(5, 24, out[16], &body));
-            let open_end = !matches!(content, Content::Truncate { .. } | Content::Checkpoint(_));
+            let open_end =
+                !matches!(content, RecordContent::Truncate { .. } | RecordContent::Checkpoint(_));
             assert_eq!(found.is_some(), open_end, "{content:?}");
         }
     }

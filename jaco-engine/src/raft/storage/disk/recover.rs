@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 use super::{
-    ledger::{Ledger, Place},
-    record::{Content, SEGMENT_HEADER_BYTES},
+    ledger::{Ledger, RecordLocation},
+    record::{RecordContent, SEGMENT_HEADER_BYTES},
     scan::{Damage, scan},
     segment::{self, Segment, io_error},
 };
@@ -68,7 +68,7 @@ impl Recovered {
             |Damage { offset }| segment.corrupt(offset, "a record that was durable is damaged"),
         )?;
         let mut records = scanned.records.into_iter();
-        let Some((offset, Content::Checkpoint(checkpoint))) =
+        let Some((offset, RecordContent::Checkpoint(checkpoint))) =
             records.next().map(|(offset, found)| (offset, found.content))
         else {
             return Err(segment.corrupt(SEGMENT_HEADER_BYTES, "the checkpoint is damaged"));
@@ -80,10 +80,10 @@ impl Recovered {
         }
         let mut end = 0;
         for (offset, found) in records {
-            if let Content::Entry { index, .. } = found.content {
+            if let RecordContent::Entry { index, .. } = found.content {
                 end = end.max(index + 1);
             }
-            let place = Place { segment: sequence, offset, len: found.len };
+            let place = RecordLocation { segment: sequence, offset, len: found.len };
             self.ledger
                 .replay(found.content, place)
                 .map_err(|problem| segment.corrupt(offset, problem))?;

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use super::{
-    record::{Content, SEGMENT_HEADER_BYTES},
+    record::{RecordContent, SEGMENT_HEADER_BYTES},
     scan::{Damage, scan},
     segment, snapshot,
 };
@@ -55,10 +55,10 @@ fn read_once(directory: &Path) -> Result<RunningLog, StorageError> {
         })?;
         for (_, record) in scanned.records {
             match record.content {
-                Content::Entry { index, bytes } => drop(entries.insert(index, bytes)),
-                Content::Truncate { from } => drop(entries.split_off(&from)),
-                Content::Purge { through, .. } => entries = entries.split_off(&(through + 1)),
-                Content::Cell { .. } | Content::Checkpoint(_) => {}
+                RecordContent::Entry { index, bytes } => drop(entries.insert(index, bytes)),
+                RecordContent::Truncate { from } => drop(entries.split_off(&from)),
+                RecordContent::Purge { through, .. } => entries = entries.split_off(&(through + 1)),
+                RecordContent::Cell { .. } | RecordContent::Checkpoint(_) => {}
             }
         }
     }

@@ -53,15 +53,17 @@ fn was_durable(bytes: &[u8], bad: usize, salt: u32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::storage::disk::record::Content;
+    use crate::raft::storage::disk::record::RecordContent;
 
     /// Encodes records, each with the size that was durable when it was written.
     fn segment(durables: &[u64]) -> (Vec<u8>, Vec<usize>) {
         let (mut bytes, mut offsets) = (Vec::new(), Vec::new());
         for (index, durable) in durables.iter().enumerate() {
             offsets.push(bytes.len());
-            let content =
-                Content::Entry { index: index as u64, bytes: b"some entry".as_slice().into() };
+            let content = RecordContent::Entry {
+                index: index as u64,
+                bytes: b"some entry".as_slice().into(),
+            };
             record::encode(&mut bytes, 1, *durable, &content);
         }
         (bytes, offsets)

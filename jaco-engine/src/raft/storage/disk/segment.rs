@@ -8,8 +8,8 @@ use std::{
 };
 
 use super::{
-    ledger::Place,
-    record::{self, BadHeader, Checkpoint, Content, DecodedRecord, FORMAT, SegmentHeader},
+    ledger::RecordLocation,
+    record::{self, BadHeader, Checkpoint, DecodedRecord, FORMAT, RecordContent, SegmentHeader},
 };
 use crate::{durable, raft::storage::StorageError};
 
@@ -68,7 +68,7 @@ impl Segment {
     ) -> Result<(Self, u64), StorageError> {
         let salt = rand::random();
         let mut bytes = SegmentHeader { sequence, salt }.encode();
-        record::encode(&mut bytes, salt, 0, &Content::Checkpoint(checkpoint));
+        record::encode(&mut bytes, salt, 0, &RecordContent::Checkpoint(checkpoint));
         let path = path_of(directory, sequence);
         durable::write_file(&path, 0o600, &bytes).map_err(|e| write_error(&path, e))?;
         let file = open_file(&path)?;
@@ -84,7 +84,7 @@ impl Segment {
     }
 
     /// Reads a record back and checks it again.
-    pub(super) fn read(&self, place: Place) -> Result<DecodedRecord, StorageError> {
+    pub(super) fn read(&self, place: RecordLocation) -> Result<DecodedRecord, StorageError> {
         let mut bytes = vec![0; place.len];
         self.file
             .read_exact_at(&mut bytes, place.offset)

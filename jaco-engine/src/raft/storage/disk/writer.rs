@@ -14,9 +14,9 @@ use jaco_api::sync::LockExt as _;
 use tokio::sync::mpsc;
 
 use super::{
-    DiskOptions, Shared,
-    ledger::{Ledger, Place, Slot},
-    record::{self, Content},
+    DiskOptions, SharedDiskLog,
+    ledger::{Ledger, LedgerEntry, RecordLocation},
+    record::{self, RecordContent},
     recover::Recovered,
     segment::Segment,
 };
@@ -33,7 +33,7 @@ const FULL_DISK_RETRY_DELAY: Duration = Duration::from_millis(500);
 /// An operation in the writer's queue.
 pub(super) enum Operation {
     /// New records. `tickets` are those of the entries among them, in order.
-    Write { contents: Vec<Content>, tickets: Vec<u64>, done: Option<Completion> },
+    Write { contents: Vec<RecordContent>, tickets: Vec<u64>, done: Option<Completion> },
     /// Ends the writer.
     Close,
 }
@@ -68,7 +68,7 @@ impl Closing {
 pub(super) struct Writer {
     directory: PathBuf,
     options: DiskOptions,
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskLog>,
     closing: Arc<Closing>,
     active: Arc<Segment>,
     /// Bytes of the active segment that are durable.
@@ -87,7 +87,7 @@ pub(super) struct Writer {
 #[derive(Default)]
 struct WriteBatch {
     /// Index, ticket and place of new entries.
-    entries: Vec<(u64, u64, Place)>,
+    entries: Vec<(u64, u64, RecordLocation)>,
     done: Vec<Completion>,
     purged: Option<u64>,
     flush: bool,
@@ -98,7 +98,7 @@ impl Writer {
     pub(super) fn new(
         directory: &Path,
         options: DiskOptions,
-        shared: Arc<Shared>,
+        shared: Arc<SharedDiskLog>,
         closing: Arc<Closing>,
         recovered: &Recovered,
     ) -> Option<Self> {
@@ -157,16 +157,16 @@ impl Writer {
         for content in contents {
             let at = self.pending.len();
             record::encode(&mut self.pending, self.active.salt, self.durable, &content);
-            let place = Place {
+            let place = RecordLocation {
                 segment: self.active.sequence,
                 offset: self.durable + at as u64,
                 len: self.pending.len() - at,
             };
             match &content {
-                Content::Entry { index, .. } => {
+                RecordContent::Entry { index, .. } => {
                     batch.entries.extend(tickets.next().map(|ticket| (*index, ticket, place)));
                 }
-                Content::Purge { through, .. } => {
+                RecordContent::Purge { through, .. } => {
                     batch.purged = batch.purged.max(Some(*through));
                     batch.flush = true;
                 }
@@ -180,20 +180,20 @@ impl Writer {
         }
     }
 
-    fn mirror_content(&mut self, content: &Content) {
+    fn mirror_content(&mut self, content: &RecordContent) {
         match content {
-            Content::Entry { index, .. } => {
+            RecordContent::Entry { index, .. } => {
                 let end = self.segments.last_mut().map(|(_, end)| end);
                 if let Some(end) = end {
                     *end = (*end).max(index + 1);
                 }
                 // The storage has refused gaps already.
-                let _ = self.mirror.append(*index, Slot::default());
+                let _ = self.mirror.append(*index, LedgerEntry::default());
             }
-            Content::Cell { cell, value } => self.mirror.set_cell(*cell, value.clone()),
-            Content::Truncate { from } => self.mirror.truncate(*from),
-            Content::Purge { through, mark } => self.mirror.purge(*through, mark.clone()),
-            Content::Checkpoint(_) => {}
+            RecordContent::Cell { cell, value } => self.mirror.set_cell(*cell, value.clone()),
+            RecordContent::Truncate { from } => self.mirror.truncate(*from),
+            RecordContent::Purge { through, mark } => self.mirror.purge(*through, mark.clone()),
+            RecordContent::Checkpoint(_) => {}
         }
     }
 
@@ -301,6 +301,6 @@ impl Writer {
 }
 
 /// Creates the record of an entry.
-pub(super) fn entry(index: u64, bytes: Bytes) -> Content {
-    Content::Entry { index, bytes }
+pub(super) fn entry(index: u64, bytes: Bytes) -> RecordContent {
+    RecordContent::Entry { index, bytes }
 }

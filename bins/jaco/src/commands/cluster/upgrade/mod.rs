@@ -27,7 +27,7 @@ use jaco_client::Client;
 
 use self::{
     observe::observe_nodes,
-    progress::Goal,
+    progress::UpgradeGoal,
     release::ReleaseUrl,
     run::{ClusterUpgrade, incomplete},
 };
@@ -43,12 +43,12 @@ pub struct UpgradeArgs {
     #[arg(long, value_name = "URL", required = true)]
     url: Option<ReleaseUrl>,
     #[command(flatten)]
-    options: UpgradeOptions,
+    options: ClusterUpgradeOptions,
 }
 
 /// The options of an upgrade that begins or continues.
 #[derive(Debug, Args)]
-struct UpgradeOptions {
+struct ClusterUpgradeOptions {
     /// Also accept a release that is earlier than the version of a node.
     #[arg(long)]
     allow_downgrade: bool,
@@ -77,7 +77,7 @@ struct ResumeArgs {
     #[arg(long, value_name = "URL")]
     url: Option<ReleaseUrl>,
     #[command(flatten)]
-    options: UpgradeOptions,
+    options: ClusterUpgradeOptions,
 }
 
 /// Upgrades the cluster, or changes how its upgrade goes on.
@@ -109,7 +109,7 @@ pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result
         Some(UpgradeCommand::Abort) => {
             // This stays until the next upgrade, so that no other command continues this one.
             set_mode(UpgradeMode::Aborted, client).await?;
-            ClusterUpgrade::new(client, Goal::VersionBefore).run(out).await?;
+            ClusterUpgrade::new(client, UpgradeGoal::VersionBefore).run(out).await?;
             out.say("all nodes that could return run the version before");
             Ok(())
         }
@@ -120,7 +120,7 @@ pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result
 
 async fn upgrade(
     url: Option<ReleaseUrl>,
-    options: &UpgradeOptions,
+    options: &ClusterUpgradeOptions,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
@@ -128,7 +128,7 @@ async fn upgrade(
         Some(url) => url,
         None => find_last_release(client).await?,
     };
-    let goal = Goal::Release { url, allow_downgrade: options.allow_downgrade };
+    let goal = UpgradeGoal::Release { url, allow_downgrade: options.allow_downgrade };
     ClusterUpgrade::new(client, goal).run(out).await?;
     if options.hold {
         out.say("`jaco cluster upgrade finish` ends the upgrade; until then, `abort` returns to the version before");

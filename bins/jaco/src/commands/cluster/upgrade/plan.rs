@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use jaco_api::model::{NodeName, RaftRole, UpgradeMode};
 
-use super::progress::{Goal, Progress};
+use super::progress::{NodeUpgradeProgress, UpgradeGoal};
 
 /// Time limit for a node to download a release, start it, and return to the version before if it does not become ready.
 pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -18,7 +18,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct UpgradingNode {
     pub(super) name: NodeName,
     pub(super) role: RaftRole,
-    pub(super) progress: Progress,
+    pub(super) progress: NodeUpgradeProgress,
     /// The reason why it cannot do its work now.
     pub(super) not_ready: Option<String>,
     pub(super) mode: UpgradeMode,
@@ -46,35 +46,36 @@ pub(super) enum UpgradeStep {
 }
 
 /// Returns the next step. Only one node is upgraded at a time, while all others are ready.
-pub(super) fn next_step(nodes: &[UpgradingNode], goal: &Goal) -> UpgradeStep {
+pub(super) fn next_step(nodes: &[UpgradingNode], goal: &UpgradeGoal) -> UpgradeStep {
     for node in nodes {
         let name = node.name.clone();
         match &node.progress {
-            Progress::Failed(reason) => {
+            NodeUpgradeProgress::Failed(reason) => {
                 return UpgradeStep::Fail { node: name, reason: reason.clone() };
             }
-            Progress::Running => {
+            NodeUpgradeProgress::Running => {
                 let reason = "its upgrade has not ended".to_owned();
                 return UpgradeStep::Wait { node: name, reason, limit: UPGRADE_TIMEOUT };
             }
-            Progress::Open | Progress::Manual | Progress::Done => {}
+            NodeUpgradeProgress::Open | NodeUpgradeProgress::Manual | NodeUpgradeProgress::Done => {
+            }
         }
     }
     let stops = |mode| match goal {
-        Goal::Release { .. } => mode != UpgradeMode::Normal,
-        Goal::VersionBefore => mode == UpgradeMode::Paused,
+        UpgradeGoal::Release { .. } => mode != UpgradeMode::Normal,
+        UpgradeGoal::VersionBefore => mode == UpgradeMode::Paused,
     };
     if let Some(node) = nodes.iter().find(|node| stops(node.mode)) {
         return UpgradeStep::Stop(node.mode);
     }
-    let mut others = nodes.iter().filter(|node| node.progress != Progress::Manual);
+    let mut others = nodes.iter().filter(|node| node.progress != NodeUpgradeProgress::Manual);
     if let Some((node, reason)) = others.find_map(|node| Some((node, node.not_ready.clone()?))) {
         return UpgradeStep::Wait { node: node.name.clone(), reason, limit: READY_TIMEOUT };
     }
-    if let Some(node) = nodes.iter().find(|node| node.progress == Progress::Manual) {
+    if let Some(node) = nodes.iter().find(|node| node.progress == NodeUpgradeProgress::Manual) {
         return UpgradeStep::WaitForOperator(node.name.clone());
     }
-    let open = nodes.iter().filter(|node| node.progress == Progress::Open);
+    let open = nodes.iter().filter(|node| node.progress == NodeUpgradeProgress::Open);
     match open.min_by_key(|&node| rank(node, goal)) {
         Some(next) => upgrade(next, nodes),
         None => UpgradeStep::Finish,
@@ -85,11 +86,11 @@ pub(super) fn next_step(nodes: &[UpgradingNode], goal: &Goal) -> UpgradeStep {
 ///
 /// A node whose version does not know upgrades passes no requests on. So the node that answers the command is the first to
 /// get a new version, and the last to return to the one before.
-fn rank<'a>(node: &'a UpgradingNode, goal: &Goal) -> (bool, bool, bool, &'a NodeName) {
+fn rank<'a>(node: &'a UpgradingNode, goal: &UpgradeGoal) -> (bool, bool, bool, &'a NodeName) {
     let (leads, answers) = (node.role == RaftRole::Leader, node.answers);
     match goal {
-        Goal::Release { .. } => (false, leads, !answers, &node.name),
-        Goal::VersionBefore => (answers, leads, false, &node.name),
+        UpgradeGoal::Release { .. } => (false, leads, !answers, &node.name),
+        UpgradeGoal::VersionBefore => (answers, leads, false, &node.name),
     }
 }
 
@@ -102,7 +103,8 @@ fn upgrade(next: &UpgradingNode, nodes: &[UpgradingNode]) -> UpgradeStep {
         let reason = "without it, the cluster would have no quorum".to_owned();
         return UpgradeStep::Wait { node: next.name.clone(), reason, limit: READY_TIMEOUT };
     }
-    let successor = voters.into_iter().max_by_key(|node| node.progress == Progress::Done);
+    let successor =
+        voters.into_iter().max_by_key(|node| node.progress == NodeUpgradeProgress::Done);
     match successor.filter(|_| next.role == RaftRole::Leader) {
         Some(successor) => UpgradeStep::TransferLeader { to: successor.name.clone() },
         None => UpgradeStep::Upgrade(next.name.clone()),
@@ -118,33 +120,35 @@ mod tests {
     }
 
     /// Returns ready nodes from their names, roles and progress. The first one answers the command.
-    fn cluster(nodes: &[(&str, RaftRole, Progress)]) -> Vec<UpgradingNode> {
+    fn cluster(nodes: &[(&str, RaftRole, NodeUpgradeProgress)]) -> Vec<UpgradingNode> {
         let node =
-            |(index, (node, role, progress)): (usize, &(&str, RaftRole, Progress))| UpgradingNode {
-                name: name(node),
-                role: *role,
-                progress: progress.clone(),
-                not_ready: None,
-                mode: UpgradeMode::Normal,
-                answers: index == 0,
+            |(index, (node, role, progress)): (usize, &(&str, RaftRole, NodeUpgradeProgress))| {
+                UpgradingNode {
+                    name: name(node),
+                    role: *role,
+                    progress: progress.clone(),
+                    not_ready: None,
+                    mode: UpgradeMode::Normal,
+                    answers: index == 0,
+                }
             };
         nodes.iter().enumerate().map(node).collect()
     }
 
-    fn forward() -> Goal {
+    fn forward() -> UpgradeGoal {
         let url = "https://example.com/jaco-0.1.1-linux-x86_64.tar.gz".parse().unwrap();
-        Goal::Release { url, allow_downgrade: false }
+        UpgradeGoal::Release { url, allow_downgrade: false }
     }
 
     /// Takes all steps, and returns them in order.
-    fn steps(mut nodes: Vec<UpgradingNode>, goal: &Goal) -> Vec<String> {
+    fn steps(mut nodes: Vec<UpgradingNode>, goal: &UpgradeGoal) -> Vec<String> {
         let mut steps = Vec::new();
         loop {
             match next_step(&nodes, goal) {
                 UpgradeStep::Upgrade(node) => {
                     steps.push(node.to_string());
                     let node = nodes.iter_mut().find(|other| other.name == node).unwrap();
-                    node.progress = Progress::Done;
+                    node.progress = NodeUpgradeProgress::Done;
                 }
                 UpgradeStep::TransferLeader { to } => {
                     steps.push(format!("leader {to}"));
@@ -164,15 +168,17 @@ mod tests {
 
     #[test]
     fn one_node_after_the_other_is_upgraded_and_the_leader_last() {
-        use Progress::{Done, Open};
+        use NodeUpgradeProgress::{Done, Open};
         use RaftRole::{Leader, Learner, Voter};
-        let all = |nodes: &[(&str, RaftRole, Progress)], goal: &Goal| steps(cluster(nodes), goal);
+        let all = |nodes: &[(&str, RaftRole, NodeUpgradeProgress)], goal: &UpgradeGoal| {
+            steps(cluster(nodes), goal)
+        };
         let three = [("b", Leader, Open), ("a", Voter, Open), ("c", Voter, Open)];
         assert_eq!(all(&three, &forward()), ["a", "c", "leader c", "b"]);
-        assert_eq!(all(&three, &Goal::VersionBefore), ["a", "c", "leader c", "b"]);
+        assert_eq!(all(&three, &UpgradeGoal::VersionBefore), ["a", "c", "leader c", "b"]);
         let far = [("b", Voter, Open), ("a", Leader, Open), ("c", Voter, Open)];
         assert_eq!(all(&far, &forward()), ["b", "c", "leader c", "a"]);
-        assert_eq!(all(&far, &Goal::VersionBefore), ["c", "leader c", "a", "b"]);
+        assert_eq!(all(&far, &UpgradeGoal::VersionBefore), ["c", "leader c", "a", "b"]);
         let begun = [("a", Leader, Open), ("b", Voter, Done), ("c", Voter, Open)];
         assert_eq!(all(&begun, &forward()), ["c", "leader c", "a"]);
         assert_eq!(all(&[("a", Leader, Open)], &forward()), ["a"], "nobody else can lead");
@@ -182,7 +188,7 @@ mod tests {
 
     #[test]
     fn nothing_begins_before_everything_else_is_in_order() {
-        use Progress::{Done, Failed, Manual, Open, Running};
+        use NodeUpgradeProgress::{Done, Failed, Manual, Open, Running};
         let after = |change: &dyn Fn(&mut [UpgradingNode])| {
             // The first node answers.
             let voters = [("b", Done), ("a", Open), ("c", Open)];
@@ -191,7 +197,7 @@ mod tests {
             nodes.sort_by(|one, other| one.name.cmp(&other.name));
             nodes[2].role = RaftRole::Leader;
             change(&mut nodes);
-            [next_step(&nodes, &forward()), next_step(&nodes, &Goal::VersionBefore)]
+            [next_step(&nodes, &forward()), next_step(&nodes, &UpgradeGoal::VersionBefore)]
         };
         let both = |step: UpgradeStep| [step.clone(), step];
         let wait = |node, reason: &str, limit| {

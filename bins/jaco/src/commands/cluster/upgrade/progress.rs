@@ -9,7 +9,7 @@ use super::release::ReleaseUrl;
 
 /// The version that all nodes should run.
 #[derive(Debug, Clone)]
-pub(super) enum Goal {
+pub(super) enum UpgradeGoal {
     /// A release.
     Release { url: ReleaseUrl, allow_downgrade: bool },
     /// On each node, the version to which it can still return.
@@ -18,7 +18,7 @@ pub(super) enum Goal {
 
 /// Whom the command has asked to upgrade a node.
 #[derive(Debug, Clone)]
-pub(super) enum Asked {
+pub(super) enum UpgradeExecutor {
     /// The node itself. This was its last upgrade before.
     Node(Option<UpgradeRecord>),
     /// The operator, because nothing on its host carries out the requests of the node.
@@ -27,7 +27,7 @@ pub(super) enum Asked {
 
 /// The progress of a node's upgrade.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(super) enum NodeUpgradeProgress {
     /// It has not begun.
     Open,
     /// The node upgrades itself.
@@ -40,22 +40,26 @@ pub(super) enum Progress {
     Done,
 }
 
-impl Goal {
+impl UpgradeGoal {
     /// Returns how far the upgrade of a node to this goal is.
-    pub(super) fn progress(&self, node: &NodeUpgrade, asked: Option<&Asked>) -> Progress {
-        let is_manual = matches!(asked, Some(Asked::Operator));
+    pub(super) fn progress(
+        &self,
+        node: &NodeUpgrade,
+        asked: Option<&UpgradeExecutor>,
+    ) -> NodeUpgradeProgress {
+        let is_manual = matches!(asked, Some(UpgradeExecutor::Operator));
         let is_running =
             node.last.as_ref().is_some_and(|last| last.outcome == UpgradeOutcome::Running);
         match (asked, &node.last) {
-            _ if !is_running && self.is_reached(node, is_manual) => Progress::Done,
-            _ if is_manual => Progress::Manual,
-            _ if is_running => Progress::Running,
-            (Some(Asked::Node(before)), Some(last)) if before.as_ref() != Some(last) => {
-                Progress::Failed(last.message.clone())
+            _ if !is_running && self.is_reached(node, is_manual) => NodeUpgradeProgress::Done,
+            _ if is_manual => NodeUpgradeProgress::Manual,
+            _ if is_running => NodeUpgradeProgress::Running,
+            (Some(UpgradeExecutor::Node(before)), Some(last)) if before.as_ref() != Some(last) => {
+                NodeUpgradeProgress::Failed(last.message.clone())
             }
             // It has not written a record yet, or does not answer while it restarts.
-            (Some(_), _) => Progress::Running,
-            (None, _) => Progress::Open,
+            (Some(_), _) => NodeUpgradeProgress::Running,
+            (None, _) => NodeUpgradeProgress::Open,
         }
     }
 
@@ -117,29 +121,39 @@ mod tests {
     #[test]
     fn an_upgrade_to_a_release_is_followed_in_the_record_of_the_node() {
         use UpgradeOutcome::{Refused, Reverted, Running, Succeeded};
-        let goal = Goal::Release { url: URL.parse().unwrap(), allow_downgrade: false };
+        let goal = UpgradeGoal::Release { url: URL.parse().unwrap(), allow_downgrade: false };
         let before = upgrade(Refused, Some(URL));
         let old = UpgradeRecord { finished_at: Some(Timestamp(1)), ..before.clone() };
-        let asked = || Some(Asked::Node(Some(old.clone())));
-        let failed = || Progress::Failed("it was not ready in time".to_owned());
+        let asked = || Some(UpgradeExecutor::Node(Some(old.clone())));
+        let failed = || NodeUpgradeProgress::Failed("it was not ready in time".to_owned());
         for (version, last, asked, expected) in [
-            ("0.1.0", None, None, Progress::Open),
-            ("0.1.0", Some(before.clone()), None, Progress::Open),
-            ("0.1.0", Some(upgrade(Running, Some(URL))), None, Progress::Running),
-            (HELD, Some(upgrade(Running, Some(URL))), None, Progress::Running),
-            (HELD, Some(upgrade(Succeeded, Some(URL))), None, Progress::Done),
-            ("0.1.1+ffffffffffff", Some(upgrade(Succeeded, Some(URL))), None, Progress::Open),
-            ("0.1.0", Some(old.clone()), asked(), Progress::Running),
-            ("0.1.0", None, asked(), Progress::Running),
+            ("0.1.0", None, None, NodeUpgradeProgress::Open),
+            ("0.1.0", Some(before.clone()), None, NodeUpgradeProgress::Open),
+            ("0.1.0", Some(upgrade(Running, Some(URL))), None, NodeUpgradeProgress::Running),
+            (HELD, Some(upgrade(Running, Some(URL))), None, NodeUpgradeProgress::Running),
+            (HELD, Some(upgrade(Succeeded, Some(URL))), None, NodeUpgradeProgress::Done),
+            (
+                "0.1.1+ffffffffffff",
+                Some(upgrade(Succeeded, Some(URL))),
+                None,
+                NodeUpgradeProgress::Open,
+            ),
+            ("0.1.0", Some(old.clone()), asked(), NodeUpgradeProgress::Running),
+            ("0.1.0", None, asked(), NodeUpgradeProgress::Running),
             ("0.1.0", Some(before.clone()), asked(), failed()),
             ("0.1.0", Some(upgrade(Reverted, Some(URL))), asked(), failed()),
             // It runs this build already.
-            ("0.1.1+ab12cd34ef56", Some(before.clone()), asked(), Progress::Done),
+            ("0.1.1+ab12cd34ef56", Some(before.clone()), asked(), NodeUpgradeProgress::Done),
             // Another command has returned it to the version before.
             ("0.1.0", Some(upgrade(Succeeded, None)), asked(), failed()),
-            ("0.1.0", None, Some(Asked::Operator), Progress::Manual),
-            (HELD, Some(upgrade(Running, Some(URL))), Some(Asked::Operator), Progress::Manual),
-            (HELD, None, Some(Asked::Operator), Progress::Done),
+            ("0.1.0", None, Some(UpgradeExecutor::Operator), NodeUpgradeProgress::Manual),
+            (
+                HELD,
+                Some(upgrade(Running, Some(URL))),
+                Some(UpgradeExecutor::Operator),
+                NodeUpgradeProgress::Manual,
+            ),
+            (HELD, None, Some(UpgradeExecutor::Operator), NodeUpgradeProgress::Done),
         ] {
             let case = format!("{version} {last:?} {asked:?}");
             let node = node(version, last);
@@ -149,20 +163,27 @@ mod tests {
 
     #[test]
     fn a_node_returns_while_it_is_held_at_the_version_before() {
-        let goal = Goal::VersionBefore;
+        let goal = UpgradeGoal::VersionBefore;
         let forward = upgrade(UpgradeOutcome::Succeeded, Some(URL));
         let back = upgrade(UpgradeOutcome::Succeeded, None);
-        let asked = Some(Asked::Node(Some(forward.clone())));
-        let progress = |version, last: &UpgradeRecord, asked: &Option<Asked>| {
+        let asked = Some(UpgradeExecutor::Node(Some(forward.clone())));
+        let progress = |version, last: &UpgradeRecord, asked: &Option<UpgradeExecutor>| {
             goal.progress(&node(version, Some(last.clone())), asked.as_ref())
         };
-        assert_eq!(progress(HELD, &forward, &None), Progress::Open);
-        assert_eq!(progress(HELD, &forward, &asked), Progress::Running);
-        assert_eq!(progress(HELD, &forward, &Some(Asked::Operator)), Progress::Manual);
-        assert_eq!(progress("0.1.0", &back, &asked), Progress::Done);
+        assert_eq!(progress(HELD, &forward, &None), NodeUpgradeProgress::Open);
+        assert_eq!(progress(HELD, &forward, &asked), NodeUpgradeProgress::Running);
+        assert_eq!(
+            progress(HELD, &forward, &Some(UpgradeExecutor::Operator)),
+            NodeUpgradeProgress::Manual
+        );
+        assert_eq!(progress("0.1.0", &back, &asked), NodeUpgradeProgress::Done);
         for asked in [&asked, &None] {
-            assert_eq!(progress(HELD, &back, asked), Progress::Done, "0.1.2 ran before");
+            assert_eq!(progress(HELD, &back, asked), NodeUpgradeProgress::Done, "0.1.2 ran before");
         }
-        assert_eq!(progress("0.1.1+ab12cd34ef56", &forward, &None), Progress::Done, "finished");
+        assert_eq!(
+            progress("0.1.1+ab12cd34ef56", &forward, &None),
+            NodeUpgradeProgress::Done,
+            "finished"
+        );
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::{
     observe::{ObservedNode, observe_nodes},
     plan::{UPGRADE_TIMEOUT, UpgradeStep, UpgradingNode, next_step},
-    progress::{Asked, Goal, Progress},
+    progress::{NodeUpgradeProgress, UpgradeExecutor, UpgradeGoal},
 };
 use crate::{error::Error, output::Output};
 
@@ -52,10 +52,10 @@ struct UpgradeEvent<'a> {
 /// An upgrade of the cluster that this command carries out.
 pub(super) struct ClusterUpgrade<'a> {
     client: &'a Client,
-    goal: Goal,
+    goal: UpgradeGoal,
     /// The nodes as they were at the last look.
     nodes: Vec<ObservedNode>,
-    asked: BTreeMap<NodeName, Asked>,
+    asked: BTreeMap<NodeName, UpgradeExecutor>,
     /// The nodes for which the command has printed what the operator has to do.
     instructed: BTreeSet<NodeName>,
     /// The nodes for which the command has printed that they have the intended version.
@@ -65,7 +65,7 @@ pub(super) struct ClusterUpgrade<'a> {
 }
 
 impl<'a> ClusterUpgrade<'a> {
-    pub(super) fn new(client: &'a Client, goal: Goal) -> Self {
+    pub(super) fn new(client: &'a Client, goal: UpgradeGoal) -> Self {
         Self {
             client,
             goal,
@@ -177,7 +177,7 @@ impl<'a> ClusterUpgrade<'a> {
     /// Prints each node once when it has the intended version.
     fn print_upgraded(&mut self, nodes: &[UpgradingNode], out: &mut Output) -> Result<(), Error> {
         for UpgradingNode { name, progress, .. } in nodes {
-            if *progress != Progress::Done {
+            if *progress != NodeUpgradeProgress::Done {
                 self.upgraded.remove(name);
             } else if self.upgraded.insert(name.clone()) {
                 let version = self.find(name).map(|node| node.upgrade.version.describe());
@@ -193,13 +193,13 @@ impl<'a> ClusterUpgrade<'a> {
         let Some(node) = self.find(&name) else { return Ok(()) };
         let last = node.upgrade.last.clone();
         let (started, message) = match &self.goal {
-            Goal::Release { url, allow_downgrade } => {
+            UpgradeGoal::Release { url, allow_downgrade } => {
                 let url = url.for_platform(&node.platform).expose();
                 let release = Release { url, allow_downgrade: *allow_downgrade };
                 let started = self.client.start_upgrade(&name, &release).await;
                 (started, format!("{name} upgrades itself"))
             }
-            Goal::VersionBefore => {
+            UpgradeGoal::VersionBefore => {
                 let started = self.client.revert_upgrade(&name).await;
                 (started, format!("{name} returns to the version before"))
             }
@@ -208,7 +208,7 @@ impl<'a> ClusterUpgrade<'a> {
             match error.code() {
                 Some(ErrorCode::VersionMismatch | ErrorCode::UpgradeUnavailable) => {
                     self.waiting = None;
-                    self.asked.insert(name, Asked::Operator);
+                    self.asked.insert(name, UpgradeExecutor::Operator);
                     return Ok(());
                 }
                 // The node may have begun: it can restart before its answer arrives.
@@ -219,18 +219,18 @@ impl<'a> ClusterUpgrade<'a> {
         }
         print(UpgradeEventKind::Upgrading, &name, &message, out)?;
         self.waiting = Some((name.clone(), UPGRADE_TIMEOUT, Instant::now()));
-        self.asked.insert(name, Asked::Node(last));
+        self.asked.insert(name, UpgradeExecutor::Node(last));
         Ok(())
     }
 
     /// Returns the command that upgrades a node by hand.
     fn instruct_operator(&self, node: &NodeName) -> String {
         let arguments = match &self.goal {
-            Goal::Release { url, .. } => {
+            UpgradeGoal::Release { url, .. } => {
                 let platform = self.find(node).map_or("", |node| node.platform.as_str());
                 format!("--url {} --hold", url.for_platform(platform))
             }
-            Goal::VersionBefore => "--back".to_owned(),
+            UpgradeGoal::VersionBefore => "--back".to_owned(),
         };
         format!(
             "{node} cannot upgrade itself: on its host, run this as root with jaco {} or later: \
