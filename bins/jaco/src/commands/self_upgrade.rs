@@ -111,7 +111,7 @@ pub async fn run(
         }
         Err(cause) => {
             let running = local.version().await.unwrap_or_default();
-            refuse_host(&state, &options, &running, cause)
+            refuse_host(&state, &options, &running, cause).await
         }
     };
     print(upgraded, is_check, out)
@@ -185,8 +185,8 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_request_that_cannot_be_carried_out_has_a_record() {
+    #[tokio::test]
+    async fn a_request_that_cannot_be_carried_out_has_a_record() {
         let request = |url: &str, back| {
             let url = url.to_owned();
             requested_options(ReceivedUpgradeRequest { url, allow_downgrade: false, back })
@@ -197,7 +197,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let state = UpgradeState::new(dir.path());
         let running = NodeVersion::from("0.1.1");
-        refuse_host(&state, &options, &running, invalid.unwrap()).unwrap_err();
+        refuse_host(&state, &options, &running, invalid.unwrap()).await.unwrap_err();
         let record = std::fs::read_to_string(dir.path().join("upgrade/record.json")).unwrap();
         assert!(record.contains("refused") && record.contains("https://"), "{record}");
     }

@@ -19,7 +19,7 @@ pub(crate) struct UpgradeFailure {
 }
 
 /// Refuses an upgrade because the programs of the host cannot be replaced at all. `running` is the present version.
-pub(crate) fn refuse_host(
+pub(crate) async fn refuse_host(
     state: &UpgradeState,
     options: &HostUpgradeOptions,
     running: &NodeVersion,
@@ -29,7 +29,7 @@ pub(crate) fn refuse_host(
     record.upgrade.from = running.running();
     record.upgrade.outcome = UpgradeOutcome::Refused;
     record.held = state.is_held(&record.upgrade.from);
-    match state.lock() {
+    match state.lock(options.if_busy()).await {
         Ok(_lock) => end_record(state, options, record, Some(cause)),
         Err(_) => Err(Box::new(fail(record, None, cause))),
     }

@@ -18,7 +18,7 @@ use super::{
     release::{fetch_verified, unpack},
     restart::{start, start_again},
     source::ReleaseSource,
-    state::{StoredUpgradeRecord, UpgradeState},
+    state::{IfBusy, StoredUpgradeRecord, UpgradeState},
     version::is_same_build,
 };
 
@@ -34,6 +34,13 @@ pub(crate) struct HostUpgradeOptions {
     pub(crate) hold: bool,
     /// The user who runs the command. `None` for a request of the cluster.
     pub(crate) user: Option<String>,
+}
+
+impl HostUpgradeOptions {
+    /// The cluster waits for the record of its request, so that must not be refused for another upgrade.
+    pub(super) fn if_busy(&self) -> IfBusy {
+        if self.user.is_some() { IfBusy::Fail } else { IfBusy::Wait }
+    }
 }
 
 /// An upgrade of one host.
@@ -64,12 +71,7 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
     /// Upgrades the host, unless only a check is requested.
     pub(crate) async fn run(&self) -> Result<StoredUpgradeRecord, Box<UpgradeFailure>> {
         let mut record = begin_record(&self.options);
-        let lock = match self.options.user {
-            Some(_) => self.state.lock(),
-            // The cluster waits for the record of its request.
-            None => self.state.wait_for_lock().await,
-        };
-        let _lock = match lock {
+        let _lock = match self.state.lock(self.options.if_busy()).await {
             Ok(lock) => lock,
             // The record on the disk belongs to the other upgrade.
             Err(cause) => return Err(Box::new(fail(record, None, cause))),

@@ -17,7 +17,7 @@ use super::{disk::sync_directory, error::UpgradeError};
 
 /// Maximum time until the daemon withdraws a request. It waits ten seconds for another program.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum time for which a request waits for another upgrade.
+/// Maximum time for which an upgrade waits for the lock.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -61,6 +61,37 @@ pub(crate) struct ReceivedUpgradeRequest {
     pub(crate) back: bool,
 }
 
+/// What to do if another upgrade of this host runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfBusy {
+    Fail,
+    Wait,
+}
+
+enum LockOwner {
+    This,
+    /// Another upgrade, whose lock is exclusive.
+    Upgrade,
+    /// The daemon, whose lock is shared.
+    Daemon,
+}
+
+/// Takes the lock if it is free, and returns its owner.
+fn take_lock(file: &File) -> io::Result<LockOwner> {
+    let is_taken = |attempt| match attempt {
+        Ok(()) => Ok(true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        Err(TryLockError::Error(error)) => Err(error),
+    };
+    if is_taken(file.try_lock())? {
+        Ok(LockOwner::This)
+    } else if is_taken(file.try_lock_shared())? {
+        file.unlock().map(|()| LockOwner::Daemon)
+    } else {
+        Ok(LockOwner::Upgrade)
+    }
+}
+
 /// The directory `upgrade` in the data directory.
 #[derive(Debug, Clone)]
 pub(crate) struct UpgradeState {
@@ -72,30 +103,23 @@ impl UpgradeState {
         Self { directory: data_dir.join("upgrade") }
     }
 
-    /// Keeps other upgrades of this host out while the returned file is open.
-    pub(super) fn lock(&self) -> Result<File, UpgradeError> {
+    /// Keeps other upgrades of this host out while the returned file is open. Waits for the daemon, which has the lock for a
+    /// moment when it ends what an upgrade has left.
+    pub(super) async fn lock(&self, if_busy: IfBusy) -> Result<File, UpgradeError> {
         let path = self.directory.join("lock");
         let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.directory);
         created.map_err(UpgradeError::file("create", &self.directory))?;
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
         let file = options.open(&path).map_err(UpgradeError::file("open", &path))?;
-        match file.try_lock() {
-            Ok(()) => Ok(file),
-            Err(TryLockError::WouldBlock) => Err(UpgradeError::Busy),
-            Err(TryLockError::Error(error)) => Err(UpgradeError::file("lock", &path)(error)),
-        }
-    }
-
-    /// Waits until no other upgrade of this host runs, and then keeps others out like [`Self::lock`].
-    pub(super) async fn wait_for_lock(&self) -> Result<File, UpgradeError> {
         let deadline = Instant::now() + LOCK_TIMEOUT;
         loop {
-            match self.lock() {
-                Err(UpgradeError::Busy) if Instant::now() < deadline => {}
-                locked => return locked,
+            match take_lock(&file).map_err(UpgradeError::file("lock", &path))? {
+                LockOwner::This => return Ok(file),
+                LockOwner::Upgrade if if_busy == IfBusy::Fail => return Err(UpgradeError::Busy),
+                _ if Instant::now() >= deadline => return Err(UpgradeError::Busy),
+                _ => tokio::time::sleep(POLL_INTERVAL).await,
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -166,6 +190,22 @@ impl UpgradeState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_daemon_is_not_taken_for_another_upgrade() {
+        let dir = tempfile::tempdir().unwrap();
+        let state = UpgradeState::new(dir.path());
+        let upgrade = state.lock(IfBusy::Fail).await.unwrap();
+        assert!(matches!(state.lock(IfBusy::Fail).await, Err(UpgradeError::Busy)));
+        upgrade.unlock().unwrap();
+
+        let daemon = File::open(dir.path().join("upgrade/lock")).unwrap();
+        daemon.lock_shared().unwrap();
+        let release = async { daemon.unlock().unwrap() };
+        let (locked, ()) = tokio::join!(biased; state.lock(IfBusy::Fail), release);
+        let _lock = locked.unwrap();
+        assert!(matches!(daemon.try_lock_shared(), Err(TryLockError::WouldBlock)));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_declined_request_stays_for_the_daemon_but_not_forever() {

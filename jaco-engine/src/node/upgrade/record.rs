@@ -36,8 +36,8 @@ pub(super) fn read_record(directory: &Path) -> Option<RecordFile> {
 /// was never one.
 pub(super) fn lock_out_upgrades(directory: &Path) -> Result<Option<File>, TryLockError> {
     match File::open(directory.join("lock")) {
-        // The program has the lock until it ends.
-        Ok(lock) => lock.try_lock().map(|()| Some(lock)),
+        // An upgrade has an exclusive lock until it ends. It waits for a shared one, instead of taking it for another upgrade.
+        Ok(lock) => lock.try_lock_shared().map(|()| Some(lock)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(TryLockError::Error(error)),
     }
@@ -77,6 +77,15 @@ fn is_running(record: &RecordFile) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_upgrade_can_tell_that_the_daemon_has_the_lock() {
+        let dir = tempfile::tempdir().unwrap();
+        let upgrade = File::create(dir.path().join("lock")).unwrap();
+        let _lock = lock_out_upgrades(dir.path()).unwrap().unwrap();
+        assert!(matches!(upgrade.try_lock(), Err(TryLockError::WouldBlock)));
+        upgrade.try_lock_shared().unwrap();
+    }
 
     #[test]
     fn an_upgrade_ends_with_its_program() {

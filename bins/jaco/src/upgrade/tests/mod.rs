@@ -7,7 +7,11 @@ use std::{fs, os::unix::fs::symlink, time::Duration};
 use jaco_api::{error::ErrorCode, model::UpgradeOutcome};
 
 use self::fixture::{NEW, OLD, TestHost, Version};
-use super::{UpgradeError, run::HostUpgradeOptions, state::StoredUpgradeRecord};
+use super::{
+    UpgradeError,
+    run::HostUpgradeOptions,
+    state::{IfBusy, StoredUpgradeRecord},
+};
 
 fn back(host: &TestHost) -> HostUpgradeOptions {
     HostUpgradeOptions { source: None, ..host.options() }
@@ -217,7 +221,7 @@ async fn continue_after_kill(host: &TestHost, step: usize, reboots: bool) -> Sto
 #[tokio::test]
 async fn a_request_of_the_cluster_waits_for_another_upgrade() {
     let host = TestHost::new(Version::old(), Version::new(NEW));
-    let lock = host.state().lock().unwrap();
+    let lock = host.state().lock(IfBusy::Fail).await.unwrap();
     let failure = host.upgrade(host.options()).await.unwrap_err();
     assert!(matches!(failure.cause, UpgradeError::Busy), "{}", failure.cause);
     let requested = HostUpgradeOptions { hold: true, user: None, ..host.options() };
