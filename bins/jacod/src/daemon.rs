@@ -180,7 +180,8 @@ async fn mesh(config: &Config) -> Result<Option<Mesh>, DaemonError> {
         config::MeshModeSetting::Off => MeshMode::Off,
     };
     let (device, choice) = mesh::open(mode, mesh::INTERFACE).await.map_err(DaemonError::Mesh)?;
-    tracing::info!(device = ?choice.kind, reason = %choice.reason, "mesh");
+    let kind = choice.kind.map_or("off", |kind| kind.as_str());
+    tracing::info!(device = kind, reason = %choice.reason, "mesh");
     Ok(device.map(|device| Mesh {
         reason: Some(choice.reason.to_string()),
         port: config.wg_port,

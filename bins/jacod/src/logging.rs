@@ -10,7 +10,10 @@ use tracing_subscriber::{
     util::SubscriberInitExt as _,
 };
 
-use crate::config::{DaemonLogLevel, LogFormat};
+use crate::{
+    config::{DaemonLogLevel, LogFormat},
+    journal::{self, Journal},
+};
 
 /// Changes the log level while the daemon runs.
 pub(crate) struct LogLevelHandle {
@@ -31,7 +34,7 @@ impl LogLevelHandle {
         let (filter, handle) = reload::Layer::new(build_filter(level));
         let writer: Box<dyn Layer<_> + Send + Sync> = match resolve_format(format) {
             LogFormat::Journald => {
-                Box::new(tracing_journald::layer().map_err(LoggingError::Journal)?)
+                Box::new(Journal::connect(journal::SOCKET.as_ref()).map_err(LoggingError::Journal)?)
             }
             LogFormat::Text => Box::new(
                 tracing_subscriber::fmt::layer()

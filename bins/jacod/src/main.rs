@@ -5,6 +5,7 @@ mod daemon;
 mod detect;
 mod export;
 mod ingress;
+mod journal;
 mod logging;
 mod reload;
 mod socket_store;

@@ -1,0 +1,169 @@
+//! Writes log lines to the journal of systemd, in its native protocol.
+//!
+//! `journalctl` shows only the field `MESSAGE`, so that contains the whole line. Each value is also a field of its own, for
+//! searches.
+
+use std::{fmt, io, os::unix::net::UnixDatagram, path::Path};
+
+use rustix::net::{SendFlags, SocketAddrUnix, sendto};
+use tracing::{Event, Level, Subscriber, field::Field};
+use tracing_subscriber::{
+    Layer,
+    field::Visit,
+    fmt::{
+        FormatFields as _,
+        format::{DefaultFields, Writer},
+    },
+    layer::Context,
+};
+
+/// The socket of the journal.
+pub(crate) const SOCKET: &str = "/run/systemd/journal/socket";
+/// The target of the line for each request to the ingress.
+const ACCESS_LOG: &str = "jaco_ingress::access";
+/// Longer values are cut, so that an entry fits into a datagram.
+const MAX_VALUE_BYTES: usize = 16 * 1024;
+
+pub(crate) struct Journal {
+    socket: UnixDatagram,
+    /// Each entry is sent there anew, because the journal may have been restarted.
+    address: SocketAddrUnix,
+}
+
+impl Journal {
+    /// Fails if nothing listens at the path.
+    pub(crate) fn connect(path: &Path) -> io::Result<Self> {
+        UnixDatagram::unbound()?.connect(path)?;
+        Ok(Self { socket: UnixDatagram::unbound()?, address: SocketAddrUnix::new(path)? })
+    }
+}
+
+impl<S: Subscriber> Layer<S> for Journal {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        // Requests must not wait for a journal that is slower than they are.
+        let is_request = event.metadata().target() == ACCESS_LOG;
+        let flags = if is_request { SendFlags::DONTWAIT } else { SendFlags::empty() };
+        // There is no other place to report that.
+        let _ = sendto(&self.socket, &JournalEntry::of(event).0, flags, &self.address);
+    }
+}
+
+/// The encoded fields of a log line.
+struct JournalEntry(Vec<u8>);
+
+impl JournalEntry {
+    fn of(event: &Event<'_>) -> Self {
+        let metadata = event.metadata();
+        let mut message = String::new();
+        // If a value cannot be formatted, the line has those before it.
+        let _ = DefaultFields::new().format_fields(Writer::new(&mut message), event);
+        let mut entry = Self(Vec::new());
+        entry.add("MESSAGE", &message);
+        entry.add("PRIORITY", priority(*metadata.level()));
+        entry.add("SYSLOG_IDENTIFIER", "jacod");
+        entry.add("TARGET", metadata.target());
+        if let (Some(file), Some(line)) = (metadata.file(), metadata.line()) {
+            entry.add("CODE_FILE", file);
+            entry.add("CODE_LINE", &line.to_string());
+        }
+        event.record(&mut entry);
+        entry
+    }
+
+    /// Writes the value with its length, so that a line break in it cannot begin another field.
+    fn add(&mut self, name: &str, value: &str) {
+        let value = &value[..value.floor_char_boundary(MAX_VALUE_BYTES)];
+        let length = (value.len() as u64).to_le_bytes();
+        for part in [name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"] {
+            self.0.extend_from_slice(part);
+        }
+    }
+}
+
+impl Visit for JournalEntry {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if field.name() != "message" {
+            self.add(&format!("F_{}", field.name().replace('.', "_").to_uppercase()), value);
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.record_str(field, &format!("{value:?}"));
+    }
+}
+
+/// Returns the priority of syslog for a level.
+fn priority(level: Level) -> &'static str {
+    match level {
+        Level::ERROR => "3",
+        Level::WARN => "4",
+        Level::INFO => "5",
+        Level::DEBUG => "6",
+        Level::TRACE => "7",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use tracing_subscriber::layer::SubscriberExt as _;
+
+    use super::*;
+
+    /// Logs to a journal that reads nothing meanwhile. Returns the entries that it has got.
+    fn entries_of(log: impl FnOnce()) -> Vec<BTreeMap<String, String>> {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("socket");
+        let socket = UnixDatagram::bind(&path).unwrap();
+        let subscriber = tracing_subscriber::registry().with(Journal::connect(&path).unwrap());
+        tracing::subscriber::with_default(subscriber, log);
+        socket.set_nonblocking(true).unwrap();
+        let mut buffer = vec![0; 1 << 20];
+        std::iter::from_fn(|| socket.recv(&mut buffer).ok().map(|n| decode(&buffer[..n]))).collect()
+    }
+
+    fn decode(mut rest: &[u8]) -> BTreeMap<String, String> {
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
+        let mut fields = BTreeMap::new();
+        while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
+            let (length, after) = rest[end + 1..].split_first_chunk().unwrap();
+            let (value, after) = after.split_at(u64::from_le_bytes(*length).try_into().unwrap());
+            fields.insert(text(&rest[..end]), text(value));
+            rest = after.strip_prefix(b"\n").unwrap();
+        }
+        fields
+    }
+
+    #[test]
+    fn the_message_contains_the_values() {
+        let entries = entries_of(|| tracing::warn!(error = %"disk full", n = 2, "cannot write"));
+        let [entry] = &entries[..] else { panic!("{entries:?}") };
+        assert_eq!(entry["MESSAGE"], "cannot write error=disk full n=2");
+        assert_eq!(entry["F_ERROR"], "disk full");
+        assert_eq!(entry["F_N"], "2");
+        assert_eq!(entry["PRIORITY"], "4");
+    }
+
+    #[test]
+    fn a_value_stays_in_its_field() {
+        let long = "€".repeat(1 << 20);
+        let entries = entries_of(|| tracing::info!(path = "/\nPRIORITY=0", long, "request"));
+        assert_eq!(entries[0]["F_PATH"], "/\nPRIORITY=0");
+        assert_eq!(entries[0]["PRIORITY"], "5");
+        assert_eq!(entries[0]["F_LONG"], "€".repeat(MAX_VALUE_BYTES / 3));
+    }
+
+    #[test]
+    fn requests_do_not_wait_for_the_journal() {
+        let log = || (0..10_000).for_each(|n| tracing::info!(target: ACCESS_LOG, n, "request"));
+        let entries = entries_of(log);
+        assert!((1..10_000).contains(&entries.len()), "{}", entries.len());
+    }
+
+    #[test]
+    fn a_missing_journal_is_an_error() {
+        let dir = tempfile::tempdir().unwrap();
+        assert!(Journal::connect(&dir.path().join("socket")).is_err());
+    }
+}
