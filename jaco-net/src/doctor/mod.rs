@@ -102,10 +102,20 @@ impl std::fmt::Debug for Handles {
 ///
 /// The caller needs a tokio runtime whose threads are in the network namespace of the node.
 pub async fn examine(desired: &DesiredNetwork, handles: &Handles) -> Vec<Finding> {
+    examine_with_timeout(desired, handles, CHECK_TIMEOUT).await
+}
+
+/// Like [`examine`], with another time limit for reading the firewall rules. That runs other programs, which are slow on a
+/// busy host or beside a large firewall.
+pub async fn examine_with_timeout(
+    desired: &DesiredNetwork,
+    handles: &Handles,
+    rules_timeout: Duration,
+) -> Vec<Finding> {
     let (links, mut names, rules, mesh) = tokio::join!(
         check_links(desired),
         check_names(desired),
-        check_rules(desired, handles.firewall.as_deref()),
+        check_rules(desired, handles.firewall.as_deref(), rules_timeout),
         check_mesh(desired, handles.mesh.as_deref()),
     );
     if !rules.is_failed()
@@ -182,18 +192,23 @@ async fn check_names(desired: &DesiredNetwork) -> Vec<Finding> {
     join_all(desired.bridges.values().map(|bridge| names::check(bridge, DNS_PORT))).await
 }
 
-async fn check_rules(desired: &DesiredNetwork, firewall: Option<&dyn Firewall>) -> Finding {
+async fn check_rules(
+    desired: &DesiredNetwork,
+    firewall: Option<&dyn Firewall>,
+    timeout: Duration,
+) -> Finding {
     let (Some(desired), Some(firewall)) = (&desired.rules, firewall.filter(|f| f.enforces()))
     else {
         let why = "the firewall is disabled on this node: deployments are not isolated";
         return Finding::skipped(Check::Rules, "", why);
     };
-    match tokio::time::timeout(CHECK_TIMEOUT, firewall.read()).await {
+    match tokio::time::timeout(timeout, firewall.read()).await {
         Ok(read) => rules::judge(desired, read),
         Err(_) => {
             let fix =
                 "the machine is overloaded, or `nft` hangs: try `nft list ruleset` on the node";
-            let cause = "the firewall rules could not be read within 2 s";
+            let cause =
+                format!("the firewall rules could not be read within {} s", timeout.as_secs());
             Finding::failed(Check::Rules, "", cause, fix)
         }
     }

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use jaco_api::model::{Check, Finding, after_repair};
 use jaco_net::{
     Firewall, MeshDevice,
-    doctor::{DesiredNetwork, Handles, check_container_query, examine},
+    doctor::{CHECK_TIMEOUT, DesiredNetwork, Handles, check_container_query, examine_with_timeout},
 };
 use jaco_runtime::ContainerRuntime;
 use tokio::{sync::watch, time::Instant};
@@ -19,6 +19,8 @@ use crate::rpc::Doctor;
 
 /// Maximum time for an answer of the container engine.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time to read the firewall rules after a start. With the limit of `jaco doctor`, a busy node would never become ready.
+const START_RULES_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum time for a repair.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(8);
 /// Time after a repair until remaining failures are final. For example, a mesh peer answers only after a handshake.
@@ -84,7 +86,8 @@ impl NodeDoctor {
     }
 
     async fn run_checks(&self) -> Vec<Finding> {
-        let (engine, mut network) = tokio::join!(self.check_engine(), self.check_network());
+        let (engine, mut network) =
+            tokio::join!(self.check_engine(), self.check_network(CHECK_TIMEOUT));
         network.push(engine);
         network
     }
@@ -100,8 +103,12 @@ impl NodeDoctor {
         Finding::failed(Check::Engine, "", cause, fix)
     }
 
-    /// Checks everything but the container engine.
-    pub(crate) async fn check_network(&self) -> Vec<Finding> {
+    /// Checks everything but the container engine, for a node that is not ready yet.
+    pub(crate) async fn check_network_after_start(&self) -> Vec<Finding> {
+        self.check_network(START_RULES_TIMEOUT).await
+    }
+
+    async fn check_network(&self, rules_timeout: Duration) -> Vec<Finding> {
         if !self.firewall.enforces() && self.mesh.is_none() {
             let without = |check, what| {
                 Finding::skipped(check, "", format!("the node was built without {what}"))
@@ -117,7 +124,7 @@ impl NodeDoctor {
         };
         let handles =
             Handles { firewall: Some(Arc::clone(&self.firewall)), mesh: self.mesh.clone() };
-        examine(&wanted, &handles).await
+        examine_with_timeout(&wanted, &handles, rules_timeout).await
     }
 
     /// Asks for a name as a container does. `None` while there is no network for containers, or if this host
@@ -131,7 +138,7 @@ impl NodeDoctor {
 #[cfg(test)]
 mod tests {
     use jaco_api::model::FindingOutcome;
-    use jaco_net::{NoFirewall, Ruleset, testing::FakeFirewall};
+    use jaco_net::{Loaded, NetError, NoFirewall, Ruleset, testing::FakeFirewall};
     use jaco_runtime::testing::FakeRuntime;
 
     use super::*;
@@ -203,6 +210,36 @@ mod tests {
         let FindingOutcome::Repaired { cause } = outcome else { panic!("{outcome:?}") };
         assert!(cause.contains("not loaded"), "{cause}");
         assert_eq!(outcome_of(&doctor.diagnose(true).await, Check::Rules), FindingOutcome::Ok);
+    }
+
+    /// A firewall whose rules take long to read.
+    struct SlowFirewall(Arc<FakeFirewall>);
+
+    #[async_trait]
+    impl Firewall for SlowFirewall {
+        async fn apply(&self, ruleset: &Ruleset) -> Result<Option<Loaded>, NetError> {
+            self.0.apply(ruleset).await
+        }
+        async fn read(&self) -> Result<Option<Loaded>, NetError> {
+            tokio::time::sleep(5 * CHECK_TIMEOUT).await;
+            self.0.read().await
+        }
+        async fn remove(&self) -> Result<(), NetError> {
+            self.0.remove().await
+        }
+        fn watch(&self) -> watch::Receiver<u64> {
+            self.0.watch()
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_firewall_does_not_keep_a_node_from_becoming_ready() {
+        let CheckedNode { firewall, mut doctor, .. } = start_node().await;
+        doctor.firewall = Arc::new(SlowFirewall(firewall));
+        let outcome = outcome_of(&doctor.diagnose(false).await, Check::Rules);
+        assert!(matches!(outcome, FindingOutcome::Failed { .. }), "{outcome:?}");
+        let outcome = outcome_of(&doctor.check_network_after_start().await, Check::Rules);
+        assert_eq!(outcome, FindingOutcome::Ok);
     }
 
     #[tokio::test]

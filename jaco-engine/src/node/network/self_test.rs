@@ -53,7 +53,7 @@ pub(crate) async fn check_network(
     let mut pauses = Backoff::new(Duration::from_millis(200), Duration::from_secs(5));
     loop {
         checker.engine.borrow_and_update();
-        let findings = checker.doctor.check_network().await;
+        let findings = checker.doctor.check_network_after_start().await;
         let Some(reason) = find_failure(&findings, &peers(&membership)) else { break };
         if Instant::now() >= report_from {
             report_failure(&result_sender, reason);
