@@ -71,6 +71,20 @@ tell_what_is_missing() {
     [ -z "$engine" ] || say "if there is no such package: https://docs.docker.com/engine/install"
 }
 
+# Creates a directory of the installation. Lists it and its parents if they were missing, so that only those are removed again.
+put_directory() {
+    directory=$1
+    created=
+    until [ -z "$directory" ] || [ -d "$root$directory" ]; do
+        created="$created $directory"
+        directory=${directory%/*}
+    done
+    mkdir -p "$root$1"
+    for directory in $created; do
+        echo "$directory"
+    done >>"$lib/directories"
+}
+
 # Replaces a file at once, so that running programs and readers keep the old one.
 put() {
     cp "$2" "$3.new"
@@ -95,7 +109,8 @@ put_link() {
 put_programs() {
     version=$(cat "$here/VERSION")
     before=$(readlink "$lib/current" || true)
-    mkdir -p "$lib/versions/$version" "$root$prefix/bin"
+    mkdir -p "$lib/versions/$version"
+    put_directory "$prefix/bin"
     # Below `lib`, SELinux lets the service manager start only what has the label of programs. New files inherit it.
     if [ -z "$root" ] && has selinuxenabled && selinuxenabled; then chcon -R -t bin_t "$lib"; fi
     for program in jaco jacod; do
@@ -165,7 +180,7 @@ put_files() {
     done
     (cd "$here" && find share -type f) >"$lib/files"
     while read -r file; do
-        mkdir -p "$root$prefix/${file%/*}"
+        put_directory "$prefix/${file%/*}"
         put 644 "$here/$file" "$root$prefix/$file"
     done <"$lib/files"
     mkdir -p "$root/etc/jaco"
@@ -182,7 +197,8 @@ install_archive() {
     if [ -z "$root" ] && [ -e /usr/lib/systemd/system/jaco.service ]; then
         fail "the package jaco is installed: upgrade that, or remove it first"
     fi
-    mkdir -p "$lib" "$units"
+    put_directory "$prefix/lib/jaco"
+    mkdir -p "$units"
     put_programs
     put_files
     start=
@@ -225,7 +241,12 @@ uninstall() {
         rmdir "$settings" 2>/dev/null || true
     fi
     remove_files
+    created=$(LC_ALL=C sort -r "$lib/directories" 2>/dev/null || true)
     rm -rf "$lib" "$root$prefix/share/doc/jaco"
+    # Other programs may have files in them by now.
+    for directory in $created; do
+        rmdir "$root$directory" 2>/dev/null || true
+    done
     if uses_systemd; then systemctl daemon-reload; fi
     say "removed the programs from $prefix"
 }

@@ -138,6 +138,8 @@ fn check_installation(archive: &Path, release: &Release, directory: &Path) -> Re
         output(&mut command)
     };
     write_former_unit(&root)?;
+    let manuals = root.join("usr/local/share/man");
+    fs::create_dir_all(&manuals).map_err(file_error("create", &manuals))?;
     script(&[])?;
     let settings = root.join("etc/systemd/system/jaco.service.d/configuration.conf");
     let kept = fs::read_to_string(&settings).map_err(file_error("read", &settings))?;
@@ -167,6 +169,10 @@ fn check_installation(archive: &Path, release: &Release, directory: &Path) -> Re
     let is_left = prefix.join(licence).exists();
     expect(!is_left, || format!("install.sh leaves {licence} of the version before"))?;
     script(&["--uninstall"])?;
+    let left = output(Command::new("find").arg(".").current_dir(&prefix))?;
+    expect(left.lines().eq([".", "./share", "./share/man"]), || {
+        format!("install.sh --uninstall leaves other directories than it has found:\n{left}")
+    })?;
     let is_removed = !prefix.join("lib/jaco").exists() && root.join("etc/jaco/jacod.yaml").exists();
     expect(is_removed, || "install.sh --uninstall removes the programs and no settings".to_owned())
 }
