@@ -2,36 +2,55 @@
 
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream},
+    net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream},
     sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        Arc,
+        atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
     },
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
+
+use crate::{Result, Timeout, until};
 
 /// Maximum time until a host accepts a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A connection that a host has closed without an answer, while the client waited for one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CutConnection {
-    /// The index of the host.
-    pub host: usize,
-    /// The time at which the connection was opened.
-    pub opened: Instant,
-    /// The time at which it was closed.
-    pub closed: Instant,
-}
 
 /// Accepts connections until it is dropped. Open connections then continue.
 #[derive(Debug)]
 pub struct Balancer {
     at: SocketAddr,
     stop: Arc<AtomicBool>,
-    served: Arc<Vec<AtomicUsize>>,
-    cut: Arc<Mutex<Vec<CutConnection>>>,
+    hosts: Arc<[BalancedHost]>,
+}
+
+#[derive(Debug)]
+struct BalancedHost {
+    at: SocketAddr,
+    is_disabled: AtomicBool,
+    /// The number of connections that are open, or about to be.
+    open: AtomicUsize,
+    served: AtomicUsize,
+}
+
+impl BalancedHost {
+    fn new(at: SocketAddr) -> Self {
+        Self { at, is_disabled: false.into(), open: 0.into(), served: 0.into() }
+    }
+
+    /// Forwards a connection until its end. Returns false if the host does not take it.
+    fn serve(&self, client: &TcpStream) -> bool {
+        // It is counted first, so that `disable` cannot miss it.
+        self.open.fetch_add(1, SeqCst);
+        let connect = || TcpStream::connect_timeout(&self.at, CONNECT_TIMEOUT).ok();
+        let host = if self.is_disabled.load(SeqCst) { None } else { connect() };
+        if let Some(host) = &host {
+            self.served.fetch_add(1, SeqCst);
+            relay(client, host);
+        }
+        self.open.fetch_sub(1, SeqCst);
+        host.is_some()
+    }
 }
 
 impl Balancer {
@@ -41,111 +60,95 @@ impl Balancer {
     /// The address cannot be used.
     pub fn start(at: SocketAddr, hosts: Vec<Ipv4Addr>, port: u16) -> io::Result<Self> {
         let listener = TcpListener::bind(at)?;
-        let stop = Arc::<AtomicBool>::default();
-        let served: Arc<Vec<AtomicUsize>> =
-            Arc::new(hosts.iter().map(|_| AtomicUsize::new(0)).collect());
-        let cut = Arc::<Mutex<Vec<CutConnection>>>::default();
-        let (stopped, counted, cuts) = (Arc::clone(&stop), Arc::clone(&served), Arc::clone(&cut));
+        let hosts = hosts.into_iter().map(|host| BalancedHost::new((host, port).into())).collect();
+        let balancer = Self { at: listener.local_addr()?, stop: Arc::default(), hosts };
+        let (stop, hosts) = (Arc::clone(&balancer.stop), Arc::clone(&balancer.hosts));
         thread::spawn(move || {
             for (turn, client) in listener.incoming().enumerate() {
-                if stopped.load(Ordering::Relaxed) {
+                if stop.load(SeqCst) {
                     return;
                 }
                 let Ok(client) = client else { continue };
-                let (hosts, counted, cuts) =
-                    (hosts.clone(), Arc::clone(&counted), Arc::clone(&cuts));
+                let hosts = Arc::clone(&hosts);
                 thread::spawn(move || {
-                    let next = (0..hosts.len()).map(|n| (turn + n) % hosts.len());
-                    let open = |n: usize| {
-                        let at = SocketAddr::new(IpAddr::V4(hosts[n]), port);
-                        let opened = Instant::now();
-                        Some((n, opened, TcpStream::connect_timeout(&at, CONNECT_TIMEOUT).ok()?))
-                    };
-                    let Some((n, opened, host)) = next.into_iter().find_map(open) else { return };
-                    counted[n].fetch_add(1, Ordering::Relaxed);
-                    if let Some(closed) = relay(client, host) {
-                        let cut = CutConnection { host: n, opened, closed };
-                        cuts.lock().unwrap_or_else(PoisonError::into_inner).push(cut);
-                    }
+                    (0..hosts.len()).any(|n| hosts[(turn + n) % hosts.len()].serve(&client))
                 });
             }
         });
-        Ok(Self { at, stop, served, cut })
+        Ok(balancer)
     }
 
     /// Returns the number of connections that each host got.
     #[must_use]
     pub fn served(&self) -> Vec<usize> {
-        self.served.iter().map(|n| n.load(Ordering::Relaxed)).collect()
+        self.hosts.iter().map(|host| host.served.load(SeqCst)).collect()
     }
 
-    /// Returns the connections that the hosts have cut.
-    #[must_use]
-    pub fn cut(&self) -> Vec<CutConnection> {
-        self.cut.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Gives the host with this index no more connections, and waits until its open ones have ended.
+    ///
+    /// # Errors
+    /// A connection stays open.
+    pub fn disable(&self, n: usize) -> Result<()> {
+        let host = &self.hosts[n];
+        host.is_disabled.store(true, SeqCst);
+        until(Timeout::NORMAL, "the connections of a host to end", || {
+            match host.open.load(SeqCst) {
+                0 => Ok(()),
+                open => Err(format!("{open} are open")),
+            }
+        })
+    }
+
+    /// Gives the host with this index connections again.
+    pub fn enable(&self, n: usize) {
+        self.hosts[n].is_disabled.store(false, SeqCst);
     }
 }
 
 impl Drop for Balancer {
     fn drop(&mut self) {
-        self.stop.store(true, Ordering::Relaxed);
+        self.stop.store(true, SeqCst);
         // Ends the blocking accept call.
         let _ = TcpStream::connect_timeout(&self.at, CONNECT_TIMEOUT);
     }
 }
 
-/// Copies data in both directions until both sides have closed. If the host closes the connection without an answer, while
-/// the client waits for one, returns the time of that.
-fn relay(client: TcpStream, host: TcpStream) -> Option<Instant> {
-    let (back, forth) = (client.try_clone().ok()?, host.try_clone().ok()?);
-    let has_left = Arc::new(AtomicBool::new(false));
-    let leaving = Arc::clone(&has_left);
-    let up = thread::spawn(move || {
-        // This fails if the host is gone, and succeeds if the client is.
-        let copied = io::copy(&mut &client, &mut &forth);
-        leaving.store(copied.is_ok(), Ordering::Relaxed);
-        let _ = forth.shutdown(Shutdown::Write);
+/// Copies data in both directions until both sides have closed.
+fn relay(client: &TcpStream, host: &TcpStream) {
+    let copy = |mut from: &TcpStream, mut to: &TcpStream| {
+        let _ = io::copy(&mut from, &mut to);
+        let _ = to.shutdown(Shutdown::Write);
+    };
+    thread::scope(|scope| {
+        scope.spawn(|| copy(client, host));
+        copy(host, client);
     });
-    let is_answered = matches!(host.peek(&mut [0]), Ok(1..)) || has_left.load(Ordering::Relaxed);
-    let closed = (!is_answered).then(Instant::now);
-    let _ = io::copy(&mut &host, &mut &back);
-    let _ = back.shutdown(Shutdown::Write);
-    let _ = up.join();
-    closed
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{Read as _, Write as _};
+    use std::io::Read as _;
 
     use super::*;
 
     #[test]
-    fn a_connection_without_an_answer_is_recorded_with_its_host() {
+    fn a_disabled_host_gets_no_connection() {
         let host = Ipv4Addr::LOCALHOST;
         let server = TcpListener::bind((host, 0)).unwrap();
         let port = server.local_addr().unwrap().port();
-        let free = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap();
-        let balancer = Balancer::start(free, vec![host], port).unwrap();
-        for answer in ["", "page"] {
-            let mut client = TcpStream::connect(free).unwrap();
-            client.write_all(b"x").unwrap();
-            let (mut accepted, _) = server.accept().unwrap();
-            accepted.read_exact(&mut [0]).unwrap();
-            accepted.write_all(answer.as_bytes()).unwrap();
-            drop(accepted);
-            let mut received = String::new();
-            client.read_to_string(&mut received).unwrap();
-            assert_eq!(received, answer);
-        }
-        // The client gives up.
-        drop(TcpStream::connect(free).unwrap());
-        server.accept().unwrap().0.read_to_end(&mut Vec::new()).unwrap();
-        let cut = crate::until(crate::Timeout::SHORT, "the record", || match &balancer.cut()[..] {
-            [cut] => Ok(*cut),
-            others => Err(format!("{others:?}")),
-        });
-        let cut = cut.unwrap();
-        assert!(cut.host == 0 && cut.opened <= cut.closed);
+        let balancer = Balancer::start((host, 0).into(), vec![host, host], port).unwrap();
+        let connect_twice = || {
+            for _ in 0..2 {
+                let mut client = TcpStream::connect(balancer.at).unwrap();
+                drop(server.accept().unwrap());
+                client.read_to_end(&mut Vec::new()).unwrap();
+            }
+            balancer.served()
+        };
+        assert_eq!(connect_twice(), [1, 1]);
+        balancer.disable(0).unwrap();
+        assert_eq!(connect_twice(), [1, 3]);
+        balancer.enable(0);
+        assert_eq!(connect_twice(), [2, 4]);
     }
 }

@@ -45,7 +45,7 @@ mod vantage;
 mod wait;
 
 pub use authority::{Authority, AuthorityOptions};
-pub use balancer::{Balancer, CutConnection};
+pub use balancer::Balancer;
 pub use binaries::Binaries;
 pub use capture::Capture;
 pub use cli::{Cli, CliOutput};

@@ -3,7 +3,6 @@
 use std::{
     fmt::Write as _,
     fs,
-    ops::Range,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -52,7 +51,6 @@ pub struct Node {
     process: Option<Process>,
     /// The service manager of the daemon, from its first start.
     manager: Option<ServiceManager>,
-    last_stop: Option<Range<Instant>>,
 }
 
 impl Node {
@@ -123,7 +121,6 @@ impl Node {
             binaries: binaries.clone(),
             process: None,
             manager: None,
-            last_stop: None,
         }
     }
 
@@ -332,18 +329,10 @@ impl Node {
 
     fn terminate(&mut self) -> Result<()> {
         let Some(mut process) = self.process.take() else { return Ok(()) };
-        let started = Instant::now();
         process.signal(Signal::TERM);
         // The daemon first finishes the requests of its clients.
         process.wait(Timeout::NORMAL)?;
-        self.last_stop = Some(started..Instant::now());
         Ok(())
-    }
-
-    /// Returns the time from the last signal to stop until the daemon had ended. `None` if none was stopped.
-    #[must_use]
-    pub fn last_stop(&self) -> Option<Range<Instant>> {
-        self.last_stop.clone()
     }
 
     /// Kills the daemon.

@@ -1,19 +1,15 @@
 //! Tests `jaco cluster upgrade` under load: forward, and back to the version before.
 
 use std::{
-    fmt::Write as _,
     fs, io,
     net::SocketAddr,
-    ops::Range,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
-    time::Instant,
 };
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{
-    Balancer, CutConnection, Host, Load, NodeOptions, Process, Target, Targets, Timeout, http_get,
-    until,
+    Balancer, Host, Load, NodeOptions, Process, Target, Targets, Timeout, http_get, until,
 };
 use serde_json::{Value, json};
 
@@ -26,30 +22,8 @@ const REPLICAS: usize = 6;
 /// The replicas of the deployment that is changed while the nodes run two versions.
 const FURTHER_REPLICAS: usize = 3;
 
-/// The only released version that closes its connections at once when it is told to stop. Nothing can mend that afterwards.
-const CUTTING_VERSION: &str = "0.1.0";
-
-/// The replacement of a daemon by one of another version.
-#[derive(Debug)]
-struct Replacement {
-    host: usize,
-    from: String,
-    to: String,
-    /// The time from the signal to stop until the former daemon had ended.
-    stop: Range<Instant>,
-    /// The time at which the next daemon answered.
-    answered: Instant,
-}
-
-impl Replacement {
-    /// Tells if the former daemon has cut a connection because it was told to stop, and was of a version that does that.
-    fn explains(&self, cut: &CutConnection) -> bool {
-        self.from == CUTTING_VERSION
-            && cut.host == self.host
-            && cut.opened < self.stop.end
-            && cut.closed >= self.stop.start
-    }
-}
+/// This version breaks off open requests when it stops. So the manual says to take its host out of the load balancer first.
+const VERSION_WITHOUT_DRAIN: &str = "0.1.0";
 
 /// Plays `jaco-upgrade.service` on all hosts, and the operator of nodes without requests.
 struct HostUpgrader {
@@ -91,17 +65,18 @@ impl HostUpgrader {
     }
 
     /// Runs `jaco cluster upgrade`, and upgrades each node that it asks for. Calls `check` when the new daemon of a node
-    /// runs, before the upgrade of the node is finished. Returns what was replaced.
+    /// runs, before the upgrade of the node is finished.
     fn run(
         &self,
         fleet: &mut Fleet,
+        balancer: &Balancer,
         arguments: &[&str],
         mut check: impl FnMut(&mut Fleet, usize) -> Outcome,
-    ) -> Outcome<Vec<Replacement>> {
+    ) -> Outcome {
         let log = fleet.scratch()?.join(format!("{}.log", arguments[0].trim_matches('-')));
         let line = [&["cluster", "upgrade"], arguments, &["-o", "json"]].concat();
         let mut command = Process::start(&mut fleet.cli(0).command(&line), &log)?;
-        let (mut instructions, mut replacements) = (0, Vec::new());
+        let mut instructions = 0;
         loop {
             let next = until(Timeout::LONG, "a node to be next", || {
                 match find_request(fleet, &log, &mut instructions) {
@@ -111,19 +86,20 @@ impl HostUpgrader {
                 }
             })?;
             let Some((n, back)) = next else { break };
-            replacements.push(self.replace(fleet, n, back, &mut check)?);
+            self.replace(fleet, balancer, n, back, &mut check)?;
         }
         assert_eq!(command.exit_code(), Some(0), "{}", command.tail(20));
-        Ok(replacements)
+        Ok(())
     }
 
     fn replace(
         &self,
         fleet: &mut Fleet,
+        balancer: &Balancer,
         n: usize,
         back: bool,
         check: &mut impl FnMut(&mut Fleet, usize) -> Outcome,
-    ) -> Outcome<Replacement> {
+    ) -> Outcome {
         let node = fleet.cluster_mut().node_mut(n);
         let directory = node.data_dir().join("upgrade");
         fs::create_dir_all(&directory)?;
@@ -145,14 +121,15 @@ impl HostUpgrader {
             false => fs::write(&held, &self.held)?,
         }
         replace_link(daemon[usize::from(back)], &installed_link(node.data_dir()))?;
+        if from == VERSION_WITHOUT_DRAIN {
+            balancer.disable(n)?;
+        }
         let took = node.restart()?;
-        let stop = node.last_stop().ok_or("no daemon was stopped")?;
-        let (from, to) = (from.clone(), to.clone());
-        let replacement = Replacement { host: n, from, to, stop, answered: Instant::now() };
+        balancer.enable(n);
         fleet.record("restart", format!("{took:.1?}"));
         check(fleet, n)?;
         record("succeeded", Some("2027-01-02T03:04:05Z"))?;
-        Ok(replacement)
+        Ok(())
     }
 }
 
@@ -237,37 +214,6 @@ fn start_load(fleet: &Fleet) -> Outcome<(Balancer, Load)> {
     Ok((balancer, Load::start(50, &targets)))
 }
 
-/// Lists the replaced daemons, the cut connections and the failed requests, with their times since the load began.
-fn describe(
-    began: Instant,
-    replacements: &[Replacement],
-    cut: &[CutConnection],
-    failed: &[String],
-) -> String {
-    let since = |at: Instant| format!("{:.3?}", at.saturating_duration_since(began));
-    let mut text = String::new();
-    for Replacement { host, from, to, stop, answered } in replacements {
-        let (told, ended, answered) = (since(stop.start), since(stop.end), since(*answered));
-        let _ = writeln!(
-            text,
-            "node{}: {from} was told to stop after {told} and ended after {ended}; {to} answered after {answered}",
-            host + 1
-        );
-    }
-    for CutConnection { host, opened, closed } in cut {
-        let (opened, closed) = (since(*opened), since(*closed));
-        let _ = writeln!(
-            text,
-            "node{}: a connection that was opened after {opened} was closed without an answer after {closed}",
-            host + 1
-        );
-    }
-    for request in failed {
-        let _ = writeln!(text, "failed: {request}");
-    }
-    text
-}
-
 /// Waits until each node reports such a version for all nodes.
 fn wait_for_versions(fleet: &Fleet, is_expected: impl Fn(&str) -> bool) -> Outcome {
     let all_match = |nodes: &Value| {
@@ -288,25 +234,23 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     let site = fleet.stack(route, &pages("one", REPLICAS, ""))?;
     fleet.cli(0).run(&["apply", &site.manifest(), "--wait=90s"])?;
     let (balancer, load) = start_load(fleet)?;
-    let began = Instant::now();
     let mut containers = start_times(fleet, "app")?;
 
     let mut is_changed = false;
-    let mut replacements =
-        upgrader.run(fleet, &["--url", &upgrader.url, "--hold"], |fleet, n| {
-            assert_eq!(start_times(fleet, "app")?, containers, "after the upgrade of host {n}");
-            if !is_changed {
-                containers = change_cluster(fleet, n)?;
-                is_changed = true;
-            }
-            Ok(())
-        })?;
+    upgrader.run(fleet, &balancer, &["--url", &upgrader.url, "--hold"], |fleet, n| {
+        assert_eq!(start_times(fleet, "app")?, containers, "after the upgrade of host {n}");
+        if !is_changed {
+            containers = change_cluster(fleet, n)?;
+            is_changed = true;
+        }
+        Ok(())
+    })?;
     wait_for_versions(fleet, |version| version.contains("+runs."))?;
 
-    replacements.extend(upgrader.run(fleet, &["abort"], |fleet, n| {
+    upgrader.run(fleet, &balancer, &["abort"], |fleet, n| {
         assert_eq!(start_times(fleet, "app")?, containers, "after the return of host {n}");
         Ok(())
-    })?);
+    })?;
     wait_for_versions(fleet, |version| version == upgrader.held)?;
     fleet.cluster().wait_ready(Timeout::NORMAL)?;
     assert_eq!(start_times(fleet, "app")?, containers);
@@ -315,16 +259,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     fleet.record("connections of each host", format!("{:?}", balancer.served()));
     let summary = format!("{} answered, slowest {:.0?}", requests.answered, requests.slowest);
     fleet.record("requests", summary);
-    let (failed, cut) = (&requests.failed, balancer.cut());
-    let explained = cut.iter().filter(|cut| replacements.iter().any(|r| r.explains(cut))).count();
-    fleet.record(&format!("requests cut by version {CUTTING_VERSION} at its end"), explained);
-    // Each cut connection is one failed request. So if the numbers are equal, no request has failed in another way.
-    assert!(
-        explained == cut.len() && explained == failed.len(),
-        "{} failed, and {explained} of them because version {CUTTING_VERSION} was told to stop:\n{}",
-        failed.len(),
-        describe(began, &replacements, &cut, failed)
-    );
+    assert!(requests.failed.is_empty(), "{:#?}", requests.failed);
     assert!(requests.answered > 1_000, "{} were answered", requests.answered);
     Ok(())
 }
