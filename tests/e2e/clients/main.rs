@@ -1,7 +1,8 @@
 //! Runs a command while clients use a deployment on this host, and counts what they notice.
 //!
 //! The clients send requests and WebSocket messages through the ingress, and never retry. One container of the deployment
-//! queries its DNS server, and keeps a TCP connection to another one. Both run `rig-peer` as the service `app`.
+//! queries its DNS server, and keeps a TCP connection to a second one, which may be on another host. Both run `rig-peer` as the
+//! service `app`.
 
 use std::{
     env,
@@ -16,10 +17,12 @@ use jaco_e2e::{
 };
 use jaco_harness::{Container, Engine, EngineRelease};
 
-const USAGE: &str = "usage: rig-clients <domain> <requests per second> <command>...";
+const USAGE: &str = "usage: rig-clients <domain> <requests per second> <engine of the second container> <command>...";
 const ENGINE: &str = "/var/run/docker.sock";
 /// The time of the load before and after the command.
 const MARGIN: Duration = Duration::from_secs(3);
+/// Enough for a daemon that restarts on an emulated processor.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of failures that are printed.
 const MAX_PRINTED_FAILURES: usize = 10;
 
@@ -37,12 +40,12 @@ fn main() -> ExitCode {
 
 /// Returns true if the command succeeded and no client noticed anything.
 fn run(arguments: &[String]) -> Outcome<bool> {
-    let [domain, per_second, program, arguments @ ..] = arguments else {
+    let [domain, per_second, second_engine, program, arguments @ ..] = arguments else {
         return Err(USAGE.into());
     };
     let per_second: u32 = per_second.parse().map_err(|_| USAGE)?;
     let mut containers = AskingContainers::default();
-    ask_between_containers(&mut containers)?;
+    ask_between_containers(&mut containers, second_engine)?;
     let clients = ClientLoad::start(&ClientLoadOptions {
         nodes: vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 80))],
         domain: domain.clone(),
@@ -50,6 +53,7 @@ fn run(arguments: &[String]) -> Outcome<bool> {
         per_second,
         connections: 8,
         sockets: 4,
+        timeout: RESPONSE_TIMEOUT,
     });
     observe(MARGIN, || Ok(()))?;
     let started = Instant::now();
@@ -66,16 +70,22 @@ fn run(arguments: &[String]) -> Outcome<bool> {
 }
 
 /// Lets a container of the service `app` ask its DNS server and another container.
-fn ask_between_containers(containers: &mut AskingContainers) -> Outcome {
-    let engine = Engine::at(ENGINE, EngineRelease::Installed);
-    let mut running = engine.containers(Some("jaco.service=app"))?;
-    running.retain(|container| container.status == "running");
-    let [first, second, ..] = &running[..] else {
-        return Err(format!("two containers of app must run: {running:?}").into());
-    };
-    containers.query_names("DNS queries", first)?;
-    containers.exchange_lines("lines between containers", first, address(second)?);
+fn ask_between_containers(containers: &mut AskingContainers, second_engine: &str) -> Outcome {
+    let first = find_container(ENGINE, None)?;
+    let second = find_container(second_engine, Some(&first))?;
+    containers.query_names("DNS queries", &first)?;
+    containers.exchange_lines(format!("lines to {}", second.name), &first, address(&second)?);
     Ok(())
+}
+
+/// Returns a running container of the service `app` from the engine behind a socket.
+fn find_container(socket: &str, except: Option<&Container>) -> Outcome<Container> {
+    let all = Engine::at(socket, EngineRelease::Installed).containers(Some("jaco.service=app"))?;
+    let fits = |container: &&Container| {
+        container.status == "running" && except.is_none_or(|other| other.id != container.id)
+    };
+    let found = all.iter().find(fits).cloned();
+    Ok(found.ok_or_else(|| format!("two containers of app must run; {socket} has {all:?}"))?)
 }
 
 fn address(container: &Container) -> Outcome<IpAddr> {

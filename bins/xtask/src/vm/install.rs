@@ -125,11 +125,12 @@ fn write_files(release: &ReleaseFiles, files: &Path, processor: Processor) -> Re
     program_image(&program("rig-peer"), files)?;
     let clients = program("rig-clients");
     fs::copy(&clients, files.join("rig-clients")).map_err(file_error("copy", &clients))?;
-    // An emulated processor has no time for more.
-    let per_second = if processor == Processor::Native { 200 } else { 20 };
+    let text = match processor {
+        Processor::Native => "REQUESTS_PER_SECOND=200 IS_SLOW=false\n",
+        Processor::Emulated => "REQUESTS_PER_SECOND=20 IS_SLOW=true\n",
+    };
     let settings = files.join("settings");
-    fs::write(&settings, format!("REQUESTS_PER_SECOND={per_second}\n"))
-        .map_err(file_error("write", &settings))
+    fs::write(&settings, text).map_err(file_error("write", &settings))
 }
 
 /// Formats a command so that a shell can run it.

@@ -125,9 +125,10 @@ impl Machine {
     /// Returns the command that starts the machine, without its serial line.
     pub(super) fn command(&self) -> Command {
         let mut command = Command::new(QEMU);
-        let accelerator = match self.processor {
-            Processor::Emulated => "tcg,thread=multi",
-            Processor::Native => "kvm",
+        let (accelerator, for_speed) = match self.processor {
+            // Programs at random addresses would be translated anew at each start.
+            Processor::Emulated => ("tcg,thread=multi", "norandmaps mitigations=off"),
+            Processor::Native => ("kvm", ""),
         };
         command.args(["-accel", accelerator, "-cpu", "max", "-smp", "2"]);
         command.args(["-m", &self.memory_mib.to_string()]);
@@ -136,7 +137,7 @@ impl Machine {
         for drive in &self.drives {
             command.args(["-drive", drive]);
         }
-        let parameters = format!("console=ttyS0 panic=-1 quiet {}", self.parameters);
+        let parameters = format!("console=ttyS0 panic=-1 quiet {for_speed} {}", self.parameters);
         command.args(["-append", parameters.trim_end()]);
         command
     }

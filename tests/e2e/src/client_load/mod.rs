@@ -31,6 +31,8 @@ pub struct ClientLoadOptions {
     pub connections: u32,
     /// The number of WebSockets to each node.
     pub sockets: u32,
+    /// Maximum time for a connection, and for a response.
+    pub timeout: Duration,
 }
 
 /// A failure that a client has noticed.
@@ -93,6 +95,7 @@ pub struct ClientLoad {
 struct SharedState {
     domain: String,
     path: String,
+    timeout: Duration,
     began: Instant,
     over: Arc<AtomicBool>,
 }
@@ -120,7 +123,8 @@ impl ClientLoad {
     pub fn start(options: &ClientLoadOptions) -> Self {
         let over = Arc::new(AtomicBool::new(false));
         let (domain, path) = (options.domain.clone(), options.path.clone());
-        let shared = SharedState { domain, path, began: Instant::now(), over };
+        let shared =
+            SharedState { domain, path, timeout: options.timeout, began: Instant::now(), over };
         let clients_in_total =
             options.connections * u32::try_from(options.nodes.len()).unwrap_or(1);
         let each = Duration::from_secs(1) * clients_in_total.max(1) / options.per_second.max(1);

@@ -8,9 +8,6 @@ use std::{
 
 use super::{ClientResults, SharedState};
 
-/// Maximum time for a response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Sends requests until the load ends. Every second request has a body, so the proxy must not retry it.
 pub(super) fn run_client(shared: &SharedState, node: SocketAddr, each: Duration) -> ClientResults {
     let (mut seen, mut connection) = (ClientResults::default(), None);
@@ -25,7 +22,7 @@ pub(super) fn run_client(shared: &SharedState, node: SocketAddr, each: Duration)
                 Some(stream) => stream,
                 None => {
                     seen.connections += 1;
-                    open(node)?
+                    open(node, shared.timeout)?
                 }
             };
             let (stream, kept, answer) = ask(stream, shared, number % 2 == 1)?;
@@ -47,10 +44,10 @@ pub(super) fn run_client(shared: &SharedState, node: SocketAddr, each: Duration)
 
 type Connection = BufReader<TcpStream>;
 
-fn open(node: SocketAddr) -> io::Result<Connection> {
-    let stream = TcpStream::connect_timeout(&node, RESPONSE_TIMEOUT)?;
+fn open(node: SocketAddr, timeout: Duration) -> io::Result<Connection> {
+    let stream = TcpStream::connect_timeout(&node, timeout)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+    stream.set_read_timeout(Some(timeout))?;
     Ok(BufReader::new(stream))
 }
 

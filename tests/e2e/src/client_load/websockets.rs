@@ -10,7 +10,6 @@ use tokio_tungstenite::tungstenite::{self, Error, Message, WebSocket};
 use super::{ClientResults, SharedState};
 
 const MESSAGE_INTERVAL: Duration = Duration::from_millis(250);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends messages until the load ends. Opens a new WebSocket when the server has closed one.
 pub(super) fn run_client(shared: &SharedState, node: SocketAddr) -> ClientResults {
@@ -19,7 +18,7 @@ pub(super) fn run_client(shared: &SharedState, node: SocketAddr) -> ClientResult
         shared.pace(sent, MESSAGE_INTERVAL);
         sent += 1;
         let begun = Instant::now();
-        let mut socket = match open.take().map_or_else(|| connect(node, &shared.domain), Ok) {
+        let mut socket = match open.take().map_or_else(|| connect(node, shared), Ok) {
             Ok(socket) => socket,
             Err(why) => {
                 seen.broken.push(shared.failure(begun, node, why));
@@ -38,11 +37,12 @@ pub(super) fn run_client(shared: &SharedState, node: SocketAddr) -> ClientResult
     seen
 }
 
-fn connect(node: SocketAddr, domain: &str) -> Result<WebSocket<TcpStream>, String> {
+fn connect(node: SocketAddr, shared: &SharedState) -> Result<WebSocket<TcpStream>, String> {
+    let SharedState { domain, timeout, .. } = shared;
     let opened = || -> std::io::Result<TcpStream> {
-        let stream = TcpStream::connect_timeout(&node, RESPONSE_TIMEOUT)?;
+        let stream = TcpStream::connect_timeout(&node, *timeout)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+        stream.set_read_timeout(Some(*timeout))?;
         Ok(stream)
     };
     let stream = opened().map_err(|error| error.to_string())?;

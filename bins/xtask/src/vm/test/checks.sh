@@ -6,6 +6,9 @@ shared=/media
 state=/var/lib/installation-test
 # Maximum time in seconds for everything that is waited for.
 time_limit=300
+engine=/run/docker.sock
+# The engine of the container to which the TCP connection of `under_load` leads.
+second_engine=$engine
 
 mkdir -p "$state"
 
@@ -25,7 +28,7 @@ failed() {
   echo "$current: $what" >>"$state/failed"
   printf '%s\n' "$cause" | tail -n 80 | sed 's/^/    /'
   journalctl --no-pager --quiet -o short-monotonic --cursor-file="$state/journal" \
-    -u jaco.service -u jaco-upgrade.service | tail -n 60 | sed 's/^/    | /'
+    -u jaco.service -u jaco-upgrade.service -u node-b.service | grep -v ': request ' | tail -n 60 | sed 's/^/    | /'
 }
 
 # run WHAT LINE [COMMAND…]: runs a line of the operator, by that command if there is one. Prints the output.
@@ -46,7 +49,7 @@ as_documented() {
 
 # under_load WHAT LINE: runs a line while clients use the application. Fails if they notice anything.
 under_load() {
-  run "$1" "$2" "$shared/rig-clients" hello.localhost "$REQUESTS_PER_SECOND"
+  run "$1" "$2" "$shared/rig-clients" hello.localhost "$REQUESTS_PER_SECOND" "$second_engine"
 }
 
 # expect_printed WHAT TEXT: checks the output of the last command that was run.

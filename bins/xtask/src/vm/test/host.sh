@@ -36,6 +36,7 @@ failed_units() {
 # expect_unchanged_host WHAT: compares the host with its description from before the installation.
 expect_unchanged_host() {
   describe_host "$state/after"
+  echo "    compared: $(cd "$state/before" && wc -l -- * | awk '$2 != "total" { printf "%s%s %s", s, $2, $1; s = ", " }')"
   # The lines with +++ name the file.
   expect "$1" "" "$(diff -r -U0 "$state/before" "$state/after" | grep -Ev '^(diff|---|@@)')"
 }

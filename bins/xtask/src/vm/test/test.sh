@@ -6,6 +6,7 @@ set -uo pipefail
 
 . /media/checks.sh
 . /media/host.sh
+. /media/neighbour.sh
 . /media/settings
 
 package=$(basename "$shared"/release/jaco_*_amd64.deb)
@@ -39,6 +40,19 @@ describe_file() {
   stat -c '%u:%g %a' "/proc/$(docker inspect -f '{{.State.Pid}}' "$container")/root$1"
 }
 
+import_image() {
+  docker import -c 'ENTRYPOINT ["/rig-peer"]' -c 'CMD ["serve"]' "$shared/rig-peer.tar" peer:rig
+}
+
+count_replicas() {
+  docker ps --quiet --filter label=jaco.service=app | wc -l
+}
+
+containers_of_both_hosts() {
+  containers
+  on_neighbour containers
+}
+
 all_run() {
   [ "$(docker ps --quiet --filter label=jaco.deployment=hello | wc -l)" = 3 ]
 }
@@ -49,11 +63,26 @@ expect_nothing_started() {
 }
 
 create_cluster() {
-  step "Create a cluster and deploy an application"
-  cd "$shared" || return
+  step "Create a cluster"
   as_documented "the cluster is created" getting-started.md "sudo jaco cluster init"
   expect "the daemon starts at boot" enabled "$(systemctl is-enabled jaco.service 2>&1)"
   wait_until "the daemon is ready" systemctl is-active jaco.service
+}
+
+add_second_node() {
+  step "Add a second node"
+  if $IS_SLOW; then
+    as_documented "nodes wait longer for each other" design/restart.md "jaco cluster set node_down_grace 1m"
+  fi
+  start_neighbour "$1"
+  local join
+  join=$(jaco node issue-join-token | grep -o 'jaco node join .*')
+  run "it joins with the printed command" "$join --no-systemd-enable" on_neighbour
+}
+
+deploy() {
+  step "Deploy an application"
+  cd "$shared" || return
   as_documented "the application is deployed" getting-started.md "jaco apply hello --wait"
   wait_until "its route answers" answers
 }
@@ -64,6 +93,7 @@ check_unit() {
     "$(systemd-analyze verify --man=no jaco.service jaco-upgrade.path jaco-upgrade.service 2>&1 | grep jaco)"
   check "the daemon reads its configuration again" systemctl reload jaco
   systemd-analyze --no-pager security jaco.service | tail -n 1
+  check "the log shows the values of its lines" count_logged 'node started node=node-a'
   check "jaco doctor finds no fault" jaco doctor
   check "jaco exec runs a program" jaco exec hello/app /rig-peer healthy
   # The program ends by the signal that `jaco` gets. It belongs to another user than the daemon.
@@ -75,8 +105,7 @@ check_unit() {
 install_package() {
   step "Prepare the host"
   wait_until "the container engine answers" docker version
-  check "the image is there" \
-    docker import -c 'ENTRYPOINT ["/rig-peer"]' -c 'CMD ["serve"]' "$shared/rig-peer.tar" peer:rig
+  check "the image is there" import_image
   # It creates a directory when it is used for the first time.
   sudo true
   describe_host "$state/before"
@@ -86,6 +115,7 @@ install_package() {
   as_documented "the package is installed" getting-started.md "sudo apt install ./$package"
   expect_nothing_started
   create_cluster
+  deploy
   check_unit
   local volume running
   volume=$(docker volume ls --quiet --filter name=records)
@@ -159,26 +189,38 @@ use_archive() {
   as_documented "the archive is installed" getting-started.md "sudo ./install.sh"
   expect_nothing_started
   create_cluster
+  add_second_node "$PWD/bin/jacod"
+  deploy
+  expect "each node runs a replica" "1 1" "$(count_replicas) $(on_neighbour count_replicas)"
   install -m 644 "$shared/release-keys.pub" /etc/jaco/release-keys.pub
 
-  step "Try to upgrade to a version that does not start"
+  step "Restart the daemon, upgrade the host and return, under load on two nodes"
   local former running new
   former=$(jaco --version)
-  running=$(containers)
-  run "the upgrade fails" "! sudo jaco self-upgrade --url $broken"
-  expect_printed "the former version returns" "runs again, instead of"
-  expect "the former version is installed" "$former" "$(jaco --version)"
-  expect "the daemon runs" active "$(systemctl is-active jaco.service)"
-  wait_until "the route answers" answers
-  expect "containers go on running" "$running" "$(containers)"
-
-  step "Upgrade the host, return, and upgrade the cluster, all under load"
+  running=$(containers_of_both_hosts)
+  under_load "clients notice nothing of a restart" "sudo systemctl restart jaco"
   under_load "clients notice nothing of jaco self-upgrade" "sudo jaco self-upgrade --url $later"
   new=$(jaco --version)
   check "another version is installed" test "$new" != "$former"
   under_load "clients notice nothing of the way back" "sudo jaco self-upgrade --back"
   expect "the former version is installed" "$former" "$(jaco --version)"
-  under_load "clients notice nothing of jaco cluster upgrade" "sudo jaco cluster upgrade --url $later"
+  expect "containers go on running" "$running" "$(containers_of_both_hosts)"
+
+  step "Remove the second node"
+  run "it is removed" "sudo jaco node remove node-b --wait"
+  stop_neighbour
+  wait_until "all containers run" all_run
+  running=$(containers)
+
+  step "Try to upgrade to a version that does not start"
+  run "the upgrade fails" "! sudo jaco self-upgrade --url $broken"
+  expect_printed "the former version returns" "runs again, instead of"
+  expect "the former version is installed" "$former" "$(jaco --version)"
+  expect "the daemon runs" active "$(systemctl is-active jaco.service)"
+  wait_until "the route answers" answers
+
+  step "Upgrade the cluster under load"
+  under_load "clients notice nothing" "sudo jaco cluster upgrade --url $later"
   expect "the other version is installed again" "$new" "$(jaco --version)"
   expect "containers go on running" "$running" "$(containers)"
 

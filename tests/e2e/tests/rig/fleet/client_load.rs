@@ -21,6 +21,7 @@ pub(super) fn start_clients(fleet: &Fleet, nodes: &[usize], path: &str) -> Clien
         per_second: 200,
         connections: 4,
         sockets: 2,
+        timeout: Duration::from_secs(10),
     })
 }
 

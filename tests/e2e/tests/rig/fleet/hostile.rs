@@ -138,6 +138,7 @@ pub(crate) fn hostile_clients_cost_the_others_nothing(fleet: &mut Fleet) -> Outc
         per_second: 50,
         connections: 2,
         sockets: 1,
+        timeout: Duration::from_secs(10),
     });
     memory::grows_at_most(fleet, 0, MAX_GROWTH_KIB, |fleet| {
         nonsense(&from, victim)?;

@@ -4,7 +4,7 @@ services:
     pull_policy: never
     healthcheck:
       test: ["CMD", "/rig-peer", "healthy"]
-      interval: 1s
+      interval: 10s
     configs:
       - { source: greeting, target: /greeting, uid: "1000", gid: "1000", mode: 0400 }
     deploy:
