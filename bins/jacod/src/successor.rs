@@ -6,8 +6,9 @@ use tokio::{process::Command, time::timeout};
 
 /// First version of the daemon that takes over stored sockets.
 const MIN_VERSION: [u64; 3] = [0, 1, 1];
-/// Maximum time for an answer of another program.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time for an answer of another program. A busy host needs seconds to start one that was just installed. Clients are
+/// served meanwhile, but without an answer they are refused during the restart.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The operation of systemd that stops this daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

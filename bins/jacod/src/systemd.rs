@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use sd_notify::NotifyState;
 
-/// Time that the service manager must give the daemon to stop, even if its unit has a shorter one. Up to 6 seconds are for
+/// Time that the service manager must give the daemon to stop, even if its unit has a shorter one. Up to 22 seconds are for
 /// questions to other programs, 16 for open requests, 5 for messages to other nodes, and 20 for the rest.
-const STOP_TIMEOUT: Duration = Duration::from_secs(50);
+const STOP_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Reports that the daemon is ready.
 pub(crate) fn ready(status: &str) {
