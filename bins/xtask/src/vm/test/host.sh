@@ -23,7 +23,9 @@ describe_host() {
     /^table/ { table = $2 " " $3; chain = "" }
     /^\t[a-z]+ [^ ]+ [{]$/ { chain = $2 }
     NF > 1 { print table, chain, $0 }' | sort >"$1/firewall"
-  sysctl -a --pattern '^net\.ipv4\.(ip_forward|conf\.(all|default)\.)' >"$1/kernel-settings" 2>/dev/null
+  # The kernel itself turns off redirects when a WireGuard interface comes up.
+  sysctl -a --pattern '^net\.ipv4\.(ip_forward|conf\.(all|default)\.)' 2>/dev/null |
+    grep -vF all.send_redirects >"$1/kernel-settings"
   findmnt -rno TARGET,FSTYPE | grep -Ev '^/(var/lib/docker|run/docker|run/credentials|proc/sys/fs)/' | sort >"$1/mounts"
   { docker ps -a --format '{{.Names}}'; docker network ls --format '{{.Name}} {{.Driver}}'; } | sort >"$1/engine"
   ps -eo comm= | grep jaco >"$1/processes"
