@@ -3,12 +3,14 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Mutex,
     time::{Duration, SystemTime},
 };
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{Digest, Sealed},
+    sync::LockExt as _,
 };
 use tokio::sync::watch;
 use zeroize::Zeroizing;
@@ -29,13 +31,15 @@ pub struct ContentStore {
     directory: PathBuf,
     /// Counts the archives that were added.
     added: watch::Sender<u64>,
+    /// Allows one write at a time. Two writes of the same content would share their temporary file.
+    write_lock: Mutex<()>,
 }
 
 impl ContentStore {
     /// Returns the store in a directory. The first content creates the directory.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
-        Self { directory, added: watch::Sender::new(0) }
+        Self { directory, added: watch::Sender::new(0), write_lock: Mutex::default() }
     }
 
     /// Returns a receiver that changes when a content is added.
@@ -75,9 +79,7 @@ impl ContentStore {
         }
         let Sealed { key_id, bytes } = keyring.seal(seal::CONTENT, archive);
         let file = [&key_id.to_be_bytes()[..], &bytes].concat();
-        let written = durable::private_directory(&self.directory)
-            .and_then(|()| durable::write_file(&self.path(content), 0o600, &file));
-        written.map_err(|error| {
+        self.put_sealed(content, &file).map_err(|error| {
             let message = format!("cannot store a file of the manifest: {error}");
             ApiError::new(ErrorCode::Internal, message)
         })?;
@@ -119,8 +121,9 @@ impl ContentStore {
         fs::read(self.path(content))
     }
 
-    /// Stores an archive of a backup. Its data key must be in the keyring when it is read.
+    /// Stores an encrypted archive, such as one of a backup. Its data key must be in the keyring when it is read.
     pub(crate) fn put_sealed(&self, content: &Digest, sealed: &[u8]) -> io::Result<()> {
+        let _guard = self.write_lock.lock_anyway();
         durable::private_directory(&self.directory)?;
         durable::write_file(&self.path(content), 0o600, sealed)
     }
@@ -185,6 +188,23 @@ mod tests {
         assert!(store.read(&keyring, &content).is_none() && !store.has(&content));
         store.put(&keyring, &content, b"something else").unwrap();
         assert!(store.read(&keyring, &content).is_none(), "it is what its name says, or nothing");
+    }
+
+    #[test]
+    fn the_same_content_can_arrive_twice_at_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, keyring) = (ContentStore::new(dir.path().to_owned()), Keyring::ephemeral());
+        let content = Digest::of(b"same");
+        std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| {
+                    for _ in 0..10 {
+                        store.put(&keyring, &content, b"same").unwrap();
+                    }
+                });
+            }
+        });
+        assert_eq!(**store.read(&keyring, &content).unwrap(), *b"same");
     }
 
     #[test]
