@@ -26,7 +26,7 @@ const MAX_VALUE_BYTES: usize = 16 * 1024;
 
 pub(crate) struct Journal {
     socket: UnixDatagram,
-    /// Each entry is sent there anew, because the journal may have been restarted.
+    /// The socket is not connected, because the journal may restart. Each entry is sent to this address.
     address: SocketAddrUnix,
 }
 
@@ -43,7 +43,7 @@ impl<S: Subscriber> Layer<S> for Journal {
         // Requests must not wait for a journal that is slower than they are.
         let is_request = event.metadata().target() == ACCESS_LOG;
         let flags = if is_request { SendFlags::DONTWAIT } else { SendFlags::empty() };
-        // There is no other place to report that.
+        // A failure to log cannot be logged.
         let _ = sendto(&self.socket, &JournalEntry::of(event).0, flags, &self.address);
     }
 }

@@ -126,7 +126,7 @@ impl Machine {
     pub(super) fn command(&self) -> Command {
         let mut command = Command::new(QEMU);
         let (accelerator, for_speed) = match self.processor {
-            // Programs at random addresses would be translated anew at each start.
+            // Programs at random addresses would be translated again at each start.
             Processor::Emulated => ("tcg,thread=multi", "norandmaps mitigations=off"),
             Processor::Native => ("kvm", ""),
         };
