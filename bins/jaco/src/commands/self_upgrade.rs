@@ -1,13 +1,13 @@
 //! Implements `jaco self-upgrade`, which replaces the programs of this host.
 
-use std::path::PathBuf;
+use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueHint};
 use jaco_api::model::{UpgradeOutcome, UpgradeRecord};
 use serde::Serialize;
 
 use crate::{
-    cli::{Format, GlobalArgs},
+    cli::{Format, GlobalArgs, duration},
     dial::Environment,
     error::Error,
     output::Output,
@@ -17,11 +17,14 @@ use crate::{
     },
 };
 
+/// The values of `--ready-timeout`. `jaco cluster upgrade` must be able to wait for two starts of a daemon.
+const READY_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(300);
+
 /// The arguments of `jaco self-upgrade`.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Runs as root on the host. The release must be signed with a trusted key. If the new version is not \
-                  ready within 30 seconds, the former one runs again. docs/operations/upgrade.md has more."
+                  ready in time, the former one runs again. docs/operations/upgrade.md has more."
 )]
 pub struct SelfUpgradeArgs {
     /// Archive of the release: a URL or a path. SHA256SUMS and its signature must be beside it.
@@ -39,6 +42,9 @@ pub struct SelfUpgradeArgs {
     /// Write nothing that the former version cannot read until `jaco cluster upgrade finish`.
     #[arg(long, conflicts_with = "back")]
     pub hold: bool,
+    /// Time for the new daemon to become ready, up to 5m.
+    #[arg(long, value_name = "DURATION", default_value = "30s", env = "JACO_READY_TIMEOUT", value_parser = ready_timeout)]
+    pub ready_timeout: Duration,
     /// Command that restarts the daemon if it is not a service of systemd; JACOD_PID is its process.
     #[arg(long, value_name = "COMMAND")]
     pub restart_command: Option<String>,
@@ -104,7 +110,7 @@ pub async fn run(
                 state,
                 daemon: local.command(),
                 keys: local.keys(),
-                limits: TimeLimits::default(),
+                limits: TimeLimits::new(args.ready_timeout),
                 options,
             };
             Box::pin(upgrade.run()).await
@@ -115,6 +121,14 @@ pub async fn run(
         }
     };
     print(upgraded, is_check, out)
+}
+
+fn ready_timeout(text: &str) -> Result<Duration, String> {
+    let timeout = duration(text).map_err(|error| error.to_string())?;
+    match READY_TIMEOUTS.contains(&timeout) {
+        true => Ok(timeout),
+        false => Err("it must be between 1s and 5m".to_owned()),
+    }
 }
 
 fn options(
@@ -181,9 +195,29 @@ fn not_begun(error: &UpgradeError) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
     use jaco_api::model::NodeVersion;
 
     use super::*;
+
+    #[test]
+    fn the_time_to_become_ready_is_30_seconds_or_chosen_within_limits() {
+        #[derive(Parser)]
+        struct Line {
+            #[command(flatten)]
+            args: SelfUpgradeArgs,
+        }
+        let seconds = |options: &[&str]| {
+            let line = Line::try_parse_from(["self-upgrade", "--back"].iter().chain(options));
+            line.map(|line| line.args.ready_timeout.as_secs()).map_err(|error| error.to_string())
+        };
+        assert_eq!(seconds(&[]), Ok(30));
+        assert_eq!(seconds(&["--ready-timeout", "5m"]), Ok(300));
+        for wrong in ["0s", "301s", "500000000000y"] {
+            let error = seconds(&["--ready-timeout", wrong]).unwrap_err();
+            assert!(error.contains("between 1s and 5m"), "{error}");
+        }
+    }
 
     #[tokio::test]
     async fn a_request_that_cannot_be_carried_out_has_a_record() {

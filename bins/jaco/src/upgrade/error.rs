@@ -101,7 +101,9 @@ impl UpgradeError {
             }
             Self::NotReady(_) => "`jaco doctor` and `jaco cluster status` show more",
             Self::NoService => "name the command that restarts it with --restart-command",
-            Self::NeverReady(_) => "the log of jacod tells why: `journalctl -u jaco`",
+            Self::NeverReady(_) => {
+                "`journalctl -u jaco` tells why; if the host is only slow, allow more time with --ready-timeout"
+            }
             _ => return None,
         };
         Some(text.to_owned())

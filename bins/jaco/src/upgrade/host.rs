@@ -89,13 +89,14 @@ pub(crate) struct TimeLimits {
     pub(crate) poll: Duration,
 }
 
-impl Default for TimeLimits {
-    fn default() -> Self {
+impl TimeLimits {
+    /// Returns the limits for a host whose daemon gets this time to become ready.
+    pub(crate) fn new(ready: Duration) -> Self {
         Self {
             // Slow disks need some time for the data of a large cluster.
             answer: Duration::from_secs(60),
             stop: Duration::from_secs(90),
-            ready: Duration::from_secs(30),
+            ready,
             poll: Duration::from_millis(200),
         }
     }

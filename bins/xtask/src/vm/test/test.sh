@@ -13,6 +13,7 @@ package=$(basename "$shared"/release/jaco_*_amd64.deb)
 archive=$(basename "$shared"/release/jaco-*-linux-x86_64.tar.gz)
 later=file://$shared/later/$archive
 broken=file://$shared/broken/$archive
+upgrade="sudo jaco self-upgrade"
 
 # The number of starts of the daemon since the host has started.
 count_starts() {
@@ -181,6 +182,16 @@ remove_package() {
   expect_unchanged_host "nothing is left but volumes"
 }
 
+# Under load, an emulated machine needs more than 30 seconds to start the daemon.
+allow_slow_upgrades() {
+  local setting=Environment=JACO_READY_TIMEOUT=3m directory=/run/systemd/system/jaco-upgrade.service.d
+  check "the manual has the setting for slow hosts" grep -qF "$setting" "$shared/docs/operations/upgrade.md"
+  mkdir -p "$directory"
+  printf '[Service]\n%s\n' "$setting" >"$directory/slow.conf"
+  systemctl daemon-reload
+  upgrade+=" --ready-timeout 3m"
+}
+
 use_archive() {
   step "Install the archive"
   docker volume ls --quiet | xargs docker volume rm >/dev/null
@@ -193,16 +204,17 @@ use_archive() {
   deploy
   expect "each node runs a replica" "1 1" "$(count_replicas) $(on_neighbour count_replicas)"
   install -m 644 "$shared/release-keys.pub" /etc/jaco/release-keys.pub
+  if $IS_SLOW; then allow_slow_upgrades; fi
 
   step "Restart the daemon, upgrade the host and return, under load on two nodes"
   local former running new
   former=$(jaco --version)
   running=$(containers_of_both_hosts)
   under_load "clients notice nothing of a restart" "sudo systemctl restart jaco"
-  under_load "clients notice nothing of jaco self-upgrade" "sudo jaco self-upgrade --url $later"
+  under_load "clients notice nothing of jaco self-upgrade" "$upgrade --url $later"
   new=$(jaco --version)
   check "another version is installed" test "$new" != "$former"
-  under_load "clients notice nothing of the way back" "sudo jaco self-upgrade --back"
+  under_load "clients notice nothing of the way back" "$upgrade --back"
   expect "the former version is installed" "$former" "$(jaco --version)"
   expect "containers go on running" "$running" "$(containers_of_both_hosts)"
 
@@ -213,7 +225,7 @@ use_archive() {
   running=$(containers)
 
   step "Try to upgrade to a version that does not start"
-  run "the upgrade fails" "! sudo jaco self-upgrade --url $broken"
+  run "the upgrade fails" "! $upgrade --url $broken"
   expect_printed "the former version returns" "runs again, instead of"
   expect "the former version is installed" "$former" "$(jaco --version)"
   expect "the daemon runs" active "$(systemctl is-active jaco.service)"
