@@ -28,7 +28,8 @@ describe_host() {
     grep -vF all.send_redirects >"$1/kernel-settings"
   findmnt -rno TARGET,FSTYPE | grep -Ev '^/(var/lib/docker|run/docker|run/credentials|proc/sys/fs)/' | sort >"$1/mounts"
   { docker ps -a --format '{{.Names}}'; docker network ls --format '{{.Name}} {{.Driver}}'; } | sort >"$1/engine"
-  ps -eo comm= | grep jaco >"$1/processes"
+  # The workers of the kernel belong to no interface, but keep the name of the last one that they have worked for.
+  ps -eo comm= | grep jaco | grep -v '^kworker/[0-9u]' >"$1/processes"
 }
 
 failed_units() {
