@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::state::State;
+use crate::{opaque::Opaque, state::State};
 
 /// The state machine has stopped, so there will be no newer state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -18,19 +18,19 @@ pub struct Closed;
 /// A subscription to the newest state.
 #[derive(Debug, Clone)]
 pub struct StateWatch {
-    receiver: watch::Receiver<Arc<State>>,
+    receiver: watch::Receiver<Opaque<State>>,
 }
 
 /// Publishes the newest state; owned by the state machine.
 #[derive(Debug)]
 pub struct StatePublisher {
-    sender: watch::Sender<Arc<State>>,
+    sender: watch::Sender<Opaque<State>>,
 }
 
 /// Creates a publisher and a first subscription.
 #[must_use]
 pub fn channel(first: Arc<State>) -> (StatePublisher, StateWatch) {
-    let (sender, receiver) = watch::channel(first);
+    let (sender, receiver) = watch::channel(Opaque::from_shared(first));
     (StatePublisher { sender }, StateWatch { receiver })
 }
 
@@ -38,7 +38,7 @@ impl StateWatch {
     /// Returns the newest state. Only [`Self::changed`] marks it as seen.
     #[must_use]
     pub fn newest(&self) -> Arc<State> {
-        self.receiver.borrow().clone()
+        self.receiver.borrow().to_shared()
     }
     /// Waits for a state newer than the last one seen through this subscription.
     ///
@@ -46,7 +46,7 @@ impl StateWatch {
     /// [`Closed`] when there will be no newer one.
     pub async fn changed(&mut self) -> Result<Arc<State>, Closed> {
         self.receiver.changed().await.map_err(|_| Closed)?;
-        Ok(self.receiver.borrow_and_update().clone())
+        Ok(self.receiver.borrow_and_update().to_shared())
     }
     /// Waits until the newest state satisfies a condition. Returns at once if it does already.
     ///
@@ -56,7 +56,7 @@ impl StateWatch {
         &mut self,
         mut holds: impl FnMut(&State) -> bool,
     ) -> Result<Arc<State>, Closed> {
-        self.receiver.wait_for(|s| holds(s)).await.map(|s| s.clone()).map_err(|_| Closed)
+        self.receiver.wait_for(|s| holds(s)).await.map(|s| s.to_shared()).map_err(|_| Closed)
     }
     /// Waits until everything up to this raft index is applied.
     ///
@@ -77,12 +77,12 @@ impl StateWatch {
 impl StatePublisher {
     /// Replaces the newest state.
     pub fn publish(&self, state: Arc<State>) {
-        self.sender.send_replace(state);
+        self.sender.send_replace(Opaque::from_shared(state));
     }
     /// Returns the newest state.
     #[must_use]
     pub fn newest(&self) -> Arc<State> {
-        self.sender.borrow().clone()
+        self.sender.borrow().to_shared()
     }
     /// Creates a further subscription.
     #[must_use]

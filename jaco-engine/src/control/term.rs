@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use tokio::{sync::watch, task::JoinSet};
 
 use super::{
@@ -153,6 +154,7 @@ impl TaskSet<'_> {
             watch::channel(TaskStatus { name: task.name(), ..TaskStatus::default() });
         self.statuses.push(receiver);
         let (state, clock) = (self.options.state.clone(), self.options.clock.clone());
-        self.set.spawn(drive(task, state, clock, sender));
+        // Boxed, so that tokio's code for a task is compiled once for all of them.
+        self.set.spawn(drive(task, state, clock, sender).boxed());
     }
 }

@@ -1,5 +1,6 @@
 //! Spawns background tasks that end with the membership of a node.
 
+use futures::future::BoxFuture;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The background tasks of a member.
@@ -17,6 +18,11 @@ impl BackgroundTasks {
 
     /// Runs a task until it returns or the group is stopped.
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// Has no type parameter, so that tokio's code for a task is compiled once for all of them.
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         let stop = self.stop.clone();
         self.tasks.spawn(async move {
             stop.run_until_cancelled(task).await;
