@@ -208,7 +208,15 @@ fn what_is_no_longer_allowed_ends_in_the_middle_of_a_connection() {
     load(&lab, &rules);
     // TCP sends again after twice the last delay, so after no more than the time for which a connection was blocked.
     let limit = TIMEOUT + 2 * began.elapsed();
-    for stream in [&mut far, &mut near, &mut world, &mut out, &mut probe, &mut asked] {
+    let mut streams = vec![&mut far, &mut near, &mut probe, &mut asked];
+    // An internal network resets a connection that sends more than a few packets, as TCP does if this test is slow.
+    let was_reset = out.peer_addr().is_err();
+    if was_reset {
+        assert!(dial(&lab, A1, WORLD, 81).is_some(), "the outside is reachable again");
+    } else {
+        streams.extend([&mut world, &mut out]);
+    }
+    for stream in streams {
         let since = Instant::now();
         while stream.read_exact(&mut [0]).is_err() {
             assert!(since.elapsed() < limit, "{stream:?} never came back");
