@@ -5,6 +5,7 @@
 
 use std::{fmt, io, os::unix::net::UnixDatagram, path::Path};
 
+use jaco_ingress::proxy::ACCESS_LOG;
 use rustix::net::{SendFlags, SocketAddrUnix, sendto};
 use tracing::{Event, Level, Subscriber, field::Field};
 use tracing_subscriber::{
@@ -19,8 +20,6 @@ use tracing_subscriber::{
 
 /// The socket of the journal.
 pub(crate) const SOCKET: &str = "/run/systemd/journal/socket";
-/// The target of the line for each request to the ingress.
-const ACCESS_LOG: &str = "jaco_ingress::access";
 /// Longer values are cut, so that an entry fits into a datagram.
 const MAX_VALUE_BYTES: usize = 16 * 1024;
 

@@ -57,6 +57,9 @@ use self::{
 };
 use crate::route::{IngressConfig, LeftOut};
 
+/// The target of the `tracing` event for each request.
+pub const ACCESS_LOG: &str = "jaco_ingress::access";
+
 /// The port of HTTPS that a URL does not have to name.
 const HTTPS_PORT: u16 = 443;
 

@@ -18,6 +18,7 @@ use super::{
     authority::RequestAuthority, body::BodyFault, compress::Gzip, forwarded::ForwardingHeaders,
 };
 use crate::proxy::{
+    ACCESS_LOG,
     downstream::stream_counts::StreamGuard,
     live::LiveRoute,
     upstream::{endpoint::InFlight, http1, http2},
@@ -150,7 +151,7 @@ impl Drop for RequestRecord {
         let took = self.began.elapsed();
         self.route.counters.end(self.status, took);
         tracing::info!(
-            target: "jaco_ingress::access",
+            target: ACCESS_LOG,
             deployment = %self.route.deployment,
             service = %self.route.service,
             client = %self.client,
