@@ -126,8 +126,12 @@ async fn the_origin_of_an_image_is_known_only_by_the_name_with_which_it_came() {
     let cleaner = node.agent.as_ref().unwrap().image_cleaner();
     let pulled = cleaner.origin("sha256:app:1", "docker.io/library/app:1");
     assert_eq!(pulled, Some(ImageOrigin::Registry));
-    assert_eq!(cleaner.origin("sha256:app:1", "web:1"), None, "somebody has added this name");
-    assert_eq!(cleaner.origin("sha256:built", "app:1"), None, "somebody has built another image");
+    assert_eq!(cleaner.origin("sha256:app:1", "web:1"), None, "the operator has added this name");
+    assert_eq!(
+        cleaner.origin("sha256:built", "app:1"),
+        None,
+        "the operator has built another image"
+    );
 }
 
 #[tokio::test(start_paused = true)]

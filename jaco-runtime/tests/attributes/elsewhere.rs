@@ -132,7 +132,7 @@ pub(crate) const ALL: &[Elsewhere] = &[
     // The agent of the node.
     by(
         &["services.*.pull_policy"],
-        "jaco-runtime/tests/agent.rs",
+        "jaco-runtime/tests/agent/images.rs",
         "a_missing_image_that_must_not_be_fetched_is_given_up_at_once",
     ),
     by(
@@ -167,12 +167,12 @@ pub(crate) const ALL: &[Elsewhere] = &[
     ),
     by(
         &["services.*.deploy.restart_policy.max_attempts"],
-        "jaco-runtime/tests/agent.rs",
+        "jaco-runtime/tests/agent/failures.rs",
         "three_crashes_in_a_row_are_the_end_with_exit_code_and_last_lines",
     ),
     by(
         &["services.*.deploy.restart_policy.condition"],
-        "jaco-runtime/tests/agent.rs",
+        "jaco-runtime/tests/agent/main.rs",
         "jobs_complete_and_are_not_run_again",
     ),
     by(

@@ -203,7 +203,7 @@ async fn another_members_word_is_needed_and_only_for_the_named_replica() {
     let mut foreign = jaco_runtime::testing::sample::spec("db:1");
     foreign.networks.clear();
     let request = ContainerRequest {
-        name: "somebody-elses".into(),
+        name: "foreign".into(),
         labels: Default::default(),
         spec: Arc::new(foreign),
         networks: Vec::new(),
