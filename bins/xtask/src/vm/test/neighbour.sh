@@ -36,6 +36,11 @@ on_neighbour() {
   DOCKER_HOST=unix://$neighbour_engine JACO_SOCKET=$neighbour_run/jaco.sock "$@"
 }
 
+neighbour_has_no_mesh() {
+  local interfaces
+  interfaces=$(ip -n node-b -brief link) && ! grep jaco0 <<<"$interfaces"
+}
+
 stop_neighbour() {
   systemctl stop node-b node-b-engine
   rm -rf "$neighbour_data" "$neighbour_run"

@@ -220,6 +220,7 @@ use_archive() {
 
   step "Remove the second node"
   run "it is removed" "sudo jaco node remove node-b --wait"
+  wait_until "it deletes its mesh interface" neighbour_has_no_mesh
   stop_neighbour
   wait_until "all containers run" all_run
   running=$(containers)
