@@ -42,8 +42,14 @@ pub struct SelfUpgradeArgs {
     /// Write nothing that the former version cannot read until `jaco cluster upgrade finish`.
     #[arg(long, conflicts_with = "back")]
     pub hold: bool,
-    /// Time for the new daemon to become ready, up to 5m.
-    #[arg(long, value_name = "DURATION", default_value = "30s", env = "JACO_READY_TIMEOUT", value_parser = ready_timeout)]
+    /// Time for the new daemon to become ready, up to 5m [env: JACO_READY_TIMEOUT] [default: 30s]
+    #[arg(long, value_name = "DURATION", value_parser = ready_timeout)]
+    #[arg(
+        env = "JACO_READY_TIMEOUT",
+        hide_env = true,
+        default_value = "30s",
+        hide_default_value = true
+    )]
     pub ready_timeout: Duration,
     /// Command that restarts the daemon if it is not a service of systemd; JACOD_PID is its process.
     #[arg(long, value_name = "COMMAND")]

@@ -61,7 +61,7 @@ pub(crate) struct ReceivedUpgradeRequest {
     pub(crate) back: bool,
 }
 
-/// What to do if another upgrade of this host runs.
+/// The reaction to another upgrade of this host that is running.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum IfBusy {
     Fail,

@@ -10542,7 +10542,7 @@ pub struct NodeUpgrade {
     /// As in its facts.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    /// Why it cannot do its work now; absent if it can.
+    /// The reason why it cannot do its work now; absent if it can.
     #[prost(string, optional, tag = "3")]
     pub not_ready: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(enumeration = "UpgradeMode", tag = "4")]
