@@ -40,6 +40,8 @@ const RUNTIME_SUITES: &[&str] =
 /// Number of engines of each release that share these tests. The tests mostly wait, and none may run beside another on the
 /// same engine.
 const RUNTIME_HOSTS: u8 = 3;
+/// Number of new seeds to simulate. It is not a time, because background checks get little of the processor.
+const FRESH_SEEDS: u64 = 20;
 /// Niceness of the background checks.
 const LOWEST_PRIORITY: i32 = 19;
 
@@ -57,9 +59,9 @@ pub(crate) struct Test {
     /// Also runs the tests of the runtime, which --only-rig leaves out
     #[arg(long, requires = "only_rig")]
     runtime: bool,
-    /// Time to simulate new seeds; 0 leaves them out
-    #[arg(long, default_value_t = 1.0, value_name = "MINUTES")]
-    sim_minutes: f64,
+    /// Simulates new seeds for this time, instead of 20 of them; 0 leaves them out
+    #[arg(long, value_name = "MINUTES")]
+    sim_minutes: Option<f64>,
     /// Runs the rig with the programs as they are shipped, and checks their limits of time and memory
     #[arg(long, conflicts_with = "no_rig")]
     shipped: bool,
@@ -183,7 +185,7 @@ impl Test {
         }
         // First those that cargo does not start: the tests in process begin with a look at what is built.
         let mut steps = vec![step("Packages", packages), step("Released items", released::check)];
-        if self.sim_minutes > 0.0 {
+        if self.sim_minutes.is_none_or(|minutes| minutes > 0.0) {
             steps.push(step("Simulator: fresh seeds", || simulate(self.sim_minutes, seed)));
         }
         steps.push(step("Documentation tests", || {
@@ -285,9 +287,15 @@ fn image_store(engine: &EngineRelease) -> Result<ImageStore> {
     Ok(ImageStore::chosen()?.unwrap_or(usual))
 }
 
-fn simulate(minutes: f64, seed: u32) -> Result<()> {
-    let (minutes, first) = (minutes.to_string(), seed.to_string());
-    run(program("jaco-sim").args(["--minutes", &minutes, "--base", &first]))
+fn simulate(minutes: Option<f64>, seed: u32) -> Result<()> {
+    let (mut simulator, first) = (program("jaco-sim"), u64::from(seed));
+    match minutes {
+        Some(minutes) => {
+            simulator.args([format!("--minutes={minutes}"), format!("--base={first}")])
+        }
+        None => simulator.arg(format!("--seeds={first}..{}", first + FRESH_SEEDS)),
+    };
+    run(&mut simulator)
 }
 
 fn examples() -> Result<()> {
