@@ -59,6 +59,9 @@ pub enum BackupError {
         /// The public halves of the keys that open it.
         expected: String,
     },
+    /// The archive is encrypted, and was not unlocked with its keys.
+    #[error("the backup is encrypted, and its key was not given")]
+    Locked,
     /// The data keys cannot be encrypted.
     #[error("cannot encrypt the data keys")]
     Seal(#[source] rustls::Error),
@@ -101,7 +104,7 @@ impl BackupError {
             Self::Damaged => ErrorCode::BackupDamaged,
             Self::NewerFormat { .. } | Self::NewerVersion { .. } => ErrorCode::VersionMismatch,
             Self::NoRecipient => ErrorCode::RecoveryKeyMissing,
-            Self::WrongKey { .. } => ErrorCode::RecoveryKeyWrong,
+            Self::WrongKey { .. } | Self::Locked => ErrorCode::RecoveryKeyWrong,
             Self::DaemonRuns { .. } => ErrorCode::DaemonRunning,
             Self::NotEmpty { .. } => ErrorCode::DataDirectoryNotEmpty,
         })

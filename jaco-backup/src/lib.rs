@@ -10,7 +10,10 @@ mod staged;
 
 #[cfg(feature = "testing")]
 pub use archive::testing;
-pub use archive::{BackupArchive, BackupMeta, BackupPart, BackupWriter, FORMAT, check_archive};
+pub use archive::{
+    ARCHIVE_KEY_ID, BackupArchive, BackupMeta, BackupPart, BackupWriter, FORMAT, check_archive,
+    write_backup,
+};
 pub use error::BackupError;
 pub use keys::{DataKeys, InvalidRecoveryKey, RecoveryKey, RecoverySecret, SealedKeys};
 pub use output::OutputFile;

@@ -18,7 +18,7 @@ pub struct SetFile {
     pub name: FileName,
     /// The content, at most 512 KiB.
     pub content: Vec<u8>,
-    /// Globs of the deployments that may use it. Empty means every deployment.
+    /// Globs of the deployments that may use it. Empty keeps the current limit; a new file then has none. `*` lifts the limit.
     pub deployments: Vec<String>,
 }
 

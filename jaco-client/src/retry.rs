@@ -31,14 +31,18 @@ pub(crate) fn decide(error: &Error, idempotent: Idempotent) -> RetryDecision {
     match error {
         Error::Api(e) if e.code == ErrorCode::NoLeader => RetryDecision::Wait,
         e if is_unsent(e) => RetryDecision::OtherServer,
-        Error::Transport { status } if status.code() == tonic::Code::Unavailable => {
-            match idempotent {
-                Idempotent::Yes => RetryDecision::OtherServer,
-                Idempotent::No => RetryDecision::GiveUp,
-            }
-        }
+        Error::Transport { status } if is_broken_connection(status) => match idempotent {
+            Idempotent::Yes => RetryDecision::OtherServer,
+            Idempotent::No => RetryDecision::GiveUp,
+        },
         _ => RetryDecision::GiveUp,
     }
+}
+
+/// Returns whether a call has failed with its connection. One that breaks while a request is being sent has no code of its own.
+fn is_broken_connection(status: &tonic::Status) -> bool {
+    status.code() == tonic::Code::Unavailable
+        || (status.code() == tonic::Code::Unknown && status.source().is_some())
 }
 
 /// Returns true when the request was certainly not sent, because there was no connection for it.

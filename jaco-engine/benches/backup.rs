@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use jaco_backup::{BackupArchive, RecoveryKey};
+use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret};
 use jaco_engine::{
     backup::BackupSource,
     contents::ContentStore,
@@ -62,9 +62,13 @@ fn write(bencher: divan::Bencher<'_, '_>) {
 #[divan::bench]
 fn read(bencher: divan::Bencher<'_, '_>) {
     let mut file = Vec::new();
-    ten_thousand_replicas().write(&mut file).expect("memory can be written");
+    let key = RecoveryKey::generate();
+    let source = BackupSource { recipients: vec![key.recipient()], ..ten_thousand_replicas() };
+    source.write(&mut file).expect("memory can be written");
+    let secret = RecoverySecret::Key(key);
     bencher.bench(|| {
-        let archive = BackupArchive::open(Cursor::new(&file)).expect("a complete backup");
+        let mut archive = BackupArchive::open(Cursor::new(&file)).expect("a complete backup");
+        archive.open_keys(&secret).and_then(|keys| archive.unlock(&keys)).expect("its own key");
         snapshot::read(archive.snapshot()).expect("a state")
     });
 }

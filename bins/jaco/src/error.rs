@@ -10,7 +10,10 @@ use jaco_api::{
 pub use jaco_client::FileError;
 use jaco_client::{Goal, ManifestError, NodeGoal, context::ContextError};
 
-use crate::{client_hint::client_hint, output::style};
+use crate::{
+    client_hint::client_hint,
+    output::{Printable, style},
+};
 
 /// The reason why a command failed.
 #[derive(Debug, thiserror::Error)]
@@ -493,13 +496,17 @@ impl Error {
             Self::Client(jaco_client::Error::Api(e)) => e.message.clone(),
             other => other.to_string(),
         };
-        let mut text = style::paint(style::ERROR, "Error:", color);
+        let mut text = Printable::painted(style::ERROR, "Error:", color).to_string();
         if let Some(code) = self.code() {
             let _ = write!(text, " {code}:");
         }
-        let _ = writeln!(text, " {}", style::printable(&message));
+        // The error of a pattern points at the user's own input from the line below.
+        let is_pattern = matches!(self, Self::Pattern(_));
+        let message =
+            if is_pattern { Printable::from_lines(&message) } else { Printable::from(&message) };
+        let _ = writeln!(text, " {message}");
         for reason in self.reasons() {
-            let reason = style::printable(&reason);
+            let reason = Printable::from_lines(&reason).to_string();
             let _ = writeln!(text, "  {}", reason.trim_end().replace('\n', "\n    "));
         }
         if diagnostics && !self.diagnostics().is_empty() {
@@ -508,8 +515,8 @@ impl Error {
                 text.push('\n');
             }
         }
-        if let Some(hint) = self.hint().map(style::printable) {
-            let _ = writeln!(text, "{} {hint}", style::paint(style::HINT, "hint:", color));
+        if let Some(hint) = self.hint().map(Printable::from) {
+            let _ = writeln!(text, "{} {hint}", Printable::painted(style::HINT, "hint:", color));
         }
         Some(text)
     }

@@ -88,6 +88,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let engine = engine
         .files_at(&config.files_dir)
         .writable_files_at(&config.data_dir.join("containers"))
+        .with_files_on_engine_disk()
         .with_log_limit(config.container_log_limit);
     let dns_settings = dns_settings(&config);
     let ingress = ingress::options(&config);

@@ -12,6 +12,7 @@ use crate::{
 const GENERATORS: &[(&str, &str, &[&str])] = &[
     ("jaco-api/manifest", "manifest", &["documented::", "schema::"]),
     ("bins/jaco", "cli", &["reference::", "invocations::"]),
+    ("jaco-engine", "nodes", &["the_manual_shows_the_table"]),
     ("tests/fuzz", "seeds", &[]),
     ("tests/e2e", "repository", &["documentation::"]),
 ];

@@ -68,6 +68,30 @@ pub fn mask(document: &ManifestDocument) -> ManifestDocument {
     for volume in document.volumes.values_mut() {
         hide(volume.driver_opts.values_mut());
     }
+    for network in document.networks.values_mut() {
+        hide(network.driver_opts.values_mut());
+    }
+    document
+}
+
+/// Does the same as [`mask`], and also replaces the values of headers, labels and annotations. Proxies read passwords from
+/// labels. JACO's own labels stay.
+#[must_use]
+pub fn mask_for_viewers(document: &ManifestDocument) -> ManifestDocument {
+    let mut document = mask(document);
+    let services = document.services.values_mut();
+    let labels = services
+        .flat_map(|(schedule, spec)| {
+            let mounted = spec.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
+                MountSource::Volume { labels, .. } => Some(labels),
+                _ => None,
+            });
+            mounted.chain([&mut schedule.service_labels, &mut spec.labels, &mut spec.annotations])
+        })
+        .chain(document.volumes.values_mut().map(|volume| &mut volume.labels))
+        .chain(document.networks.values_mut().map(|network| &mut network.labels));
+    hide(labels.flatten().filter(|(key, _)| !key.starts_with("jaco.io/")).map(|(_, value)| value));
+    hide(document.routes.iter_mut().flat_map(|route| route.options.headers.values_mut()));
     document
 }
 

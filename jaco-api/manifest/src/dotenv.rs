@@ -11,6 +11,8 @@ use super::interpolate::{Variables, interpolate};
 
 /// Limit of the size of a file.
 pub(super) const MAX_BYTES: usize = 1 << 20;
+/// Limit of the warnings about one file. Finding the position of each takes a pass over the file.
+const MAX_WARNINGS: usize = 200;
 
 /// The reason why a file could not be parsed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,8 +115,8 @@ pub(super) fn read(text: &str, around: OuterVariables<'_>) -> Result<EnvFileCont
             rest = after_line(rest);
             continue;
         }
-        let line = line_of(text, rest);
-        let fail = |message: String| DotenvError { line, message };
+        let start = rest;
+        let fail = |message: String| DotenvError { line: line_of(text, start), message };
         let (name, value) = entry(rest).map_err(fail)?;
         let Some(value) = value else {
             rest = after_line(rest);
@@ -134,7 +136,8 @@ pub(super) fn read(text: &str, around: OuterVariables<'_>) -> Result<EnvFileCont
                     true => (name, WarningReason::ShellWins),
                     false => (name, WarningReason::OtherInShell),
                 });
-            out.warnings.extend(unset.chain(other).map(|(name, reason)| {
+            let room = MAX_WARNINGS.saturating_sub(out.warnings.len());
+            out.warnings.extend(unset.chain(other).take(room).map(|(name, reason)| {
                 let (line, column) = place_of(text, value, &name);
                 ReferenceWarning { line, column, name, reason }
             }));

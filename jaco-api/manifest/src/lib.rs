@@ -44,7 +44,7 @@ mod yaml;
 use std::{collections::BTreeSet, fmt};
 
 pub use compat::*;
-pub use diff::{diff, mask, mask_passwords};
+pub use diff::{diff, mask, mask_for_viewers, mask_passwords};
 pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
 pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files};

@@ -7,11 +7,42 @@ use std::{collections::BTreeMap, fmt};
 
 use jaco_model::model::{
     BindAllowlist, CgroupMode, ContainerSpec, DeviceRequest, IpcMode, ManifestDocument,
-    MountSource, ServiceName, binds_host_directory, is_time_zone, network_address,
+    MountSource, NetworkSpec, ServiceName, binds_host_directory, is_time_zone, network_address,
 };
 
 /// The service label that earlier versions required. It is accepted and has no effect.
 pub(super) const LABEL: &str = "jaco.io/allow-privileged";
+
+/// Capabilities that reach nothing outside the container: Docker's defaults, and five more. Any other one is a privilege.
+const HARMLESS_CAPABILITIES: [&str; 19] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "IPC_LOCK",
+    "IPC_OWNER",
+    "KILL",
+    "LEASE",
+    "MKNOD",
+    "NET_BIND_SERVICE",
+    "NET_BROADCAST",
+    "NET_RAW",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+    "SYS_NICE",
+];
+
+/// Options of the bridge driver that change the host's own network.
+const HOST_NETWORK_OPTIONS: [&str; 4] = [
+    "com.docker.network.bridge.default_bridge",
+    "com.docker.network.bridge.trusted_host_interfaces",
+    "com.docker.network.host_ipv4",
+    "com.docker.network.host_ipv6",
+];
 
 /// Capabilities that allow escaping from a container.
 const DANGEROUS_CAPABILITIES: [&str; 14] = [
@@ -55,6 +86,8 @@ enum HostAccess {
     Device,
     Isolation,
     Path,
+    /// Settings and services of the host, outside the container.
+    Setting,
 }
 
 /// A right over the host that services of a manifest require.
@@ -65,6 +98,17 @@ pub struct HostRight {
     pub right: String,
     /// The services that require it.
     pub services: Vec<ServiceName>,
+    /// True if a running deployment that has it keeps it for every caller. Releases before 0.1.2 gave it to everybody.
+    pub is_kept: bool,
+    access: HostAccess,
+}
+
+impl HostRight {
+    /// Returns a number that is lower for a more dangerous right.
+    #[must_use]
+    pub fn rank(&self) -> u8 {
+        self.access as u8
+    }
 }
 
 impl fmt::Display for HostRight {
@@ -80,14 +124,22 @@ impl fmt::Display for HostRight {
 pub fn host_rights(document: &ManifestDocument, allowed: &BindAllowlist) -> Vec<HostRight> {
     let mut all: BTreeMap<(HostAccess, String), Vec<ServiceName>> = BTreeMap::new();
     for (name, (_, spec)) in &document.services {
-        for right in rights(spec, allowed) {
+        let networks =
+            spec.networks.iter().filter_map(|joined| document.networks.get(&joined.network));
+        for right in rights(spec, allowed).into_iter().chain(networks.flat_map(network_rights)) {
             let services = all.entry(right).or_default();
             if services.last() != Some(name) {
                 services.push(name.clone());
             }
         }
     }
-    all.into_iter().map(|((_, right), services)| HostRight { right, services }).collect()
+    let describe = |((access, right), services)| HostRight {
+        right,
+        services,
+        is_kept: access == HostAccess::Setting,
+        access,
+    };
+    all.into_iter().map(describe).collect()
 }
 
 /// Lists rights in one line, with the number of those that do not fit.
@@ -101,9 +153,9 @@ pub fn name_rights(rights: &[HostRight]) -> String {
     }
 }
 
-/// Returns true if a capability allows escaping from a container.
+/// Returns whether a capability reaches beyond its container.
 pub(super) fn is_dangerous(capability: &str) -> bool {
-    DANGEROUS_CAPABILITIES.contains(&capability)
+    !HARMLESS_CAPABILITIES.contains(&capability)
 }
 
 /// Returns true if each container has its own value of a kernel parameter. Any other one belongs to the host.
@@ -146,7 +198,13 @@ fn rights(spec: &ContainerSpec, allowed: &BindAllowlist) -> Vec<(HostAccess, Str
         out.push((HostAccess::WholeHost, "privileged".to_owned()));
     }
     let capabilities = spec.cap_add.iter().filter(|c| is_dangerous(c));
-    out.extend(capabilities.map(|c| (HostAccess::WholeHost, format!("cap_add {c}"))));
+    out.extend(capabilities.map(|name| {
+        let escapes = DANGEROUS_CAPABILITIES.contains(&name.as_str());
+        (
+            if escapes { HostAccess::WholeHost } else { HostAccess::Setting },
+            format!("cap_add {name}"),
+        )
+    }));
     for (point, hooks) in [("post_start", &spec.post_start), ("pre_stop", &spec.pre_stop)] {
         if hooks.iter().any(|hook| hook.privileged) {
             out.push((HostAccess::WholeHost, format!("privileged {point}")));
@@ -155,6 +213,7 @@ fn rights(spec: &ContainerSpec, allowed: &BindAllowlist) -> Vec<(HostAccess, Str
     namespaces(spec, &mut out);
     devices(spec, &mut out);
     isolation(spec, &mut out);
+    out.extend(host_settings(spec).into_iter().map(|right| (HostAccess::Setting, right)));
     for mount in &spec.mounts {
         match &mount.source {
             _ if mount.as_content().is_some() => {}
@@ -226,4 +285,52 @@ fn isolation(spec: &ContainerSpec, out: &mut Vec<(HostAccess, String)>) {
     let sysctls = spec.sysctls.keys().filter(|name| !is_own_sysctl(name));
     let sysctls = sysctls.map(|name| format!("sysctls {name}"));
     out.extend(parent.chain(runtime).chain(sysctls).map(|right| (HostAccess::Isolation, right)));
+}
+
+/// Lists the keys of a container that act on its host's kernel or daemons.
+fn host_settings(spec: &ContainerSpec) -> Vec<String> {
+    let limits = &spec.resources;
+    let set = [
+        (spec.oom_score_adj < 0, "negative oom_score_adj"),
+        (
+            limits.oom_kill_disable && limits.memory_bytes == 0,
+            "oom_kill_disable without a memory limit",
+        ),
+        (limits.cpu_rt_runtime_us != 0, "cpu_rt_runtime"),
+    ];
+    let mut found: Vec<String> =
+        set.iter().filter(|(is, _)| *is).map(|(_, key)| (*key).to_owned()).collect();
+    // OCI runtimes pass these on to systemd, or act on them as root.
+    let is_for_runtime =
+        |key: &&String| key.starts_with("org.systemd.") || key.starts_with("run.oci.");
+    found.extend(
+        spec.annotations.keys().filter(is_for_runtime).map(|key| format!("annotations {key}")),
+    );
+    // The engine opens the sockets and files that a log driver names.
+    let options = spec.logging.iter().flat_map(|logging| &logging.options);
+    let paths = options.filter(|(key, value)| {
+        value.starts_with("unix://")
+            || value.starts_with("unixgram://")
+            || (value.starts_with('/') && (key.contains("-tls-") || key.ends_with("-capath")))
+    });
+    found.extend(paths.map(|(key, _)| format!("logging {key}")));
+    // The meaning of a plugin's options is unknown here. Some name a directory of the host.
+    found.extend(spec.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Volume { driver, driver_opts, .. }
+            if !driver_opts.is_empty()
+                && !matches!(driver.trim_end_matches(":latest"), "" | "local") =>
+        {
+            Some(format!("options of the volume driver {driver}"))
+        }
+        _ => None,
+    }));
+    found
+}
+
+/// Lists the rights that the containers of a network require.
+fn network_rights(network: &NetworkSpec) -> impl Iterator<Item = (HostAccess, String)> {
+    let label = network.has_host_access().then_some(NetworkSpec::HOST_ACCESS_LABEL);
+    let options =
+        HOST_NETWORK_OPTIONS.into_iter().filter(|key| network.driver_opts.contains_key(*key));
+    label.into_iter().chain(options).map(|right| (HostAccess::Setting, right.to_owned()))
 }

@@ -3,12 +3,12 @@
 //! [`read_storage`](super::read_storage) returns what the manifest asks for. The cluster answers with [`StorageBindings`],
 //! and [`check_with_storage`](super::check_with_storage) merges the manifest with them. This module must not choose.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::compose::{ComposeDraft, MountDraft, VolumeDraft};
 use jaco_model::model::{
-    Digest, ManifestDocument, Mount, MountSource, NodeName, ServiceName, VolumeName, VolumeSpec,
-    directory_of_key, is_system_path, key_of_directory, unnamed_file_path,
+    Digest, ManifestDocument, Mount, MountSource, NetworkName, NodeName, ServiceName, VolumeName,
+    VolumeSpec, directory_of_key, is_system_path, key_of_directory, unnamed_file_path,
 };
 
 /// The storage that a manifest asks for.
@@ -19,6 +19,8 @@ pub struct StorageRequest {
     pub volumes: BTreeMap<VolumeName, DeclaredVolume>,
     /// The mounts of relative paths.
     pub paths: Vec<PathMount>,
+    /// The names in the cluster of the networks that are declared as external.
+    pub external_networks: BTreeSet<NetworkName>,
 }
 
 /// A volume that the compose file declares.
@@ -141,7 +143,8 @@ pub(super) fn no_content() -> Digest {
 
 /// Returns the storage that the deployed services of a valid manifest ask for.
 pub(super) fn request(compose: &ComposeDraft, document: &ManifestDocument) -> StorageRequest {
-    let mut request = StorageRequest::default();
+    let external_networks = compose.external_networks.clone();
+    let mut request = StorageRequest { external_networks, ..StorageRequest::default() };
     for (service, draft) in &compose.services {
         if !document.services.contains_key(service) {
             continue;

@@ -11,10 +11,12 @@ use sha2::{Digest as _, Sha256};
 use crate::error::BackupError;
 
 /// The format of archives that this version writes, and the newest that it reads.
-pub const FORMAT: u8 = 1;
+pub const FORMAT: u8 = 2;
+/// The format of 0.1.1, whose state is not encrypted.
+pub(super) const PLAIN_FORMAT: u8 = 1;
 
-/// The field with the format in the first gzip header: its name, its length, its value.
-const MARK: [u8; 5] = [b'J', b'B', 1, 0, FORMAT];
+/// The field with the format in the first gzip header: its name and its length.
+const MARK: [u8; 4] = [b'J', b'B', 1, 0];
 /// The first gzip header without the format.
 const START: [u8; 16] = [0x1f, 0x8b, 8, 4, 0, 0, 0, 0, 4, 255, 5, 0, b'J', b'B', 1, 0];
 /// The gzip header before the digest.
@@ -44,10 +46,17 @@ impl<W: Write> Write for DigestWriter<W> {
 }
 
 /// Begins an archive.
-pub(super) fn begin<W: Write>(target: W) -> GzEncoder<DigestWriter<W>> {
+pub(super) fn begin<W: Write>(target: W, format: u8) -> GzEncoder<DigestWriter<W>> {
     let writer = DigestWriter { target, digest: Sha256::new(), bytes: 0 };
     // Most of a large backup is encrypted, which no effort makes smaller.
-    GzBuilder::new().extra(MARK.to_vec()).write(writer, Compression::fast())
+    GzBuilder::new().extra([&MARK[..], &[format]].concat()).write(writer, Compression::fast())
+}
+
+/// Reads the format of an archive that [`check_archive`] has accepted.
+pub(super) fn read_format(mut source: impl Read) -> io::Result<u8> {
+    let mut header = [0; START.len() + 1];
+    source.read_exact(&mut header)?;
+    Ok(header[START.len()])
 }
 
 /// Ends an archive. Returns the target and the length of the archive.
@@ -101,7 +110,7 @@ fn judge(start: &[u8], last: &[u8], digest: [u8; 32]) -> Result<(), BackupError>
     let (mark, format) = start.split_at(start.len().min(START.len()));
     if last == end(digest) {
         return match format {
-            [FORMAT] if mark == START => Ok(()),
+            [PLAIN_FORMAT..=FORMAT] if mark == START => Ok(()),
             [found] if mark == START && *found > FORMAT => {
                 Err(BackupError::NewerFormat { found: *found })
             }
@@ -117,13 +126,4 @@ fn judge(start: &[u8], last: &[u8], digest: [u8; 32]) -> Result<(), BackupError>
         false if START.starts_with(mark) => Err(BackupError::Truncated),
         false => Err(BackupError::NotABackup),
     }
-}
-
-/// Returns an archive that was changed on purpose with a matching end.
-#[cfg(test)]
-pub(super) fn with_new_end(mut file: Vec<u8>) -> Vec<u8> {
-    file.truncate(file.len() - END_BYTES);
-    let digest = Sha256::digest(&file).into();
-    file.extend(end(digest));
-    file
 }

@@ -23,7 +23,7 @@ pub struct BackupMeta {
     pub schema_version: u32,
     /// Length and digest of `snapshot.bin`.
     pub snapshot: BackupPart,
-    /// The files of manifests in the backup, ascending.
+    /// The files of manifests in the backup, ascending. Format 2 has names here that do not reveal the digests.
     pub contents: Vec<Digest>,
     /// The files of manifests that no reachable node had.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -5,8 +5,9 @@
 //!   tar           meta.json, keys.json, snapshot.bin, contents/<digest> …
 //! gzip member 2   empty, with the SHA-256 of everything before it in its header
 //! ```
-//! Every program that reads gzipped tar files can unpack it.
+//! Every program that reads gzipped tar files can unpack it. In format 2, `snapshot.bin` and the contents are encrypted.
 
+mod cipher;
 mod frame;
 mod meta;
 mod read;
@@ -16,10 +17,11 @@ pub mod testing;
 pub(crate) mod tests;
 mod write;
 
+pub use cipher::ARCHIVE_KEY_ID;
 pub use frame::{FORMAT, check_archive};
 pub use meta::{BackupMeta, BackupPart};
 pub use read::BackupArchive;
-pub use write::BackupWriter;
+pub use write::{BackupWriter, write_backup};
 
 /// Name of the description of the backup.
 const META: &str = "meta.json";

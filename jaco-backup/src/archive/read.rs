@@ -7,7 +7,11 @@ use jaco_model::model::{BackupRecipient, Digest};
 use serde::de::DeserializeOwned;
 use tar::EntryType;
 
-use super::{BackupMeta, BackupPart, KEYS, META, SNAPSHOT, content_name, frame};
+use super::{
+    BackupMeta, BackupPart, KEYS, META, SNAPSHOT,
+    cipher::{ArchiveKey, decompress},
+    content_name, frame,
+};
 use crate::{
     error::BackupError,
     keys::{DataKeys, RecoverySecret, SealedKeys},
@@ -26,6 +30,15 @@ pub struct BackupArchive<R> {
     source: R,
     bytes: u64,
     unpacked: Unpacked,
+    encryption: Encryption,
+}
+
+#[derive(Debug)]
+enum Encryption {
+    /// Format 1 encrypts only the secrets inside the state.
+    None,
+    Locked,
+    Unlocked(Box<ArchiveKey>),
 }
 
 #[derive(Debug)]
@@ -44,20 +57,37 @@ impl<R: Read + Seek> BackupArchive<R> {
     pub fn open(mut source: R) -> Result<Self, BackupError> {
         source.rewind()?;
         let bytes = frame::check_archive(&mut source)?;
+        source.rewind()?;
+        let is_plain = frame::read_format(&mut source)? == frame::PLAIN_FORMAT;
         let unpacked = unpack(&mut source, |_, _| Ok::<_, BackupError>(()))?;
-        Ok(Self { source, bytes, unpacked })
+        Ok(Self {
+            source,
+            bytes,
+            unpacked,
+            encryption: if is_plain { Encryption::None } else { Encryption::Locked },
+        })
     }
 
     /// Passes each file of a manifest to `store`: its digest, and its bytes as they are encrypted on the disks of the
     /// cluster.
     ///
     /// # Errors
-    /// The first error of `store`, or [`BackupError`] when the archive can no longer be read.
+    /// The first error of `store`, or [`BackupError`] when the archive is locked or can no longer be read.
     pub fn read_contents<E: From<BackupError>>(
         &mut self,
-        store: impl FnMut(&Digest, &[u8]) -> Result<(), E>,
+        mut store: impl FnMut(&Digest, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        unpack(&mut self.source, store).map(drop)
+        let open = |name: &Digest, part: Vec<u8>| match &self.encryption {
+            Encryption::None => store(name, &part),
+            Encryption::Locked => Err(BackupError::Locked.into()),
+            Encryption::Unlocked(key) => {
+                let part = key.decrypt(&content_name(name), part)?;
+                let short = || BackupError::Unexpected { found: content_name(name) };
+                let (content, sealed) = part.split_first_chunk().ok_or_else(short)?;
+                store(&Digest(*content), sealed)
+            }
+        };
+        unpack(&mut self.source, open).map(drop)
     }
 }
 
@@ -68,7 +98,27 @@ impl<R> BackupArchive<R> {
         &self.unpacked.meta
     }
 
-    /// Returns the state: an encoded `jaco.v1.Snapshot`.
+    /// Returns whether the state and the files are still encrypted. Backups of 0.1.1 are never locked.
+    #[must_use]
+    pub fn is_locked(&self) -> bool {
+        matches!(self.encryption, Encryption::Locked)
+    }
+
+    /// Decrypts the state with the keys from [`Self::open_keys`], and makes the files readable.
+    ///
+    /// # Errors
+    /// [`BackupError::Locked`] or [`BackupError::Unexpected`] for the keys of another backup.
+    pub fn unlock(&mut self, keys: &DataKeys) -> Result<(), BackupError> {
+        if self.is_locked() {
+            let key = ArchiveKey::find(keys)?;
+            let compressed = key.decrypt(SNAPSHOT, self.unpacked.snapshot.clone())?;
+            self.unpacked.snapshot = decompress(&compressed, MAX_SNAPSHOT_BYTES)?;
+            self.encryption = Encryption::Unlocked(Box::new(key));
+        }
+        Ok(())
+    }
+
+    /// Returns the state: an encoded `jaco.v1.Snapshot`, unless the archive [is locked](Self::is_locked).
     #[must_use]
     pub fn snapshot(&self) -> &[u8] {
         &self.unpacked.snapshot
@@ -85,7 +135,7 @@ impl<R> BackupArchive<R> {
         self.unpacked.keys.recipients()
     }
 
-    /// Opens the data keys of the cluster.
+    /// Opens the data keys of the cluster, and the key of the archive under [`ARCHIVE_KEY_ID`](super::ARCHIVE_KEY_ID).
     ///
     /// # Errors
     /// [`BackupError::WrongKey`].
@@ -97,7 +147,7 @@ impl<R> BackupArchive<R> {
 /// Reads all parts in their order. The archive must have exactly these.
 fn unpack<E: From<BackupError>>(
     source: &mut (impl Read + Seek),
-    mut store: impl FnMut(&Digest, &[u8]) -> Result<(), E>,
+    mut store: impl FnMut(&Digest, Vec<u8>) -> Result<(), E>,
 ) -> Result<Unpacked, E> {
     source.rewind().map_err(BackupError::Read)?;
     let mut archive = tar::Archive::new(GzDecoder::new(source));
@@ -114,7 +164,7 @@ fn unpack<E: From<BackupError>>(
     }
     for content in &meta.contents {
         let bytes = read_part(&mut entries, &content_name(content), MAX_CONTENT_BYTES)?;
-        store(content, &bytes)?;
+        store(content, bytes)?;
     }
     match entries.next() {
         None => Ok(Unpacked { meta, keys, snapshot }),

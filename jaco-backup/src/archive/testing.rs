@@ -9,7 +9,7 @@ use super::frame;
 /// # Errors
 /// When the tar file cannot be compressed.
 pub fn frame_tar(tar: &[u8]) -> io::Result<Vec<u8>> {
-    let mut encoder = frame::begin(Vec::new());
+    let mut encoder = frame::begin(Vec::new(), frame::PLAIN_FORMAT);
     encoder.write_all(tar)?;
     let (archive, _) = frame::finish(encoder)?;
     Ok(archive)

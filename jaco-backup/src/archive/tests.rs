@@ -78,6 +78,47 @@ fn a_backup_is_read_as_it_was_written() {
 }
 
 #[test]
+fn an_encrypted_backup_shows_nothing_until_its_key_unlocks_it() {
+    let Sample { meta, data_keys, snapshot, key, contents, .. } =
+        sample_of(b"password=hunter2".to_vec());
+    let write = || {
+        let mut file = Vec::new();
+        let read =
+            |digest: &Digest| Ok(contents.iter().find(|(own, _)| own == digest).unwrap().1.clone());
+        write_backup(
+            &mut file,
+            &meta,
+            (data_keys.clone(), &[key.recipient()]),
+            snapshot.clone(),
+            read,
+        )
+        .unwrap();
+        file
+    };
+    let (file, mut unpacked) = (write(), Vec::new());
+    std::io::copy(&mut flate2::read::GzDecoder::new(file.as_slice()), &mut unpacked).unwrap();
+    let text = String::from_utf8_lossy(&unpacked);
+    assert!(text.contains(META) && text.contains(SNAPSHOT) && !text.contains("hunter2"));
+    assert!(contents.iter().all(|(digest, _)| !text.contains(&digest.to_string())));
+
+    let (mut archive, secret) = (open(&file).unwrap(), RecoverySecret::Key(key.clone()));
+    assert!(matches!(archive.read_contents(|_, _| Ok(())), Err(BackupError::Locked)));
+    assert!(matches!(archive.unlock(&data_keys), Err(BackupError::Locked)));
+    let others = open(&write()).unwrap().open_keys(&secret).unwrap();
+    assert!(matches!(archive.unlock(&others), Err(BackupError::Unexpected { .. })));
+
+    archive.unlock(&archive.open_keys(&secret).unwrap()).unwrap();
+    let mut read = Vec::new();
+    let store = |digest: &Digest, bytes: &[u8]| {
+        read.push((*digest, bytes.to_vec()));
+        Ok::<_, BackupError>(())
+    };
+    archive.read_contents(store).unwrap();
+    read.sort();
+    assert_eq!((archive.snapshot(), read), (snapshot.as_slice(), contents.clone()));
+}
+
+#[test]
 fn any_program_for_gzipped_tar_files_unpacks_a_backup() {
     let sample = sample();
     let mut archive = tar::Archive::new(flate2::read::MultiGzDecoder::new(&sample.file[..]));
@@ -142,14 +183,9 @@ fn other_files_are_told_from_damaged_backups() {
 
 /// Puts a tar file into the frame of a backup of this format.
 fn framed(tar: &[u8], format: u8) -> Vec<u8> {
-    let mut encoder = frame::begin(Vec::new());
+    let mut encoder = frame::begin(Vec::new(), format);
     encoder.write_all(tar).unwrap();
-    let (mut file, _) = frame::finish(encoder).unwrap();
-    if format != FORMAT {
-        file[16] = format;
-        file = frame::with_new_end(file);
-    }
-    file
+    frame::finish(encoder).unwrap().0
 }
 
 /// Type, name and content of an entry.

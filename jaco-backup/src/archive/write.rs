@@ -1,20 +1,63 @@
 //! Writes an archive in one pass.
 
 use std::{
+    collections::BTreeMap,
     io::{self, Write},
     vec,
 };
 
 use flate2::write::GzEncoder;
-use jaco_model::model::Digest;
+use jaco_model::model::{BackupRecipient, Digest};
 
 use super::{
-    BackupMeta, KEYS, META, SNAPSHOT, content_name,
-    frame::{self, DigestWriter},
+    BackupMeta, BackupPart, KEYS, META, SNAPSHOT,
+    cipher::{ArchiveKey, compress},
+    content_name,
+    frame::{self, DigestWriter, FORMAT, PLAIN_FORMAT},
 };
-use crate::keys::SealedKeys;
+use crate::{
+    error::BackupError,
+    keys::{DataKeys, SealedKeys},
+};
 
-/// Writes an archive. It is incomplete until [`Self::finish`], and every reader refuses it before.
+/// Writes an archive that only the `recipients` can read, and returns its length. `meta` describes the plain `snapshot`, and
+/// `read_content` returns each of its files as it is stored on the disks of the cluster.
+///
+/// # Errors
+/// [`BackupError::NoRecipient`], or [`BackupError::Read`] when a file cannot be read or the target cannot be written.
+pub fn write_backup(
+    target: impl Write,
+    meta: &BackupMeta,
+    (mut keys, recipients): (DataKeys, &[BackupRecipient]),
+    snapshot: Vec<u8>,
+    mut read_content: impl FnMut(&Digest) -> io::Result<Vec<u8>>,
+) -> Result<u64, BackupError> {
+    let key = ArchiveKey::generate(&mut keys);
+    let encrypted = key.encrypt(SNAPSHOT, compress(&snapshot)?)?;
+    drop(snapshot);
+    let names: BTreeMap<Digest, &Digest> =
+        meta.contents.iter().map(|content| (key.disguise(content), content)).collect();
+    let meta = BackupMeta {
+        snapshot: BackupPart::of(&encrypted),
+        contents: names.keys().copied().collect(),
+        missing_contents: meta
+            .missing_contents
+            .iter()
+            .map(|content| key.disguise(content))
+            .collect(),
+        ..meta.clone()
+    };
+    let keys = SealedKeys::seal(&keys, recipients, &meta.snapshot.sha256)?;
+    let mut writer = BackupWriter::begin_in(FORMAT, target, &meta, &keys, &encrypted)?;
+    drop(encrypted);
+    for (name, content) in &names {
+        let part = [&content.0[..], &read_content(content)?].concat();
+        writer.add_content(name, &key.encrypt(&content_name(name), part)?)?;
+    }
+    Ok(writer.finish()?.1)
+}
+
+/// Writes the parts of an archive as they are given. It is incomplete until [`Self::finish`], and every reader refuses it before.
 pub struct BackupWriter<W: Write> {
     tar: tar::Builder<GzEncoder<DigestWriter<W>>>,
     /// Seconds since 1970 of the backup.
@@ -24,7 +67,8 @@ pub struct BackupWriter<W: Write> {
 }
 
 impl<W: Write> BackupWriter<W> {
-    /// Begins an archive with everything but the files of manifests.
+    /// Begins an archive of format 1, whose state anybody can read, with everything but the files of manifests. Prefer
+    /// [`write_backup`].
     ///
     /// # Errors
     /// When the target cannot be written.
@@ -34,8 +78,18 @@ impl<W: Write> BackupWriter<W> {
         keys: &SealedKeys,
         snapshot: &[u8],
     ) -> io::Result<Self> {
+        Self::begin_in(PLAIN_FORMAT, target, meta, keys, snapshot)
+    }
+
+    fn begin_in(
+        format: u8,
+        target: W,
+        meta: &BackupMeta,
+        keys: &SealedKeys,
+        snapshot: &[u8],
+    ) -> io::Result<Self> {
         let mut writer = Self {
-            tar: tar::Builder::new(frame::begin(target)),
+            tar: tar::Builder::new(frame::begin(target, format)),
             taken_at: meta.taken_at.0 / 1000,
             remaining: meta.contents.clone().into_iter(),
         };

@@ -32,6 +32,7 @@ pub(super) fn pack(path: &Path, owners: Owners) -> Result<Vec<u8>, PackProblem> 
         true => archive.add_directory(path, Path::new("./"), &found)?,
         false => archive.add_file(path, Path::new(FILE_NAME), &found)?,
     }
+    archive.check_room(0)?;
     archive.tar.into_inner().map_err(unreadable(path))
 }
 
@@ -48,6 +49,13 @@ struct Archive {
 }
 
 impl Archive {
+    /// Checks that the archive can take more bytes, and then the two empty blocks that end it.
+    fn check_room(&self, bytes: u64) -> Result<(), PackProblem> {
+        const END_BYTES: usize = 1024;
+        let room = (MAX_CONTENT_BYTES - END_BYTES).checked_sub(self.tar.get_ref().len());
+        room.filter(|room| bytes <= *room as u64).map(drop).ok_or(PackProblem::TooLarge)
+    }
+
     fn header(&self, found: &Metadata) -> tar::Header {
         let mut header = tar::Header::new_gnu();
         let (uid, gid, mode) = match self.owners {
@@ -76,6 +84,7 @@ impl Archive {
         let mut names = names.collect::<Result<Vec<_>, _>>().map_err(unreadable(path))?;
         names.sort_unstable();
         for entry in names {
+            self.check_room(0)?;
             let (path, name) = (path.join(&entry), name.join(&entry));
             let found = fs::symlink_metadata(&path).map_err(unreadable(&path))?;
             if found.is_dir() {
@@ -95,10 +104,7 @@ impl Archive {
     }
 
     fn add_file(&mut self, path: &Path, name: &Path, found: &Metadata) -> Result<(), PackProblem> {
-        let packed = self.tar.get_ref().len() as u64;
-        if packed + found.len() > MAX_CONTENT_BYTES as u64 {
-            return Err(PackProblem::TooLarge);
-        }
+        self.check_room(found.len())?;
         let mut header = self.header(found);
         header.set_entry_type(tar::EntryType::Regular);
         header.set_size(found.len());
@@ -143,6 +149,17 @@ mod tests {
             ("run.sh", 0o755),
         ];
         assert_eq!(entries, expected.map(|(name, mode)| (name.to_owned(), mode)));
+    }
+
+    #[test]
+    fn the_headers_and_the_end_of_an_archive_count_towards_the_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let pack_file = |bytes: usize| {
+            File::create(dir.path().join("file")).unwrap().set_len(bytes as u64).unwrap();
+            pack(&dir.path().join("file"), Owners::Root).map(|archive| archive.len())
+        };
+        assert_eq!(pack_file(MAX_CONTENT_BYTES - 1536), Ok(MAX_CONTENT_BYTES));
+        assert_eq!(pack_file(MAX_CONTENT_BYTES - 1024), Err(PackProblem::TooLarge));
     }
 
     #[test]

@@ -58,8 +58,7 @@ impl ResolvedManifest {
     ///
     /// # Errors
     /// As [`Client::deploy`].
-    pub async fn deploy(mut self, client: &Client) -> Result<Committed<Applied>, Error> {
-        send_contents(std::mem::take(&mut self.contents), client).await?;
+    pub async fn deploy(self, client: &Client) -> Result<Committed<Applied>, Error> {
         let applied = self.send(client).await?;
         let goal = Wait {
             deployment: applied.deployment.clone(),
@@ -80,10 +79,10 @@ impl ResolvedManifest {
         self.send(client).await
     }
 
-    /// Sends the documents. The cluster checks them again. Only its further warnings and problems are added. Those of the
+    /// Sends the files and the documents. The cluster checks them again. Only its further warnings and problems are added. Those of the
     /// compose file have no position, because the cluster gets another text than that of the file.
     async fn send(self, client: &Client) -> Result<Applied, Error> {
-        let Self { request, context, mut warnings, .. } = self;
+        let Self { request, context, mut warnings, contents, .. } = self;
         let is_new = |d: &Diagnostic| {
             !warnings.iter().any(|w| (&w.path, &w.message) == (&d.path, &d.message))
         };
@@ -93,7 +92,18 @@ impl ResolvedManifest {
                 (d.line, d.column, d.length) = (0, 0, 0);
             }
         };
-        match client.send_apply(request, context).await {
+        let attempt = || async {
+            if !request.dry_run {
+                send_contents(contents.clone(), client).await?;
+            }
+            client.send_apply(request.clone(), context.clone()).await
+        };
+        let result = match attempt().await {
+            // A node that has restarted, or another one, does not know that this caller has sent the files.
+            Err(Error::Api(error)) if error.code == ErrorCode::ContentMissing => attempt().await,
+            result => result,
+        };
+        match result {
             Ok(mut applied) => {
                 applied.warnings.retain(is_new);
                 applied.warnings.iter_mut().for_each(remove_position);

@@ -1,14 +1,14 @@
 //! Writes backups of the cluster.
 //!
 //! In: one state, the data keys, and the files of manifests on this node. Out: an archive from which `jaco restore`
-//! creates the cluster again. It contains no secret in the clear, and needs none to be written.
+//! creates the cluster again. Only a recovery key opens it, and writing it needs none.
 
 pub mod schedule;
 
 use std::{fmt, io::Write, sync::Arc};
 
 use jaco_api::model::{BackupRecipient, ClusterId, Digest, NodeName, Timestamp};
-use jaco_backup::{BackupMeta, BackupPart, BackupWriter, SealedKeys};
+use jaco_backup::{BackupMeta, BackupPart, write_backup};
 
 pub use jaco_backup::BackupError;
 
@@ -87,14 +87,8 @@ impl BackupSource {
             stale: self.stale,
         };
         let keys = self.keyring.export().into_iter().map(|key| (key.id, key.key)).collect();
-        let keys = SealedKeys::seal(&keys, &self.recipients, &meta.snapshot.sha256)?;
-        let mut writer = BackupWriter::begin(target, &meta, &keys, &snapshot)?;
-        drop(snapshot);
-        for content in &meta.contents {
-            writer.add_content(content, &self.contents.read_sealed(content)?)?;
-        }
-        let (_, bytes) = writer.finish()?;
-        Ok(bytes)
+        let read = |content: &Digest| self.contents.read_sealed(content);
+        write_backup(target, &meta, (keys, &self.recipients), snapshot, read)
     }
 }
 

@@ -99,8 +99,8 @@ impl Submitter {
     ///
     /// # Errors
     /// The rejection, when the state machine refused the command. `no_leader` when it was not committed within ten
-    /// seconds. `quorum_lost` when too few voters answer: it may still be applied later, unless the voters were already
-    /// silent before this call.
+    /// seconds. `quorum_lost` when too few voters answer, `disk_full`. An error with the detail `outcome` is about a
+    /// command that may still be applied later.
     pub async fn submit(
         &self,
         actor: Actor,
@@ -120,7 +120,7 @@ impl Submitter {
         }
         let applied = tokio::select! {
             applied = self.propose_until(envelope, deadline) => applied?,
-            error = self.wait_for_quorum_loss() => return Err(error),
+            error = self.wait_for_quorum_loss() => return Err(with_unknown_outcome(error)),
         };
         // The command is committed. A node that was cut off from the leader just now applies it
         // when it is back.
@@ -139,16 +139,18 @@ impl Submitter {
         deadline: Instant,
     ) -> Result<Applied, ApiError> {
         let mut backoff = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+        let mut was_tried = false;
         loop {
             match timeout_at(deadline, self.log.propose(envelope.clone())).await {
                 Ok(Ok(applied)) => return Ok(applied),
-                Ok(Err(Failed::ForGood(error))) => return Err(error),
-                Ok(Err(Failed::Again)) => {}
-                Err(_) => return Err(self.log.obstacle()),
+                Ok(Err(Failed::ForGood(error))) if !was_tried => return Err(error),
+                Ok(Err(Failed::ForGood(error))) => return Err(with_unknown_outcome(error)),
+                Ok(Err(Failed::Again)) => was_tried = true,
+                Err(_) => return Err(with_unknown_outcome(self.log.obstacle())),
             }
             let pause = backoff.pause();
             if Instant::now() + pause >= deadline {
-                return Err(self.log.obstacle());
+                return Err(with_unknown_outcome(self.log.obstacle()));
             }
             tokio::time::sleep(pause).await;
             envelope.at = self.clock.now();
@@ -175,6 +177,14 @@ impl Submitter {
         let since = self.log.minority_since();
         since.is_some_and(|since| since.elapsed() >= QUORUM_TIMEOUT)
     }
+}
+
+/// Marks the error of a command that may be in a log, and so may still be committed.
+fn with_unknown_outcome(error: ApiError) -> ApiError {
+    error.with(
+        "outcome",
+        "unknown: the change may still take effect, so check the state before you repeat it",
+    )
 }
 
 /// Returns true if a command can be applied twice without a request id: it reports a present state, or names the

@@ -30,6 +30,7 @@ mod scheduled_backups;
 mod simulated;
 mod streams;
 mod tags;
+mod teams;
 mod timed;
 mod upgrading;
 mod volumes;

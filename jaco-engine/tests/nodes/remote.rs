@@ -7,7 +7,7 @@ pub(super) struct RemoteTestNode {
     pub(super) node: Node,
     pub(super) runtime: Arc<FakeRuntime>,
     initialized: Initialized,
-    _dir: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl RemoteTestNode {
@@ -15,7 +15,11 @@ impl RemoteTestNode {
         let (dir, runtime) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::new()));
         let node = start(dir.path(), &runtime).await;
         let initialized = node.init(&"admin".parse().unwrap()).await.unwrap();
-        Self { node, runtime, initialized, _dir: dir }
+        Self { node, runtime, initialized, dir }
+    }
+
+    pub(super) fn data_dir(&self) -> std::path::PathBuf {
+        self.dir.path().join("data")
     }
 
     pub(super) async fn with_token(&self, token: &str) -> Client {

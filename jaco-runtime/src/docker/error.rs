@@ -1,5 +1,7 @@
 //! Converts errors of the Docker client by their kind and status, never by their message.
 
+use std::{io, iter::successors};
+
 use bollard::errors::Error;
 
 use super::DockerRuntime;
@@ -21,6 +23,8 @@ pub(super) fn from(error: Error, runtime: &DockerRuntime, operation: &'static st
     match error {
         Error::DockerResponseServerError { status_code, message } => answer(status_code, message),
         Error::DockerStreamError { error } => RuntimeError::Refused { status: 500, message: error },
+        // The engine runs, but its queue of new connections is full.
+        _ if would_block(&error) => RuntimeError::TimedOut { operation },
         Error::RequestTimeoutError => RuntimeError::TimedOut { operation },
         Error::IOError { .. }
         | Error::HyperResponseError { .. }
@@ -31,6 +35,13 @@ pub(super) fn from(error: Error, runtime: &DockerRuntime, operation: &'static st
         },
         other => RuntimeError::NotUnderstood { operation, source: other.into() },
     }
+}
+
+fn would_block(error: &Error) -> bool {
+    let mut causes = successors(Some(error as &dyn std::error::Error), |cause| (*cause).source());
+    causes.any(|cause| {
+        cause.downcast_ref::<io::Error>().is_some_and(|e| e.kind() == io::ErrorKind::WouldBlock)
+    })
 }
 
 /// Converts an error response of the engine.
@@ -63,5 +74,28 @@ impl std::fmt::Display for Innermost {
 impl std::error::Error for Innermost {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         std::error::Error::source(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, bind, listen, socket};
+
+    use super::*;
+    use crate::container::ContainerRuntime as _;
+
+    #[tokio::test]
+    async fn an_engine_whose_queue_of_connections_is_full_is_not_down() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("docker.sock");
+        let listener = socket(AddressFamily::UNIX, SocketType::STREAM, None).unwrap();
+        bind(&listener, &SocketAddrUnix::new(&path).unwrap()).unwrap();
+        listen(&listener, 0).unwrap();
+        let mut waiting = Vec::new();
+        while let Ok(connection) = tokio::net::UnixStream::connect(&path).await {
+            waiting.push(connection);
+        }
+        let error = DockerRuntime::lazy(path.to_str().unwrap()).unwrap().ping().await.unwrap_err();
+        assert!(!error.is_unreachable(), "{error}");
     }
 }

@@ -14,12 +14,12 @@ use std::{
     fs, io,
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use host::{discard, ensure_tmpfs, write};
-use jaco_model::model::{AssignedFile, ContainerSpec, MAX_FILE_BYTES, MountSource};
+use jaco_model::model::{AssignedFile, ContainerSpec, Digest, MAX_FILE_BYTES, MountSource};
 use tokio::{io::AsyncReadExt as _, sync::OnceCell};
 use tokio_util::io::ReaderStream;
 
@@ -40,6 +40,8 @@ pub(super) struct MemoryFiles {
     directory: Arc<Path>,
     /// Directory on a disk for files that containers may change. Absent when all files are in memory.
     writable: Option<Arc<Path>>,
+    /// The directory that takes its place on the disk of the engine, once the engine has named its own.
+    on_engine_disk: Option<Arc<OnceLock<PathBuf>>>,
     /// Set when the directory is a tmpfs and has no leftovers.
     ready: Arc<OnceCell<()>>,
 }
@@ -62,7 +64,12 @@ impl Default for MemoryFiles {
 
 impl MemoryFiles {
     pub(super) fn at(directory: &Path) -> Self {
-        Self { directory: directory.into(), writable: None, ready: Arc::default() }
+        Self {
+            directory: directory.into(),
+            writable: None,
+            on_engine_disk: None,
+            ready: Arc::default(),
+        }
     }
 
     /// Stores files that containers may change in this directory on a disk.
@@ -70,8 +77,31 @@ impl MemoryFiles {
         Self { writable: Some(directory.into()), ..self }
     }
 
+    pub(super) fn prefer_engine_disk(self) -> Self {
+        Self { on_engine_disk: Some(Arc::default()), ..self }
+    }
+
+    /// Creates the directory on the disk of the engine, if that is wanted and this process sees the engine's files.
+    pub(super) fn use_engine_directory(&self, root: &Path) {
+        let Some((chosen, own)) = self.on_engine_disk.as_ref().zip(self.writable.as_ref()) else {
+            return;
+        };
+        // Two nodes may share an engine.
+        let name = format!("jaco-files-{}", Digest::of(own.as_os_str().as_encoded_bytes()).short());
+        let create = || fs::DirBuilder::new().recursive(true).mode(0o700).create(root.join(&name));
+        if root.join("containers").is_dir() && create().is_ok() {
+            chosen.get_or_init(|| root.join(&name));
+        }
+    }
+
+    fn engine_directory(&self) -> Option<&Path> {
+        self.on_engine_disk.as_ref()?.get().map(PathBuf::as_path)
+    }
+
     fn directories(&self) -> impl Iterator<Item = &Path> {
-        std::iter::once(&*self.directory).chain(self.writable.as_deref())
+        std::iter::once(&*self.directory)
+            .chain(self.writable.as_deref())
+            .chain(self.engine_directory())
     }
 
     /// Returns true when no container has files.
@@ -112,7 +142,7 @@ impl MemoryFiles {
             let is_large = file.content.0.len() > MAX_FILE_BYTES;
             let needs_disk = content.is_some() && (is_executable || is_large);
             let on_disk = file.target == RESOLV_CONF || is_written || needs_disk;
-            let on_disk = self.writable.as_deref().filter(|_| on_disk);
+            let on_disk = self.engine_directory().or(self.writable.as_deref()).filter(|_| on_disk);
             let path = on_disk.unwrap_or(&self.directory).join(&name).join(index.to_string());
             let read_only = !is_written && (on_disk.is_none() || content.is_some());
             (path, FileBind { target: file.target.clone(), read_only })
@@ -222,6 +252,8 @@ impl DockerRuntime {
 
     /// Prepares the directories once: mounts the tmpfs if it is needed, and removes the files that no container uses.
     async fn prepare_directories(&self, needed: bool) -> Result<(), RuntimeError> {
+        // The session knows the directory of the engine.
+        self.session().await?;
         if !needed && self.files.is_empty() {
             return Ok(());
         }

@@ -139,6 +139,14 @@ impl DockerRuntime {
         self
     }
 
+    /// Stores the files of [`Self::writable_files_at`] below the engine's data root instead, where this process can write there.
+    /// Containers can grow them without limit, like their own layers.
+    #[must_use]
+    pub fn with_files_on_engine_disk(mut self) -> Self {
+        self.files = self.files.prefer_engine_disk();
+        self
+    }
+
     /// Limits the logs that the engine keeps of each new container to this many bytes, instead of
     /// [`DEFAULT_LOG_LIMIT`]. `None` leaves the limit to the engine. Services may set their own limits.
     #[must_use]
@@ -188,6 +196,7 @@ impl DockerRuntime {
         }
         let client = client.with_request_modifier(move |sent| request::correct(sent, spoken));
         let info = client.info().await.engine(self, "info")?;
+        info.docker_root_dir.iter().for_each(|root| self.files.use_engine_directory(root.as_ref()));
         let containerd = tokio::fs::read_to_string(CONTAINERD_CONFIG).await.unwrap_or_default();
         let session = EngineSession { client, config: EngineConfig::from_info(&info, &containerd) };
         *self.cached_session() = Some(session.clone());

@@ -148,6 +148,7 @@ impl RuntimeAgent {
         let AgentOptions {
             runtime, credentials, assignments, directory, underlay: readiness, ..
         } = options;
+        let runtime = Arc::new(super::bounded::BoundedEngine::new(runtime));
         let engine = SharedEngine::new(runtime, credentials, assignments, directory);
         let engine = engine.with_network_readiness(readiness).with_progress(progress);
         let engine = Arc::new(engine.with_dependencies(dependencies).with_nodes(nodes));

@@ -8,6 +8,7 @@
 //! acts on an assignment that has not caught up.
 
 mod agent;
+mod bounded;
 mod compat;
 mod dependencies;
 mod diff;

@@ -14,7 +14,7 @@ use crate::{
     builds::build_images,
     error::Error,
     manifest,
-    output::{Output, style::printable},
+    output::Output,
     shown_warnings::ShownWarnings,
 };
 
@@ -82,7 +82,7 @@ pub async fn run(args: &ApplyArgs, client: &Client, out: &mut Output) -> Result<
     });
     for difference in &applied.differences {
         if let Some(effect) = &difference.effect {
-            out.say(&printable(&format!("{}: {effect}", difference.subject)));
+            out.say(&format!("{}: {effect}", difference.subject));
         }
     }
     match args.wait.limit() {

@@ -3,7 +3,10 @@
 use clap::Args;
 use clap_complete::env::Shells;
 
-use crate::{error::Error, output::Output};
+use crate::{
+    error::Error,
+    output::{Output, Printable},
+};
 
 /// The arguments of `jaco completion`.
 #[derive(Debug, Args)]
@@ -25,5 +28,5 @@ pub fn run(args: &CompletionArgs, out: &mut Output) -> Result<(), Error> {
     shell
         .write_registration("COMPLETE", "jaco", "jaco", "jaco", &mut script)
         .map_err(Error::Output)?;
-    out.text(&String::from_utf8_lossy(&script))
+    out.text(&Printable::from_lines(&String::from_utf8_lossy(&script)))
 }

@@ -11,7 +11,7 @@ use crate::{
     args::hazards::format_option,
     error::Error,
     manifest,
-    output::{Output, style},
+    output::{Output, Printable, style},
 };
 
 /// The arguments of `jaco diff`.
@@ -104,8 +104,8 @@ fn print_one(d: &Difference, out: &mut Output) -> Result<(), Error> {
         Change::Removed => ("-", style::REMOVED),
     };
     let effect = d.effect.as_ref().map(|e| format!(" ({e})")).unwrap_or_default();
-    let head = style::paint(color, &format!("{sign} {}", d.subject), out.color);
-    out.line(&format!("{head}{effect}"))?;
+    let head = Printable::painted(color, &format!("{sign} {}", d.subject), out.color);
+    out.line(head.and(&effect))?;
     for (path, (old, new)) in &d.fields {
         let text = match (old, new) {
             (Some(old), Some(new)) => format!("    {path}: {old} → {new}"),

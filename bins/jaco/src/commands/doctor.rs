@@ -8,7 +8,7 @@ use crate::{
     args::complete,
     error::Error,
     output::{
-        Output, style,
+        Output, Printable, style,
         table::{Field, Table},
     },
 };
@@ -79,11 +79,9 @@ fn explain(finding: &Finding, out: &mut Output) -> Result<(), Error> {
         }
         FindingOutcome::Skipped { why } => (style::HINT, vec![("why: ", why)]),
     };
-    let outcome = style::paint(color, format_outcome(&finding.outcome), out.color);
-    out.line(format!("{outcome} {} {}", finding.check, finding.subject).trim_end())?;
+    let outcome = Printable::painted(color, format_outcome(&finding.outcome), out.color);
+    out.line(outcome.and(format!(" {} {}", finding.check, finding.subject).trim_end()))?;
     for (name, text) in texts {
-        // Output of other programs must not move the cursor.
-        let text: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
         out.line(&format!("  {name}{text}"))?;
     }
     Ok(())

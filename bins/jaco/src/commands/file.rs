@@ -38,8 +38,8 @@ pub struct SetArgs {
     /// as an argument, where other users of this machine could see it.
     #[arg(long, value_name = "FILE")]
     pub from_file: Option<PathBuf>,
-    /// Restrict its use to deployments that match these comma-separated globs (default: all
-    /// deployments).
+    /// Restrict its use to deployments that match these comma-separated globs (default: its
+    /// current limit, or all deployments if it is new). `*` lifts the limit.
     #[arg(long, value_name = "GLOB", value_delimiter = ',')]
     pub deployments: Vec<String>,
 }

@@ -8,10 +8,7 @@ use super::history;
 use crate::{
     args::complete,
     error::Error,
-    output::{
-        Output,
-        style::{printable, upper},
-    },
+    output::{Output, style::upper},
     resources::{
         certs, networks, ports, replicas, routes,
         runs::{self, RunsArgs},
@@ -161,10 +158,11 @@ fn print_replica(r: &ReplicaStatus, out: &mut Output) -> Result<(), Error> {
         ("Since:", r.since.to_string()),
     ];
     for (name, value) in pairs {
-        out.line(&format!("{name:<12}{}", printable(&value)))?;
+        out.line(&format!("{name:<12}{value}"))?;
     }
     if !r.log_tail.is_empty() {
-        out.line("\nLast output:")?;
+        out.line("")?;
+        out.line("Last output:")?;
         for line in &r.log_tail {
             out.line(&format!("  {line}"))?;
         }

@@ -8,7 +8,7 @@ use regex::Regex;
 use crate::{
     args::{complete, target::Source, time::point},
     error::Error,
-    output::{Output, style},
+    output::{Output, Printable, style},
 };
 
 /// The arguments of `jaco logs`.
@@ -72,10 +72,9 @@ fn query(args: &LogsArgs, out: &Output) -> Result<LogQuery, Error> {
 fn print(line: &LogLine, timestamps: bool, out: &mut Output) -> Result<(), Error> {
     let id = line.replica.to_string();
     let color = style::replica_color(&id);
-    let prefix = style::paint(color, &format!("[{id}@{}]", line.node), out.color);
-    if timestamps {
-        out.line(&format!("{prefix} {} {}", line.at, line.text))
-    } else {
-        out.line(&format!("{prefix} {}", line.text))
-    }
+    let prefix = Printable::painted(color, &format!("[{id}@{}]", line.node), out.color);
+    let time = if timestamps { format!(" {} ", line.at) } else { " ".to_owned() };
+    // Programs on a terminal end their lines with a carriage return.
+    let text = line.text.trim_end_matches('\r').replace('\n', " ");
+    out.line(prefix.and(&time).and(Printable::from_colored(&text)))
 }

@@ -2,7 +2,11 @@
 
 use clap::{Args, CommandFactory as _};
 
-use crate::{cli::Cli, error::Error, output::Output};
+use crate::{
+    cli::Cli,
+    error::Error,
+    output::{Output, Printable},
+};
 
 /// The arguments of `jaco man`.
 #[derive(Debug, Args)]
@@ -31,5 +35,5 @@ pub fn run(args: &ManArgs, out: &mut Output) -> Result<(), Error> {
     clap_mangen::Man::new(command.clone().name(name.join("-")).bin_name(name.join(" ")))
         .render(&mut page)
         .map_err(Error::Output)?;
-    out.text(&String::from_utf8_lossy(&page))
+    out.text(&Printable::from_lines(&String::from_utf8_lossy(&page)))
 }

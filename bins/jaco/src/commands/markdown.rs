@@ -4,14 +4,18 @@ use std::fmt::Write as _;
 
 use clap::{Command, CommandFactory as _};
 
-use crate::{cli::Cli, error::Error, output::Output};
+use crate::{
+    cli::Cli,
+    error::Error,
+    output::{Output, Printable},
+};
 
 /// Prints the reference.
 ///
 /// # Errors
 /// When standard output is closed.
 pub fn run(out: &mut Output) -> Result<(), Error> {
-    out.text(&reference())
+    out.text(&Printable::from_lines(&reference()))
 }
 
 /// Returns the whole page.

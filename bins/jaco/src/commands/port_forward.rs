@@ -80,6 +80,12 @@ struct ForwardedPortReport {
 pub async fn run(args: &PortForwardArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let target = args.container.target();
     check_target(client, &target).await?;
+    // No container has port 0, so this only asks whether the caller may forward at all.
+    if let Err(error) = client.forward(&target, 0).await
+        && error.code() == Some(ErrorCode::PermissionDenied)
+    {
+        return Err(error.into());
+    }
     let mut listening = JoinSet::new();
     for ports in &args.ports {
         let address = SocketAddr::new(args.address, ports.local);

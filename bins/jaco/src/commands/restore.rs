@@ -35,8 +35,8 @@ pub struct RestoreArgs {
     /// Node name of this host: `node_name` in jacod.yaml if it is set, otherwise the hostname.
     #[arg(long, value_name = "NAME", value_parser = node_name, required_unless_present = "check")]
     pub name: Option<NodeName>,
-    /// Verify the backup and show its contents without restoring it (does not require root or a
-    /// key).
+    /// Verify the backup without restoring it (does not require root or a key). With a key, also
+    /// show its contents.
     #[arg(long)]
     pub check: bool,
     /// Decrypt the backup with a passphrase read from the first line of standard input, instead of
@@ -64,11 +64,10 @@ pub async fn run(args: &RestoreArgs, env: &Environment, out: &mut Output) -> Res
     })?;
     let backup = BackupArchive::open(file)?;
     check_version(&backup.meta().version, build::VERSION)?;
-    let summary = BackupSummary::of(&backup)?;
-    summary.warnings().iter().for_each(|warning| out.warn(warning));
+    BackupSummary::of(&backup)?.warnings().iter().for_each(|warning| out.warn(warning));
     match &args.name {
-        Some(name) if !args.check => restore(args, name, &backup, &summary, env, out).await,
-        _ => check(args, &backup, summary, env, out),
+        Some(name) if !args.check => restore(args, name, backup, env, out).await,
+        _ => check(args, backup, env, out),
     }
 }
 
@@ -87,15 +86,19 @@ fn check_version(found: &str, own: &str) -> Result<(), BackupError> {
 /// Shows what is in the backup. Fails if a key is given that does not open it.
 fn check(
     args: &RestoreArgs,
-    backup: &BackupArchive<File>,
-    mut summary: BackupSummary,
+    mut backup: BackupArchive<File>,
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
     let secret = given_secret(args, env, out)?;
-    let opened = secret.map(|secret| backup.open_keys(&secret).map(drop));
+    let opened =
+        secret.map(|secret| backup.open_keys(&secret).and_then(|keys| backup.unlock(&keys)));
+    let mut summary = BackupSummary::of(&backup)?;
     summary.key_opens = opened.as_ref().map(Result::is_ok);
     out.result(&summary, |out| summary.print(out))?;
+    if opened.is_none() && backup.is_locked() {
+        out.say("The backup is intact and encrypted. To see its content, set JACO_RECOVERY_KEY or use --passphrase-stdin.");
+    }
     Ok(opened.unwrap_or(Ok(()))?)
 }
 
@@ -111,8 +114,7 @@ struct Restored<'a> {
 async fn restore(
     args: &RestoreArgs,
     name: &NodeName,
-    backup: &BackupArchive<File>,
-    summary: &BackupSummary,
+    mut backup: BackupArchive<File>,
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
@@ -125,10 +127,11 @@ async fn restore(
     check_directory(&data_dir)?;
     let secret = match given_secret(args, env, out)? {
         Some(secret) => secret,
-        None => ask_for_secret(backup, out)?,
+        None => ask_for_secret(&backup, out)?,
     };
     let keys = backup.open_keys(&secret)?;
-    let meta = backup.meta();
+    backup.unlock(&keys)?;
+    let (meta, summary) = (backup.meta(), BackupSummary::of(&backup)?);
     // The clock of a new host may be wrong. A restoration is never older than its backup.
     let order = RestoreOrder { name: name.clone(), at: out.now().max(meta.taken_at) };
     StagedRestore::create(&data_dir, &args.input, &keys, &order)?;

@@ -105,7 +105,7 @@ fn draw(args: &StatusArgs, view: &StatusView, out: &mut Output) -> Result<(), Er
     let in_place = out.terminal.is_some();
     out.item(&snapshot(view), |out| {
         if in_place {
-            out.text("\u{1b}[H\u{1b}[2J")?;
+            out.clear_screen()?;
         }
         if view.is_stale() {
             out.line("(no contact with the leader: this status may be outdated)")?;

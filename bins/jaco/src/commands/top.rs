@@ -83,7 +83,7 @@ pub async fn run(args: &TopArgs, client: &Client, out: &mut Output) -> Result<()
 fn draw(args: &TopArgs, top: &Top, out: &mut Output) -> Result<(), Error> {
     let in_place = out.terminal.is_some();
     if in_place {
-        out.text("\u{1b}[H\u{1b}[2J")?;
+        out.clear_screen()?;
     }
     print(args, top, out)?;
     if in_place { Ok(()) } else { out.line("") }

@@ -8,7 +8,12 @@ use jaco_api::{
     model::BindAllowlist,
 };
 
-use crate::{cli::Format, error::Error, manifest::read, output::Output};
+use crate::{
+    cli::Format,
+    error::Error,
+    manifest::read,
+    output::{Output, Printable},
+};
 
 /// The arguments of `jaco validate`.
 #[derive(Debug, Args)]
@@ -48,10 +53,11 @@ pub struct ValidateArgs {
 pub fn run(args: &ValidateArgs, out: &mut Output) -> Result<(), Error> {
     if let Some(field) = &args.explain {
         let found = explain(field)?;
-        return out.result(&found, |out| out.text(&format_explanations(&found)));
+        return out
+            .result(&found, |out| out.text(&Printable::from_lines(&format_explanations(&found))));
     }
     if args.schema {
-        return out.text(&manifest::schema());
+        return out.text(&Printable::from_lines(&manifest::schema()));
     }
     let manifest = read(args.jaco.as_ref().unwrap_or(&args.manifest), &args.compose, out)?;
     let allowed = args.bind_allowlist.clone().unwrap_or_default();

@@ -4,6 +4,7 @@
 //! table, JSON or YAML. Progress is shown only on terminals.
 
 pub mod log;
+mod printable;
 pub mod progress;
 pub mod style;
 pub mod table;
@@ -16,6 +17,7 @@ use std::{
 };
 
 use jaco_api::{manifest::Diagnostic, model::Timestamp, sync::LockExt as _};
+pub use printable::Printable;
 use serde::Serialize;
 
 use crate::{
@@ -34,7 +36,7 @@ pub struct StderrWriter {
 }
 
 impl StderrWriter {
-    fn line(&self, text: &str) {
+    fn line(&self, text: &Printable) {
         let mut sink = self.sink.lock_anyway();
         // If standard error is closed, the message is lost.
         let _ = writeln!(sink, "{text}");
@@ -47,15 +49,14 @@ impl StderrWriter {
     }
 
     /// Prints a warning.
-    pub fn warn(&self, text: &str) {
-        let text = style::printable(text);
-        self.line(&format!("{} {text}", style::paint(style::WARNING, "warning:", self.color)));
+    pub fn warn(&self, text: impl Into<Printable>) {
+        self.line(&Printable::painted(style::WARNING, "warning:", self.color).and(" ").and(text));
     }
 
     /// Prints a notice, unless `-q` is set.
-    pub fn say(&self, text: &str) {
+    pub fn say(&self, text: impl Into<Printable>) {
         if !self.quiet {
-            self.line(text);
+            self.line(&text.into());
         }
     }
 }
@@ -167,19 +168,19 @@ impl Output {
     }
 
     /// Prints a warning to standard error.
-    pub fn warn(&self, text: &str) {
+    pub fn warn(&self, text: impl Into<Printable>) {
         self.stderr.warn(text);
     }
 
     /// Prints a notice to standard error, unless `-q` is set.
-    pub fn say(&self, text: &str) {
+    pub fn say(&self, text: impl Into<Printable>) {
         self.stderr.say(text);
     }
 
     /// Prints advice to standard error, unless `-q` is set.
     pub fn hint(&self, text: &str) {
-        let label = style::paint(style::HINT, "hint:", self.stderr.color);
-        self.say(&format!("{label} {}", style::printable(text)));
+        let label = Printable::painted(style::HINT, "hint:", self.stderr.color);
+        self.say(label.and(" ").and(text));
     }
 
     /// Returns whether a person can be asked. Commands with `-q` or with a format for programs never ask.
@@ -191,11 +192,11 @@ impl Output {
     /// Asks a question on standard error. Returns true only for the answer `y` or `yes`.
     pub fn confirm(&mut self, question: &str) -> bool {
         let Some(answers) = &mut self.answers else { return false };
-        self.stderr.bytes(format!("{question} [y/N] ").as_bytes());
+        self.stderr.bytes(format!("{} [y/N] ", Printable::from(question)).as_bytes());
         let mut answer = String::new();
         // An answer that was not ended with Enter, or cannot be read, is a refusal.
         if answers.read_line(&mut answer).is_err() || !answer.ends_with('\n') {
-            self.stderr.line("");
+            self.stderr.line(&Printable::default());
             return false;
         }
         matches!(answer.trim().to_ascii_lowercase().as_str(), "y" | "yes")
@@ -205,16 +206,24 @@ impl Output {
     ///
     /// # Errors
     /// When standard output is closed.
-    pub fn line(&mut self, text: &str) -> Result<(), Error> {
-        writeln!(self.out, "{text}").map_err(Error::Output)
+    pub fn line(&mut self, text: impl Into<Printable>) -> Result<(), Error> {
+        writeln!(self.out, "{}", text.into()).map_err(Error::Output)
     }
 
     /// Prints text that ends with a newline.
     ///
     /// # Errors
     /// When standard output is closed.
-    pub fn text(&mut self, text: &str) -> Result<(), Error> {
-        self.out.write_all(text.as_bytes()).map_err(Error::Output)
+    pub fn text(&mut self, text: &Printable) -> Result<(), Error> {
+        write!(self.out, "{text}").map_err(Error::Output)
+    }
+
+    /// Clears the terminal, so that the next output replaces the previous one.
+    ///
+    /// # Errors
+    /// When standard output cannot be written.
+    pub fn clear_screen(&mut self) -> Result<(), Error> {
+        self.out.write_all(b"\x1b[H\x1b[2J").map_err(Error::Output)
     }
 
     /// Writes bytes unchanged and flushes them.
@@ -242,8 +251,8 @@ impl Output {
         match self.format {
             Format::Table => human(self),
             Format::Json => {
-                serde_json::to_writer_pretty(&mut self.out, value).map_err(json_error)?;
-                self.line("")
+                let text = serde_json::to_string_pretty(value).map_err(json_error)?;
+                self.line(Printable::from_document(&text))
             }
             Format::Yaml => {
                 let text = yaml(value)?;
@@ -277,12 +286,12 @@ impl Output {
         match self.format {
             Format::Table => human(self)?,
             Format::Json => {
-                serde_json::to_writer(&mut self.out, value).map_err(json_error)?;
-                self.line("")?;
+                let text = serde_json::to_string(value).map_err(json_error)?;
+                self.line(Printable::from_document(&text))?;
             }
             Format::Yaml => {
                 let text = yaml(value)?;
-                self.text("---\n")?;
+                self.line("---")?;
                 self.text(&text)?;
             }
         }
@@ -309,15 +318,19 @@ impl Output {
     /// Prints the warnings of a manifest to standard error.
     pub fn warnings(&self, warnings: &[Diagnostic]) {
         if !warnings.is_empty() {
-            self.stderr.say(jaco_api::manifest::render(warnings, self.stderr.color).trim_end());
+            self.stderr.say(self.render(warnings));
         }
     }
 
     /// Prints warnings about data to standard error, even with `-q`.
     pub fn data_warnings(&self, warnings: &[Diagnostic]) {
         if !warnings.is_empty() {
-            self.stderr.line(jaco_api::manifest::render(warnings, self.stderr.color).trim_end());
+            self.stderr.line(&self.render(warnings));
         }
+    }
+
+    fn render(&self, warnings: &[Diagnostic]) -> Printable {
+        Printable::from_colored(jaco_api::manifest::render(warnings, self.stderr.color).trim_end())
     }
 
     /// Prints the error of a command and returns its exit code. With `-o json` or `-o yaml`, the problems
@@ -331,7 +344,7 @@ impl Output {
         // The result so far is printed before the error. If standard output is closed, that is already reported.
         let _ = self.out.flush();
         if let Some(report) = error.report(self.stderr.color, !as_data) {
-            self.stderr.line(report.trim_end());
+            self.stderr.line(&Printable::from_colored(report.trim_end()));
         }
         ExitCode::from(error.exit_code())
     }
@@ -341,11 +354,11 @@ fn json_error(error: serde_json::Error) -> Error {
     Error::Output(error.into())
 }
 
-fn yaml<T: Serialize>(value: &T) -> Result<String, Error> {
+fn yaml<T: Serialize>(value: &T) -> Result<Printable, Error> {
     let mut text =
         serde_saphyr::to_string(value).map_err(|e| Error::Output(io::Error::other(e)))?;
     if !text.ends_with('\n') {
         text.push('\n');
     }
-    Ok(text)
+    Ok(Printable::from_document(&text))
 }

@@ -120,7 +120,7 @@ fn draw(bar: &ProgressBar, service: &ServiceStatus) {
     bar.set_message(match (&service.reason, service.state) {
         (_, DeploymentState::Active) => String::new(),
         (_, DeploymentState::Scheduled) => "scheduled".to_owned(),
-        (Some(reason), _) => reason.clone(),
+        (Some(reason), _) => super::Printable::from(reason).to_string(),
         (None, state) => upper(&state).to_lowercase(),
     });
 }

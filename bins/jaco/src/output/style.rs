@@ -41,18 +41,6 @@ pub fn replica_color(id: &str) -> Style {
     REPLICA_COLORS[sum as usize % REPLICA_COLORS.len()].on_default()
 }
 
-/// Applies a style if colours are enabled.
-#[must_use]
-pub fn paint(style: Style, text: &str, color: bool) -> String {
-    if color { format!("{style}{text}{style:#}") } else { text.to_owned() }
-}
-
-/// Replaces control characters, which could change the state of a terminal, with spaces. Keeps line breaks and tabs.
-#[must_use]
-pub fn printable(text: &str) -> String {
-    text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), " ")
-}
-
 /// Returns the value of an enumeration in capitals, as in tables.
 #[must_use]
 pub fn upper<T: Serialize>(value: &T) -> String {

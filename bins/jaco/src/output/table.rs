@@ -2,7 +2,7 @@
 
 use comfy_table::{Cell, Color, ContentArrangement, presets};
 
-use super::{Output, Width};
+use super::{Output, Printable, Width};
 
 /// Spaces between two columns.
 const COLUMN_GAP: u16 = 2;
@@ -98,7 +98,7 @@ impl Table {
 
     /// Formats the table for this output.
     #[must_use]
-    pub fn render(mut self, out: &Output) -> String {
+    pub fn render(mut self, out: &Output) -> Printable {
         let columns = self.headers;
         match out.terminal {
             None => {
@@ -133,6 +133,6 @@ impl Table {
             text.push_str(line.trim_end());
             text.push('\n');
         }
-        text
+        Printable::from_colored(&text)
     }
 }

@@ -9,7 +9,7 @@ use jaco_client::{ApiError, Client, ErrorCode};
 use crate::{
     error::Error,
     output::{
-        Output, Width, style,
+        Output, Printable, Width, style,
         table::{Field, Table, one_line},
     },
     terminal,
@@ -66,7 +66,9 @@ pub(crate) async fn inspect(
         }
     }
     out.result(&volumes, |out| {
-        out.text(&volumes.iter().map(format_details).collect::<Vec<_>>().join("\n"))
+        out.text(&Printable::from_lines(
+            &volumes.iter().map(format_details).collect::<Vec<_>>().join("\n"),
+        ))
     })?;
     out.flush()?;
     print_hints(&volumes, out);
@@ -219,6 +221,6 @@ fn print_hints(volumes: &[VolumeDetails], out: &Output) {
     };
     let hints: BTreeSet<_> = volumes.iter().filter_map(hint).collect();
     for hint in hints {
-        out.say(hint);
+        out.say(Printable::from_lines(hint));
     }
 }

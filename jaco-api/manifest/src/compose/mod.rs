@@ -63,6 +63,8 @@ pub(super) struct ComposeDraft {
     pub(super) service_names: BTreeSet<String>,
     /// Networks with the position of their key.
     pub(super) networks: BTreeMap<NetworkName, (NetworkSpec, Mark)>,
+    /// The names in the cluster of the networks that are declared as external.
+    pub(super) external_networks: BTreeSet<NetworkName>,
     /// Volumes.
     pub(super) volumes: BTreeMap<VolumeName, VolumeDraft>,
     /// Secrets and configs with the position of their key, by kind and key.

@@ -266,8 +266,10 @@ fn networks(draft: &mut ComposeDraft, node: &YamlNode, report: &mut ProblemList<
         };
         match (NetworkName::new(key), shared) {
             (Ok(name), Ok(shared)) => {
-                let label =
-                    shared.map(|name| (NetworkSpec::SHARED_LABEL.to_owned(), name.to_string()));
+                let label = shared
+                    .as_ref()
+                    .map(|name| (NetworkSpec::SHARED_LABEL.to_owned(), name.to_string()));
+                draft.external_networks.extend(shared.filter(|_| network.external));
                 network.spec.labels.extend(label);
                 draft.networks.insert(name, (network.spec, mark));
             }

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::{
     DEFAULT_ENV_FILE, FileContext, Folding, ProjectVariables,
-    load::{BaseDirectory, ParsedComposeFile},
+    load::{BaseDirectory, MAX_FILES, ParsedComposeFile},
     paths,
 };
 use crate::{
@@ -144,6 +144,17 @@ impl Folding<'_> {
         if chain.len() >= MAX_DEPTH {
             let message = format!("more than {MAX_DEPTH} files in a chain of `include`");
             report.error(*first_mark, message);
+            return None;
+        }
+        // A file is folded at every use, and each use may include further files.
+        if self.scopes > MAX_FILES {
+            if self.scopes == MAX_FILES + 1 {
+                report.error(
+                    *first_mark,
+                    format!("files are included more than {MAX_FILES} times in total"),
+                );
+                self.scopes += 1;
+            }
             return None;
         }
         chain.push(main.clone());

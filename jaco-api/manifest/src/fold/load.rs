@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Limit of the compose files besides the main one.
-const MAX_FILES: usize = 200;
+pub(super) const MAX_FILES: usize = 200;
 /// Limit of their total size.
 const MAX_BYTES: usize = yaml::MAX_BYTES;
 /// Limit of the total size of env files and other files, counted at every use.

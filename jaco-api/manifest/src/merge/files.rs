@@ -75,6 +75,7 @@ impl Merge<'_, '_, '_> {
         };
         if !file.external {
             // A missing content was reported by the decoder.
+            self.copied_bytes += file.content.as_ref().map_or(0, |content| content.0.len());
             return file.content.clone().map(FileSource::Content);
         }
         let name = match &file.name {

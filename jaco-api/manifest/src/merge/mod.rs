@@ -32,6 +32,9 @@ use jaco_model::{
     },
 };
 
+/// Limit of the bytes that all services copy from the declarations of secrets, configs and volumes.
+const MAX_COPIED_BYTES: usize = 64 << 20;
+
 /// The drafts of both files with their reports.
 pub(super) struct Merge<'a, 'j, 'c> {
     deployment: DeploymentName,
@@ -47,6 +50,8 @@ pub(super) struct Merge<'a, 'j, 'c> {
     volumes: BTreeMap<VolumeName, (VolumeSpec, Digest)>,
     /// The allowlist of host directories; absent if rights are not reported.
     rights_beyond: Option<&'a BindAllowlist>,
+    /// The bytes that services have copied from top-level declarations.
+    copied_bytes: usize,
     jaco_report: &'a mut ProblemList<'j>,
     report: &'a mut ProblemList<'c>,
 }
@@ -74,6 +79,7 @@ pub(super) fn merge<'a>(
         compose,
         jaco,
         rights_beyond,
+        copied_bytes: 0,
         jaco_report,
         report,
     };
@@ -156,6 +162,11 @@ impl<'a> Merge<'a, '_, '_> {
             schedule.endpoint = self.endpoint(name, draft, &path, &schedule);
             self.files(name, draft, &path, &mut spec, &mut schedule);
             document.services.insert(name.clone(), (schedule, spec));
+        }
+        if self.copied_bytes > MAX_COPIED_BYTES {
+            let message = "the secrets, configs and volume options of all services are larger than 64 MiB in total";
+            let hint = "each use counts; `jaco config set` stores a config once for all services";
+            self.report.error_hint(Mark::default(), message, hint);
         }
         self.link_aliases(&mut document.services);
         self.attach_sidecars(&mut document.services);

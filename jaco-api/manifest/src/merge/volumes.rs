@@ -128,6 +128,12 @@ impl Merge<'_, '_, '_> {
                         self.unknown_volume(key, mount_draft.mark, path);
                         continue;
                     };
+                    let copied = volume.driver_opts.iter().chain(&volume.labels);
+                    let bytes: usize = copied.map(|(key, value)| key.len() + value.len()).sum();
+                    self.copied_bytes += bytes + volume.engine_name.len() + volume.driver.len();
+                    if self.copied_bytes > super::MAX_COPIED_BYTES {
+                        continue;
+                    }
                     name.clone_from(&volume.engine_name);
                     *external = volume.external;
                     driver.clone_from(&volume.driver);

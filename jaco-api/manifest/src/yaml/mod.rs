@@ -123,9 +123,14 @@ impl YamlNode {
     /// Counts the values in it, including itself.
     pub(super) fn size(&self) -> usize {
         match &self.value {
-            Value::Scalar(_) => 1,
+            Value::Scalar(scalar) => read::weigh_text(&scalar.text),
             Value::List(items) => 1 + items.iter().map(Self::size).sum::<usize>(),
-            Value::Map(entries) => 1 + entries.iter().map(|e| e.value.size()).sum::<usize>(),
+            Value::Map(entries) => {
+                1 + entries
+                    .iter()
+                    .map(|e| e.value.size() + read::weigh_text(&e.key) - 1)
+                    .sum::<usize>()
+            }
         }
     }
 

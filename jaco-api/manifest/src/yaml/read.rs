@@ -17,6 +17,13 @@ pub(crate) const MAX_BYTES: usize = 4 << 20;
 pub(crate) const MAX_NODES: usize = 500_000;
 /// Limit of the nesting.
 const MAX_DEPTH: usize = 64;
+/// Number of bytes of a string that count as one more value.
+const BYTES_PER_NODE: usize = 64;
+
+/// Returns the number of values that a string counts as. Every copy of a long one costs its bytes.
+pub(super) fn weigh_text(text: &str) -> usize {
+    1 + text.len() / BYTES_PER_NODE
+}
 
 /// A complete value that an alias may refer to.
 struct Anchored {
@@ -212,10 +219,11 @@ impl TreeBuilder<'_, '_> {
                     Merging::Usual => self.plain(style, tag.as_deref(), &mark)?,
                     _ => style == ScalarStyle::Plain,
                 };
+                let size = weigh_text(&text);
                 let value = Value::Scalar(Scalar { text, plain });
                 let node = YamlNode { mark, value, merging };
-                self.nodes += 1;
-                self.finish(node, anchor, 0, 1)
+                self.nodes += size;
+                self.finish(node, anchor, 0, size)
             }
             Event::SequenceStart(style, anchor, tag) => {
                 self.open(Value::List(Vec::new()), style, mark, anchor, tag.as_deref())
@@ -324,7 +332,8 @@ impl TreeBuilder<'_, '_> {
             return Ok(());
         }
         let message = format!("the document contains more than {MAX_NODES} values");
-        let hint = "aliases count at every use".to_owned();
+        let hint = "aliases count at every use, and a long string counts once for every 64 bytes"
+            .to_owned();
         self.report.coded(ErrorCode::ParseFailed, mark, message, Some(hint));
         Err(ParsingStopped)
     }

@@ -8,6 +8,7 @@ mod cron;
 mod differences;
 mod documented;
 mod explained;
+mod explosions;
 mod files;
 mod folding;
 mod large;

@@ -116,3 +116,29 @@ fn the_label_of_earlier_versions_is_accepted() {
     let text = web("labels: {jaco.io/allow-privileged: 'true'}\n    volumes: ['/etc:/etc:ro']");
     assert_eq!(rights(&text, ""), "/etc (web)");
 }
+
+#[test]
+fn settings_of_the_host_are_rights_and_their_harmless_neighbours_are_not() {
+    for (keys, right) in [
+        ("cap_add: [CAP_SYS_TIME, ipc_lock, SYS_NICE, NET_RAW]", "cap_add SYS_TIME"),
+        ("cap_add: [SYS_RESOURCE]", "cap_add SYS_RESOURCE"),
+        ("oom_score_adj: -1", "negative oom_score_adj"),
+        ("oom_score_adj: 500, oom_kill_disable: true", "oom_kill_disable without a memory limit"),
+        ("mem_limit: 1g, oom_kill_disable: true, cpu_rt_runtime: 1ms", "cpu_rt_runtime"),
+        (
+            "annotations: {org.systemd.property.ExecStartPre: x, team: b}",
+            "annotations org.systemd.property.ExecStartPre",
+        ),
+        (
+            "logging: {driver: syslog, options: {syslog-address: 'unix:///run/x', tag: /a}}",
+            "logging syslog-address",
+        ),
+    ] {
+        assert_eq!(
+            rights(&format!("services: {{web: {{image: web, {keys}}}}}"), ""),
+            format!("{right} (web)")
+        );
+    }
+    let plugin = "services: {web: {image: web, volumes: ['d:/d']}}\nvolumes: {d: {driver: local-persist, driver_opts: {mountpoint: /etc}}}";
+    assert_eq!(rights(plugin, ""), "options of the volume driver local-persist (web)");
+}

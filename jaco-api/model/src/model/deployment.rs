@@ -41,6 +41,15 @@ impl NetworkSpec {
     /// deployment on it uses.
     pub const SHARED_LABEL: &str = "jaco.io/shared";
 
+    /// The label that lets the containers of a network reach every port of their host.
+    pub const HOST_ACCESS_LABEL: &str = "jaco.io/host-access";
+
+    /// Returns whether its containers may reach every port of their host.
+    #[must_use]
+    pub fn has_host_access(&self) -> bool {
+        self.labels.get(Self::HOST_ACCESS_LABEL).is_some_and(|value| value == "true")
+    }
+
     /// Returns the name in the cluster, if it is a shared network.
     #[must_use]
     pub fn shared_name(&self) -> Option<NetworkName> {

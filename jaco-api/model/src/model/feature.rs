@@ -62,8 +62,12 @@ features! {
         VolumeRemoval,
     }
     (0, 1, 2) => {
+        /// The cluster has settings for access to resources, and records the owners of those that deployments share.
+        AccessRules,
         /// An automatic rollback leaves services that write data at their new version.
         DataPreservingRollbacks,
+        /// Revisions have the options of drivers and the values of headers only in sealed form.
+        SealedOptions,
         /// Volumes have a name, an origin and a confirmed place in the state, and nodes report which volumes they have.
         VolumeIdentity,
     }

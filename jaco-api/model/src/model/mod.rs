@@ -3,6 +3,7 @@
 //! The crates of JACO exchange values of these types. Their serde form is used for `-o json|yaml` and for encrypted
 //! documents; [`crate::convert`] converts them to and from protobuf.
 
+mod access;
 mod actor;
 mod addresses;
 mod assignment;
@@ -53,6 +54,7 @@ mod version;
 mod virtual_address;
 mod volumes;
 
+pub use access::{AccessSettings, InvalidResourceName, ResourceKind, ResourceName};
 pub use actor::{Actor, Principal, Role};
 pub use addresses::{AddressPool, AddressPools, AddressRange, InvalidAddresses, overlap};
 pub use assignment::{

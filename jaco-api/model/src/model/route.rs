@@ -171,6 +171,13 @@ pub struct HeaderRules {
     pub response: HeaderChanges,
 }
 
+impl HeaderRules {
+    /// Lists the values of the headers that are set.
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.request.set.values_mut().chain(self.response.set.values_mut())
+    }
+}
+
 /// Headers to remove and to set. Setting a header replaces all headers of the same name and takes place after the
 /// removal. Names are in lower case.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

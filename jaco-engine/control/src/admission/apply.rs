@@ -6,17 +6,19 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{self, Checked, Diagnostic, PathProposal, Severity, Source, StorageRequest},
     model::{
-        DeploymentName, Digest, Feature, ManifestDocument, Principal, Sealed, ServiceName,
-        ServiceSchedule,
+        Actor, DeploymentName, Digest, Feature, ManifestDocument, Principal, Sealed, ServiceName,
+        ServiceSchedule, Timestamp,
     },
 };
 
 use super::{
-    StorageFacts, document_of, file, permit_change, rights, route, shared,
+    StorageFacts, document_of, file,
+    gate::{self, Effect, Proposal},
+    permit_change, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
-    command::{ApplyDeployment, ApplyWithVolumes, Command, bind_to_volumes},
+    command::{ApplyDeployment, ApplyWithVolumes, Command, Envelope, Outcome, bind_to_volumes},
     seal::{self, Keyring},
     state::{State, VolumeRecord},
 };
@@ -46,6 +48,15 @@ impl Admitted {
                 basis,
             })),
             None => Command::ApplyDeployment(Box::new(self.command)),
+        }
+    }
+    /// Fails as the state machine would, for example if another deployment has one of the ports.
+    pub(crate) fn rehearse(&self, state: &State, at: Timestamp) -> Result<(), ApiError> {
+        let command = Command::ApplyDeployment(Box::new(self.command.clone()));
+        let envelope = Envelope { at, actor: Actor::system(None), request_id: None, command };
+        match state.apply(state.index() + 1, &envelope) {
+            (_, Outcome::Rejected(error)) => Err(error),
+            _ => Ok(()),
         }
     }
     /// Returns the command that puts the manifest in force.
@@ -128,10 +139,13 @@ impl<'a> RequestedManifest<'a> {
         (may_store || has_stored || !volumes.is_empty()) && state.supports(Feature::VolumeIdentity)
     }
 
-    /// Lists the sent directories whose files the choice of storage compares.
-    pub(crate) fn compared_contents(&self, state: &State) -> BTreeSet<Digest> {
-        let sent: BTreeSet<Digest> =
-            self.storage.paths.iter().filter_map(|path| path.content).collect();
+    /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.
+    pub(crate) fn compared_contents(
+        &self,
+        state: &State,
+        may_read: impl Fn(&Digest) -> bool,
+    ) -> BTreeSet<Digest> {
+        let sent = self.storage.paths.iter().filter_map(|path| path.content).filter(may_read);
         let services = state
             .revision_in_force(self.deployment())
             .into_iter()
@@ -157,7 +171,7 @@ impl<'a> RequestedManifest<'a> {
             .revision_in_force(deployment)
             .and_then(|revision| document_of(state, keyring, deployment, revision).ok());
         let mut choice = StorageChoice::choose(
-            state,
+            (state, keyring),
             deployment,
             in_force.as_ref(),
             facts,
@@ -172,28 +186,34 @@ impl<'a> RequestedManifest<'a> {
         };
         let schedules = document.services.iter_mut().map(|(name, (schedule, _))| (name, schedule));
         bind_to_volumes(state, deployment, schedules);
-        file::permit_use(state, &document)?;
-        let asked = without_kept_paths(&document, proposed, in_force.as_ref());
-        let granted = rights::grant(who, &asked, &state.settings().bind_allowlist)?;
+        let proposal = Proposal {
+            document: &without_kept_paths(&document, proposed, in_force.as_ref()),
+            active: in_force.as_ref(),
+            effect: Effect::Activate,
+            external_networks: &self.storage.external_networks,
+        };
+        let grant = gate::review(state, who, facts, proposal)?;
         shared::refuse_taken_catch_all(state, &document)?;
         shared::refuse_unknown_to_members(state, &document)?;
-        choice.review(&document, keyring)?;
-        warnings.extend(granted.notice);
+        choice.review(&document)?;
+        warnings.extend(grant.warnings);
         warnings.extend(shared::find_duplicate_names(state, &document));
         warnings.extend(choice.warnings);
         let (services, documents) = seal_containers(state, keyring, &document);
-        let command = ApplyDeployment {
+        let mut command = ApplyDeployment {
             deployment: deployment.clone(),
             services,
             networks: document.networks.clone(),
             volumes: document.volumes.clone(),
-            routes: route::seal_routes(state, keyring, &document),
+            routes: sealing::seal_routes(state, keyring, &document),
             acme_email: document.acme_email.clone(),
             documents,
-            privileged: granted.services,
+            privileged: grant.privileged,
         };
-        let is_surveyed = facts.inventories.is_some() && state.supports(Feature::VolumeIdentity);
-        let found = is_surveyed.then(|| (choice.records, command.storage_basis(state)));
+        sealing::seal_options(state, keyring, &mut command);
+        let found = state
+            .supports(Feature::VolumeIdentity)
+            .then(|| (choice.records, command.storage_basis(state)));
         Ok(Admitted { document, warnings, command, moved_images: BTreeMap::new(), found })
     }
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{ClusterId, Identity, Principal, Role, Timestamp},
+    model::{ClusterId, Identity, OperatorToken, Principal, Role, Timestamp},
 };
 
 use crate::{
@@ -100,13 +100,18 @@ fn authenticate_token(state: &State, token: &str, now: Timestamp) -> Result<Prin
             format!("the token of {identity} expired at {end}"),
         ));
     }
-    Ok(Principal {
-        identity: identity.clone(),
-        role: row.role,
-        deployments: row.deployments.clone(),
-        allow_privileged: row.allow_privileged,
+    Ok(holder_of(row))
+}
+
+/// Returns the caller that a token authenticates.
+pub(super) fn holder_of(token: &OperatorToken) -> Principal {
+    Principal {
+        identity: token.identity.clone(),
+        role: token.role,
+        deployments: token.deployments.clone(),
+        allow_privileged: token.allow_privileged,
         uid: None,
-    })
+    }
 }
 
 /// Checks that the client has a node certificate of this cluster. An operator token does not count.

@@ -10,7 +10,7 @@ use jaco_api::{
     },
 };
 
-use super::{OUTDATED_NODES_HINT, permit_change, rollback_target::previous_revision, route};
+use super::{OUTDATED_NODES_HINT, permit_change, rollback_target::previous_revision, sealing};
 use crate::{
     command::{
         Command, DeleteDeployment, RestartDeployment, RollbackDeployment, ScaleDeployment,
@@ -154,14 +154,17 @@ pub fn document_of(
             .map_err(|e| broken(name, format!("cannot be read: {e}")))?;
         services.insert(name.clone(), (planned.schedule.clone(), container));
     }
-    Ok(ManifestDocument {
+    let mut document = ManifestDocument {
         deployment: deployment.clone(),
         services,
         networks: revision.networks.clone(),
         volumes: revision.volumes.clone(),
-        routes: route::open_routes(keyring, &revision.routes)?,
+        routes: sealing::open_routes(keyring, &revision.routes)?,
         acme_email: revision.acme_email.clone(),
-    })
+    };
+    let ManifestDocument { volumes, networks, routes, .. } = &mut document;
+    sealing::open_values(keyring, sealing::list_options(volumes, networks, routes))?;
+    Ok(document)
 }
 
 /// Checks that the caller may change a deployment and that it is not being deleted.

@@ -9,7 +9,7 @@ use jaco_api::{
     model::{FileId, MAX_FILE_BYTES, ManifestDocument, Principal},
 };
 
-use super::{covers, permit_unlimited};
+use super::permit_unlimited;
 use crate::{
     command::{Command, DeleteFile, SetFile},
     registry_login::registry_of,
@@ -20,7 +20,8 @@ use crate::{
 /// Maximum number of globs that limit which deployments use a secret or config.
 const MAX_GLOBS: usize = 64;
 
-/// Sets the content of a secret or config. Returns `None` if nothing changes.
+/// Sets the content of a secret or config. Without `deployments`, it keeps its limit; `*` lifts the limit. Returns `None` if
+/// nothing changes.
 ///
 /// # Errors
 /// `permission_denied`, or `validation_failed` for content that is too large or an invalid glob.
@@ -34,8 +35,7 @@ pub fn set_file(
 ) -> Result<Option<Command>, ApiError> {
     permit_unlimited(who)?;
     if content.len() > MAX_FILE_BYTES {
-        let message =
-            format!("a {} has at most {MAX_FILE_BYTES} bytes, not {}", id.kind, content.len());
+        let message = format!("a {} has at most {MAX_FILE_BYTES} bytes", id.kind);
         return Err(ApiError::new(ErrorCode::ValidationFailed, message)
             .with("hint", "mount a volume for larger files"));
     }
@@ -49,6 +49,12 @@ pub fn set_file(
             ApiError::new(ErrorCode::ValidationFailed, message)
         })?;
     }
+    let limit = state.file(&id).map(|present| &present.deployments);
+    let deployments = match limit.filter(|limit| registry_of(&id, limit).is_none()) {
+        Some(limit) if deployments.is_empty() => limit.clone(),
+        _ if deployments == ["*"] => Vec::new(),
+        _ => deployments,
+    };
     // The same content keeps its ciphertext, so that the state can tell that nothing changed.
     let same = state.file(&id).filter(|present| {
         keyring.open(seal::FILE, &present.content).is_ok_and(|plain| *plain == content)
@@ -85,19 +91,6 @@ pub(super) fn missing(
     };
     let missing: BTreeSet<FileId> = used(document).filter(is_missing).cloned().collect();
     if missing.is_empty() { Vec::new() } else { manifest::missing_files(compose, &missing) }
-}
-
-/// Refuses a manifest that uses a secret or config which its deployment may not use.
-pub(super) fn permit_use(state: &State, document: &ManifestDocument) -> Result<(), ApiError> {
-    let deployment = &document.deployment;
-    let kept = |id: &FileId| {
-        state.file(id).filter(|file| !covers(&file.deployments, deployment.as_str())).cloned()
-    };
-    let Some(file) = used(document).find_map(kept) else { return Ok(()) };
-    let message = format!("deployment {deployment} may not use {} {}", file.id.kind, file.id.name);
-    Err(ApiError::new(ErrorCode::PermissionDenied, message)
-        .with("allowed", file.deployments.join(", "))
-        .with("hint", format!("allow it with `jaco {} set --deployments`", file.id.kind)))
 }
 
 fn used(document: &ManifestDocument) -> impl Iterator<Item = &FileId> {

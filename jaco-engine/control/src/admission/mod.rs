@@ -12,14 +12,14 @@ mod compat;
 mod deploy;
 mod effects;
 mod file;
+mod gate;
 mod images;
 mod method;
 mod node;
 mod paths;
 mod permit;
-mod rights;
 mod rollback_target;
-mod route;
+mod sealing;
 mod setting;
 mod shared;
 #[cfg(test)]
@@ -39,6 +39,7 @@ pub use compat::*;
 pub use deploy::{delete, document_of, restart, rollback, scale, set_stopped};
 pub use effects::describe;
 pub use file::{delete_file, set_file};
+pub(crate) use gate::{list_exceptions, permit_command};
 pub(crate) use images::registries::permit_login;
 pub use images::registries::{delete_login, set_login};
 pub(crate) use images::tags::{TagMeaning, TagMeanings, TagUse, TaggedImage};
@@ -47,8 +48,9 @@ pub use method::{Need, Rule, rule};
 pub use node::{diagnose, label, make_available, obstacles, visible_obstacles};
 pub use paths::PathsOfNodes;
 pub(crate) use permit::permit_unlimited;
-pub use permit::{covers, permit_change, permit_role};
+pub use permit::{permit_change, permit_role};
 pub use rollback_target::revisions_with_images;
+pub(crate) use sealing::open_values;
 pub use setting::set;
 pub use token::{TokenRequest, issue, revoke};
 pub use visible::{VisibleDeployments, permit_read};
@@ -61,6 +63,8 @@ pub use volumes::{
     ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery, pinned_host_paths,
 };
 pub(crate) use volumes::{Inventories, StorageFacts, find_rollback_hazards, list_archive};
+
+pub use crate::state::covers;
 
 /// The advice if some nodes are too old for a request. A node that can still return to an earlier version counts as that one.
 const OUTDATED_NODES_HINT: &str =

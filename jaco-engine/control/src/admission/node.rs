@@ -7,7 +7,7 @@ use jaco_api::{
     model::{Availability, Node, Principal, Role},
 };
 
-use super::{VisibleDeployments, permit_role};
+use super::{VisibleDeployments, permit_role, permit_unlimited};
 use crate::{
     command::{Command, LabelNode, SetAvailability},
     scheduler,
@@ -64,6 +64,10 @@ pub fn make_available(
     forced: bool,
 ) -> Result<Command, ApiError> {
     permit_role(who, Role::Admin)?;
+    // Both may give up the data of any deployment.
+    if forced || availability == Availability::Leaving {
+        permit_unlimited(who)?;
+    }
     let ends = matches!(availability, Availability::Active | Availability::Leaving);
     if node.availability == Availability::Leaving && !ends {
         let message = format!("{} is being removed", node.name);

@@ -1,10 +1,11 @@
 //! Checks the role of the caller and the deployments that it may change.
 
-use globset::Glob;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{DeploymentName, Principal, Role},
 };
+
+use crate::state::covers;
 
 /// Checks that the role of the caller is at least `least`.
 ///
@@ -54,13 +55,6 @@ pub(crate) fn permit_unlimited(who: &Principal) -> Result<(), ApiError> {
     let message = format!("{} is limited to some deployments", who.identity);
     Err(ApiError::new(ErrorCode::PermissionDenied, message)
         .with("allowed", who.deployments.join(", ")))
-}
-
-/// Tells if a list of globs covers a deployment name. An empty list covers every name, an invalid glob none.
-#[must_use]
-pub fn covers(globs: &[String], name: &str) -> bool {
-    globs.is_empty()
-        || globs.iter().any(|g| Glob::new(g).is_ok_and(|g| g.compile_matcher().is_match(name)))
 }
 
 pub(super) fn role_name(role: Role) -> &'static str {

@@ -3,16 +3,26 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackupSettings, BackupTarget, Feature, FileId, FileKind, InvalidSetting, Principal, Role,
-        check_expression,
+        AccessSettings, BackupSettings, BackupTarget, Feature, FileId, FileKind, InvalidSetting,
+        Principal, Role, check_expression,
     },
 };
 
-use super::{OUTDATED_NODES_HINT, permit_role};
+use super::{OUTDATED_NODES_HINT, permit_role, permit_unlimited};
 use crate::{
     command::{Command, SetSetting},
     state::State,
 };
+
+/// The settings that lead neither to secrets nor to hosts. All others require an administrator without a limit.
+const KEYS_OF_LIMITED_ADMINISTRATORS: [&str; 6] = [
+    "audit_retention",
+    "default_placement",
+    "node_down_grace",
+    "revision_retention",
+    "rollout_step_timeout",
+    "voter_replace_after",
+];
 
 /// Changes one setting.
 ///
@@ -27,30 +37,32 @@ pub fn set(
     value: String,
 ) -> Result<Command, ApiError> {
     permit_role(who, Role::Admin)?;
-    let checked = if BackupSettings::KEYS.contains(&key.as_str()) {
-        if !state.supports(Feature::ScheduledBackups) {
-            let message =
-                format!("some nodes run a version that does not support the setting {key}");
-            return Err(ApiError::new(ErrorCode::VersionMismatch, message)
-                .with("hint", OUTDATED_NODES_HINT));
-        }
-        state.backup_settings().with(&key, &value).map(Some)
-    } else {
-        state.settings().with(&key, &value).map(|_| None)
+    let known = state.setting_entries();
+    let invalid =
+        |error: InvalidSetting| ApiError::new(ErrorCode::ValidationFailed, error.to_string());
+    if !known.contains_key(key.as_str()) {
+        let known = known.into_keys().collect::<Vec<_>>().join(", ");
+        return Err(invalid(InvalidSetting::Unknown { key, known }));
+    }
+    if !KEYS_OF_LIMITED_ADMINISTRATORS.contains(&key.as_str()) {
+        permit_unlimited(who)?;
+    }
+    let require = |feature| {
+        let message = format!("some nodes run a version that does not support the setting {key}");
+        let error =
+            ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT);
+        state.supports(feature).then_some(()).ok_or(error)
     };
-    let invalid = |error: InvalidSetting| {
-        let error = match error {
-            InvalidSetting::Unknown { key, known } => {
-                let known = format!("{}, {known}", BackupSettings::KEYS.join(", "));
-                InvalidSetting::Unknown { key, known }
-            }
-            other => other,
-        };
-        ApiError::new(ErrorCode::ValidationFailed, error.to_string())
-    };
-    if let Some(next) = checked.map_err(invalid)? {
+    if BackupSettings::KEYS.contains(&key.as_str()) {
+        require(Feature::ScheduledBackups)?;
+        let next = state.backup_settings().with(&key, &value).map_err(invalid)?;
         check_credentials(state, &key, &next)?;
         check_schedule(&key, &next)?;
+    } else if AccessSettings::KEYS.contains(&key.as_str()) {
+        require(Feature::AccessRules)?;
+        state.access_settings().with(&key, &value).map_err(invalid)?;
+    } else {
+        state.settings().with(&key, &value).map_err(invalid)?;
     }
     Ok(Command::SetSetting(SetSetting { key, value }))
 }

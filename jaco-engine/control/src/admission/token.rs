@@ -53,16 +53,7 @@ pub fn issue(
     for glob in &request.deployments {
         Glob::new(glob).map_err(|e| invalid(format!("deployment glob {glob:?}: {}", e.kind())))?;
     }
-    let denied = |what: String| Err(ApiError::new(ErrorCode::PermissionDenied, what));
-    if request.allow_privileged && !who.allow_privileged {
-        return denied(format!(
-            "{} is not itself allowed to deploy privileged workloads",
-            who.identity
-        ));
-    }
-    if let Some(wider) = wider_than(&who.deployments, &request.deployments) {
-        return denied(format!("{} may not change {wider} itself", who.identity));
-    }
+    permit_granting(who, &request.deployments, request.allow_privileged)?;
     let token = OperatorToken {
         identity: request.identity,
         hash: Some(hash),
@@ -74,6 +65,44 @@ pub fn issue(
         revoked_at: None,
     };
     Ok(Command::IssueToken(IssueToken { token, rotate: request.rotate }))
+}
+
+/// Checks that the caller has all the permissions of a token itself.
+fn permit_granting(
+    who: &Principal,
+    deployments: &[String],
+    allow_privileged: bool,
+) -> Result<(), ApiError> {
+    let denied = |what: String| Err(ApiError::new(ErrorCode::PermissionDenied, what));
+    if allow_privileged && !who.allow_privileged {
+        return denied(format!(
+            "{} is not itself allowed to deploy privileged workloads",
+            who.identity
+        ));
+    }
+    if let Some(wider) = wider_than(&who.deployments, deployments) {
+        return denied(format!("{} may not change {wider} itself", who.identity));
+    }
+    Ok(())
+}
+
+/// Checks that the caller could issue the token that it revokes or replaces.
+///
+/// # Errors
+/// `permission_denied`.
+pub(super) fn permit_ending(
+    state: &State,
+    who: &Principal,
+    identity: &Identity,
+) -> Result<(), ApiError> {
+    let Some(token) = state.token(identity).filter(|token| token.revoked_at.is_none()) else {
+        return Ok(());
+    };
+    permit_granting(who, &token.deployments, token.allow_privileged).map_err(|error| {
+        let message =
+            format!("the token of {identity} cannot be revoked or replaced: {}", error.message);
+        ApiError::new(error.code, message)
+    })
 }
 
 /// Describes what `request` covers beyond `own`. Each requested glob must also be in `own`, or be a plain name that

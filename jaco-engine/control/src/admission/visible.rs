@@ -6,8 +6,11 @@
 use globset::{Glob, GlobMatcher};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{AuditEvent, AuditKind, DeploymentName, Principal, Role},
+    model::{AuditEvent, AuditKind, DeploymentName, Principal, Protocol, Role},
+    pb,
 };
+
+use crate::state::State;
 
 /// The deployments that a caller may see.
 #[derive(Debug, Clone, Default)]
@@ -41,6 +44,33 @@ impl VisibleDeployments {
     pub fn includes_part(&self, name: &str) -> bool {
         let deployment = name.split(['/', '.']).next().unwrap_or_default();
         self.0.is_none() || deployment.parse().is_ok_and(|name| self.includes(&name))
+    }
+
+    /// Returns whether a listener, such as `http` or `5432/tcp`, serves the whole cluster or one of these deployments.
+    pub(crate) fn includes_listener(&self, state: &State, name: &str) -> bool {
+        let owner = name.split_once('/').and_then(|(port, protocol)| {
+            state.port_owner(
+                port.parse().ok()?,
+                if protocol == "udp" { Protocol::Udp } else { Protocol::Tcp },
+            )
+        });
+        owner.is_none_or(|owner| self.includes(owner))
+    }
+
+    /// Returns whether a finding of the doctor names neither a network, a replica nor a port of another deployment.
+    pub(crate) fn includes_finding(&self, state: &State, finding: &pb::Finding) -> bool {
+        let is_hidden = |word: &str| {
+            let deployment = word.split_once(['/', '.']).and_then(|(first, _)| first.parse().ok());
+            deployment
+                .is_some_and(|name| state.deployment(&name).is_some() && !self.includes(&name))
+                || !self.includes_listener(state, word)
+        };
+        let texts = [&finding.subject, &finding.cause, &finding.fix];
+        self.includes_all()
+            || !texts
+                .iter()
+                .flat_map(|text| text.split([' ', ',', '(', ')', '`', ':']))
+                .any(is_hidden)
     }
 
     /// Tells if an audit event concerns the whole cluster or one of these deployments. A limited caller does not see

@@ -1,6 +1,7 @@
 //! The contents of one node, sealed on its disk.
 
 use std::{
+    collections::{BTreeMap, VecDeque},
     fs, io,
     path::{Path, PathBuf},
     sync::Mutex,
@@ -9,7 +10,7 @@ use std::{
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Digest, Sealed},
+    model::{Digest, Identity, Sealed},
     sync::LockExt as _,
 };
 use tokio::sync::watch;
@@ -24,6 +25,8 @@ use crate::{
 const KEY_ID_BYTES: usize = 4;
 /// Maximum bytes of all archives of a node, so that files without a manifest cannot fill its disk.
 const MAX_TOTAL_BYTES: u64 = 4 << 30;
+/// Maximum number of contents that a node remembers for each sender.
+const MAX_SENT_CONTENTS: usize = 10_000;
 
 /// Stores archives under their digests.
 #[derive(Debug)]
@@ -33,13 +36,33 @@ pub struct ContentStore {
     added: watch::Sender<u64>,
     /// Allows one write at a time. Two writes of the same content would share their temporary file.
     write_lock: Mutex<()>,
+    /// The latest contents that each caller has sent since the daemon started.
+    sent: Mutex<BTreeMap<Identity, VecDeque<Digest>>>,
 }
 
 impl ContentStore {
     /// Returns the store in a directory. The first content creates the directory.
     #[must_use]
     pub fn new(directory: PathBuf) -> Self {
-        Self { directory, added: watch::Sender::new(0), write_lock: Mutex::default() }
+        Self {
+            directory,
+            added: watch::Sender::new(0),
+            write_lock: Mutex::default(),
+            sent: Mutex::default(),
+        }
+    }
+
+    /// Remembers that a caller has sent a content, and therefore has it.
+    pub(crate) fn note_sender(&self, sender: &Identity, content: Digest) {
+        let mut all = self.sent.lock_anyway();
+        let sent = all.entry(sender.clone()).or_default();
+        sent.truncate(MAX_SENT_CONTENTS - 1);
+        sent.push_front(content);
+    }
+
+    /// Lists the latest contents that a caller has sent.
+    pub(crate) fn list_sent_by(&self, sender: &Identity) -> VecDeque<Digest> {
+        self.sent.lock_anyway().get(sender).cloned().unwrap_or_default()
     }
 
     /// Returns a receiver that changes when a content is added.

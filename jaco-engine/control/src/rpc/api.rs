@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 
 use super::{Containers, Doctor, LogSource, OwnImages, OwnMesh, OwnServing, OwnUpgrade, Peers};
 use crate::{
-    admission::Attempts,
+    admission::{self, Attempts},
     clock::Clock,
     command::{Command, Outcome},
     contents::ContentStore,
@@ -62,7 +62,7 @@ impl std::fmt::Debug for Membership {
 }
 
 impl Membership {
-    /// Proposes a command on behalf of a caller.
+    /// Proposes a command on behalf of a caller, if the caller may use all that it puts into effect.
     pub(crate) async fn submit(
         &self,
         who: &Principal,
@@ -70,6 +70,12 @@ impl Membership {
         command: Command,
     ) -> Result<Outcome, ApiError> {
         let request_id = scope_request_id(who, request_id)?;
+        let state = self.state.newest();
+        // A repeated request gets its first outcome, and changes nothing.
+        if request_id.as_deref().and_then(|id| state.remembered(id)).is_none() {
+            admission::permit_command(&state, who, &self.keyring, &command)?;
+        }
+        drop(state);
         // Boxed, because the compiler would examine this future again in every service.
         self.submitter.submit(self.actor(who), request_id, command).boxed().await
     }

@@ -65,6 +65,7 @@ impl upgrades_server::Upgrades for UpgradeService {
         request: Request<pb::UpgradeChangeRequest>,
     ) -> Result<Response<pb::NodeUpgrade>, Status> {
         let who = caller(&request)?;
+        crate::admission::permit_unlimited(&who)?;
         let (membership, state) = self.0.state()?;
         let pb::UpgradeChangeRequest { node, change } = request.into_inner();
         let node = named(&state, &node)?;

@@ -12,7 +12,7 @@ use crate::{command::DecodeError, state::snapshot::SnapshotError};
 #[non_exhaustive]
 pub enum RaftError {
     /// The log cannot be written or read.
-    #[error("the raft log has failed")]
+    #[error("{}", describe_storage_fault(.0))]
     Storage(#[from] Arc<StorageError>),
     /// The log contains an entry that cannot be decoded.
     #[error("the raft log contains unreadable data")]
@@ -60,6 +60,14 @@ pub enum RaftError {
         /// The operation.
         what: &'static str,
     },
+}
+
+fn describe_storage_fault(fault: &StorageError) -> String {
+    match fault {
+        StorageError::DiskFull { .. } => format!("the disk of the data directory is full: {fault}"),
+        _ if fault.passes() => format!("the raft log cannot be written for now: {fault}"),
+        _ => "the raft log has failed".to_owned(),
+    }
 }
 
 /// An error in stored bytes.

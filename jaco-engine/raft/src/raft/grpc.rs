@@ -43,6 +43,9 @@ pub(super) const MAX_MESSAGE_SIZE: usize = 256 << 20;
 /// so that the next one is not blocked.
 const STREAM_WINDOW: u32 = 512 << 10;
 const CONNECTION_WINDOW: u32 = 256 * STREAM_WINDOW;
+/// Number of calls after which streams get a new connection. A connection carries 256 streams, and further ones would wait
+/// until one of them ends. The old connection closes with its last stream.
+const MAX_STREAM_CALLS: u32 = 128;
 /// Size of a snapshot chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -55,7 +58,12 @@ pub struct GrpcTransport {
 #[derive(Default)]
 struct TransportState {
     trust: RwLock<Option<PeerTrust>>,
-    channels: Mutex<BTreeMap<(NodeId, SocketAddr, Lane), Channel>>,
+    channels: Mutex<BTreeMap<(NodeId, SocketAddr, Lane), PooledChannel>>,
+}
+
+struct PooledChannel {
+    channel: Channel,
+    calls: u32,
 }
 
 /// The kind of traffic on a connection. Slow readers of streams can fill their connection, so raft calls use another
@@ -108,8 +116,11 @@ impl GrpcTransport {
 
     fn channel(&self, to: &Peer, addr: SocketAddr, lane: Lane) -> Result<Channel, CallError> {
         let mut channels = self.shared.channels.lock_anyway();
-        if let Some(channel) = channels.get(&(to.id, addr, lane)) {
-            return Ok(channel.clone());
+        if let Some(pooled) =
+            channels.get_mut(&(to.id, addr, lane)).filter(|p| p.calls < MAX_STREAM_CALLS)
+        {
+            pooled.calls += u32::from(lane == Lane::Streams);
+            return Ok(pooled.channel.clone());
         }
         let trust = self.shared.trust.read_anyway().clone();
         let channel = connect(&trust.ok_or(NoCertificate)?, to, addr, lane)?;
@@ -117,7 +128,7 @@ impl GrpcTransport {
         channels.retain(|(id, at, _), _| {
             *id != to.id || *at == to.member.raft_addr || *at == to.member.api_addr
         });
-        channels.insert((to.id, addr, lane), channel.clone());
+        channels.insert((to.id, addr, lane), PooledChannel { channel: channel.clone(), calls: 1 });
         Ok(channel)
     }
 

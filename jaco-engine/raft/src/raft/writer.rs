@@ -27,7 +27,7 @@ use super::{
     network::PeerNetwork,
     peer_requests::{PeerQuery, PeerRequestHandler},
     status::minority_since,
-    storage::RaftStorage,
+    storage::{RaftStorage, StorageError},
     transport::{PeerReply, PeerRequest, TransportError},
     types::{Peer, Proposal},
 };
@@ -98,7 +98,17 @@ impl RaftLogWriter {
     }
 
     async fn write(&self, envelope: &Envelope) -> Result<LocalWrite, Failed> {
-        self.check_writable()?;
+        if let Err(error) = self.check_writable() {
+            // A follower that cannot write must still tell the leader so. Any other command was admitted against a state that
+            // no longer changes here.
+            let is_report = matches!(envelope.command, command::Command::UpdateNode(_))
+                && self.halt.get().is_none();
+            return self
+                .other_leader()
+                .filter(|_| is_report)
+                .map(|leader| LocalWrite::NotLeader(Some(leader)))
+                .ok_or(error);
+        }
         let proposal = Proposal(command::encode(envelope).into());
         match self.raft.client_write(proposal).boxed().await {
             Ok(response) => response.data.applied.map(LocalWrite::Applied).ok_or(Failed::Again),
@@ -107,8 +117,17 @@ impl RaftLogWriter {
                 let leader = leader.map(|(id, member)| Peer { id: NodeId(id), member });
                 Ok(LocalWrite::NotLeader(leader))
             }
-            Err(_) => Err(self.check_writable().err().unwrap_or(Failed::Again)),
+            Err(_) => Err(Failed::Again),
         }
+    }
+
+    /// Returns the leader, if it is another node.
+    fn other_leader(&self) -> Option<Peer> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let id = metrics.current_leader.filter(|id| NodeId(*id) != self.network.me)?;
+        let member = metrics.membership_config.membership().get_node(&id)?.clone();
+        Some(Peer { id: NodeId(id), member })
     }
 
     /// Returns the reason why no write succeeds now, for this node and for members that write through it.
@@ -135,9 +154,9 @@ impl RaftLogWriter {
             return Err(Failed::ForGood(refusal(code, &**error)));
         }
         match self.storage.fault() {
-            Some(fault) if fault.passes() => Err(Failed::ForGood(
-                refusal(ErrorCode::Internal, &*fault)
-                    .with("hint", "free some space; writes go on by themselves"),
+            Some(fault) if matches!(*fault, StorageError::DiskFull { .. }) => Err(Failed::ForGood(
+                refusal(ErrorCode::DiskFull, &*fault)
+                    .with("hint", "free some space on the disk of the data directory; writes continue automatically"),
             )),
             Some(fault) => Err(Failed::ForGood(refusal(ErrorCode::Internal, &*fault))),
             None => Ok(()),

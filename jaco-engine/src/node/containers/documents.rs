@@ -83,6 +83,10 @@ impl Documents for DocumentReader<'_> {
         Some(spec)
     }
 
+    fn option(&self, stored: &str) -> Option<String> {
+        self.source.keyring.open_text(stored).ok()
+    }
+
     fn file(&self, file: &NamedFile) -> Option<FileContent> {
         let mut used = self.used.lock_anyway();
         let key = (file.id.clone(), file.version);

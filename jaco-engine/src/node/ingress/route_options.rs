@@ -1,4 +1,4 @@
-//! Converts the options of a route for the ingress, and decrypts its passwords.
+//! Converts the options of a route for the ingress, and decrypts its passwords and the values of its headers.
 
 use std::collections::BTreeMap;
 
@@ -69,8 +69,8 @@ pub(super) fn convert_options(
         basic_auth: (!users.is_empty()).then(credentials),
         strip_path: wanted.strip_path,
         redirect: wanted.redirect_to.as_ref().map(convert_redirect),
-        request_headers: convert_headers(&wanted.headers.request),
-        response_headers: convert_headers(&wanted.headers.response),
+        request_headers: convert_headers(&wanted.headers.request, passwords),
+        response_headers: convert_headers(&wanted.headers.response, passwords),
         timeout: wanted.timeout.map(|span| span.to_std()),
         max_body: wanted.max_body,
         sticky: wanted.sticky.map(|by| match by {
@@ -96,15 +96,24 @@ fn convert_rate_limit(RequestRate { requests, per, burst }: RequestRate) -> Rate
     RateLimit { requests, per: per.to_std(), burst }
 }
 
-/// Converts changes of headers. Manifests are validated, so an invalid header is just left out.
-fn convert_headers(changes: &HeaderChanges) -> HeaderEdits {
-    let header = |(name, value): (&String, &String)| {
-        Some((HeaderName::try_from(name).ok()?, HeaderValue::try_from(value).ok()?))
-    };
-    HeaderEdits {
-        set: changes.set.iter().filter_map(header).collect(),
-        remove: changes.remove.iter().filter_map(|name| name.try_into().ok()).collect(),
+/// Converts changes of headers. Manifests are validated, so an invalid header is just left out. A header whose value cannot be
+/// decrypted is removed, so that no client can set it instead.
+fn convert_headers(changes: &HeaderChanges, passwords: &mut RoutePasswords) -> HeaderEdits {
+    let remove = changes.remove.iter().filter_map(|name| name.try_into().ok()).collect();
+    let mut edits = HeaderEdits { set: Vec::new(), remove };
+    for (name, stored) in &changes.set {
+        let Ok(name) = HeaderName::try_from(name) else { continue };
+        match passwords.keyring.open_text(stored) {
+            Ok(value) => {
+                edits.set.extend(HeaderValue::try_from(value).ok().map(|value| (name, value)))
+            }
+            Err(_) => {
+                passwords.failed = true;
+                edits.remove.push(name);
+            }
+        }
     }
+    edits
 }
 
 #[cfg(test)]

@@ -41,6 +41,7 @@ use crate::{
         network::{self, NetworkTasks},
         parts::NodeParts,
         status::{
+            disk::watch_data_disk,
             load::measure_load,
             readiness::Readiness,
             report::{NodeStatusReporter, report_node_status},
@@ -89,6 +90,7 @@ impl MemberTasks {
         let assignments = Arc::new(assignments);
         let lease = Arc::clone(&membership.lease);
         let leased = lease.subscribe();
+        let (data_disk, data_disk_full) = watch::channel(false);
         let (measured, load) = watch::channel(pb::NodeLoad::default());
         let (accepted, accepted_addresses) = watch::channel(None);
         let (ended, end) = watch::channel(None);
@@ -122,6 +124,7 @@ impl MemberTasks {
             readiness: node.dependencies.readiness.clone(),
             present_replicas: agent.present_replicas(),
             disk_full: agent.image_cleaner().disk_full(),
+            data_disk_full,
         };
         let certificate_renewal = CertificateRenewal {
             membership: Arc::clone(&membership),
@@ -164,6 +167,7 @@ impl MemberTasks {
         ));
         if node.dependencies.reports_load {
             let runtime = Arc::clone(&node.dependencies.runtime);
+            background.spawn(watch_data_disk(node.data_dir.path().to_owned(), data_disk));
             background.spawn(measure_load(m(), runtime, measured));
         }
         let tidied = agent.tidied();

@@ -2,7 +2,10 @@
 
 use jaco_api::model::{Node, NodeCondition};
 
-use crate::{node::status::readiness::Readiness, raft::RaftStatus};
+use crate::{
+    node::status::readiness::Readiness,
+    raft::{RaftError, RaftStatus},
+};
 
 /// The reason why a node is not ready, as text for operators.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -14,6 +17,9 @@ pub enum NotReady {
     /// Raft has failed and does not write or apply anything until a restart.
     #[error("jacod must be restarted: {0}")]
     Fault(String),
+    /// Raft cannot write for now, for example because the disk is full. It continues by itself.
+    #[error("{0}")]
+    Blocked(String),
     /// The node has not finished its start.
     #[error("the node is not ready yet: {0}")]
     Waiting(String),
@@ -45,7 +51,8 @@ pub(super) struct ReadinessInputs<'s> {
 /// containers. Its availability does not matter: a cordoned node still does its work.
 pub(super) fn check(inputs: &ReadinessInputs<'_>) -> Result<(), NotReady> {
     if let Some(fault) = &inputs.raft.fault {
-        return Err(NotReady::Fault(fault.to_string()));
+        let passes = matches!(&**fault, RaftError::Storage(error) if error.passes());
+        return Err(if passes { NotReady::Blocked } else { NotReady::Fault }(fault.to_string()));
     }
     match inputs.start {
         Readiness::Alone => return Err(NotReady::NoCluster),
@@ -74,7 +81,7 @@ mod tests {
     use jaco_api::model::{Availability, NodeId};
 
     use super::*;
-    use crate::{raft::RaftError, testing::builders::node};
+    use crate::testing::builders::node;
 
     /// Returns the result for a node that is ready except for this change.
     fn check_with(

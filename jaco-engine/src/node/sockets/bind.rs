@@ -10,11 +10,15 @@ use jaco_api::model::Protocol;
 use rustix::net::{
     AddressFamily, Shutdown, SocketFlags, SocketType, bind, getsockname, listen, shutdown,
     socket_with,
-    sockopt::{set_ipv6_v6only, set_socket_reuseaddr, socket_acceptconn, socket_type},
+    sockopt::{
+        set_ipv6_v6only, set_socket_reuseaddr, set_socket_reuseport, socket_acceptconn, socket_type,
+    },
 };
 
 /// Number of connections that wait to be accepted, also while the daemon restarts. The kernel may limit it.
 const BACKLOG: i32 = 4096;
+/// The port of the DNS responders.
+const DNS_PORT: u16 = 53;
 
 /// Returns all addresses of the host, IPv4 and IPv6.
 pub(super) fn all_addresses(port: u16) -> SocketAddr {
@@ -48,8 +52,18 @@ pub(in crate::node) fn bind_socket(protocol: Protocol, at: SocketAddr) -> io::Re
         // Lingering connections of a former daemon must not block the port.
         set_socket_reuseaddr(&socket, true)?;
     }
+    share_dns_port(&socket, at)?;
     bind(&socket, &at)?;
     Ok(socket)
+}
+
+/// Lets a published port 53 on all addresses coexist with the DNS responders on the gateways. The kernel gives each packet to
+/// the socket with the more specific address.
+pub(super) fn share_dns_port(socket: &OwnedFd, at: SocketAddr) -> io::Result<()> {
+    if at.port() == DNS_PORT {
+        set_socket_reuseport(socket, true)?;
+    }
+    Ok(())
 }
 
 /// Lets a TCP socket accept connections. A UDP socket needs nothing.
@@ -81,7 +95,8 @@ pub(super) fn is_open_at(socket: &OwnedFd, protocol: Protocol, at: SocketAddr) -
 pub(super) fn blocks(socket: &OwnedFd, protocol: Protocol, at: SocketAddr) -> bool {
     let overlaps = |bound: SocketAddr| {
         let (bound_ip, ip) = (bound.ip().to_canonical(), at.ip().to_canonical());
-        let is_same = bound_ip == ip || bound_ip.is_unspecified() || ip.is_unspecified();
+        let has_wildcard = bound_ip.is_unspecified() || ip.is_unspecified();
+        let is_same = bound_ip == ip || (has_wildcard && at.port() != DNS_PORT);
         is_same && bound.port() == at.port()
     };
     socket_type(socket) == Ok(kind(protocol)) && local_address(socket).is_some_and(overlaps)

@@ -27,7 +27,7 @@ use tokio::{
     time::timeout,
 };
 
-use self::bind::{all_addresses, blocks, is_open_at, open_socket};
+use self::bind::{all_addresses, blocks, is_open_at, open_socket, share_dns_port};
 pub(super) use self::bind::{bind_socket, local_address, start_listening, stop_listening};
 use super::status::readiness::Readiness;
 
@@ -123,6 +123,8 @@ impl NodeSockets {
         let left = store.as_ref().map(|store| store.take()).unwrap_or_default();
         let left = left.into_iter().map(|(name, socket)| {
             tracing::debug!(name, "the former process has left a socket");
+            // Versions before 0.1.2 did not share the port.
+            let _ = local_address(&socket).map(|at| share_dns_port(&socket, at));
             (name, KeptSocket { socket, is_used: false, is_stored: true })
         });
         let kept = KeptSockets { store, by_name: left.collect(), is_ready: false };

@@ -21,6 +21,7 @@ use crate::{
 /// The reason of a ready node that gets no new replicas. It has no number, so that it does not change all the time.
 const DISK_FULL: &str =
     "it gets no new replicas: less than 5% of the container engine's disk is free";
+const DATA_DISK_FULL: &str = "it gets no new replicas: the disk of its data directory is full";
 
 /// The inputs for the node's facts and condition.
 pub(crate) struct NodeStatusReporter {
@@ -41,6 +42,8 @@ pub(crate) struct NodeStatusReporter {
     pub(crate) present_replicas: watch::Receiver<Option<BTreeSet<String>>>,
     /// True while the disk of the container engine has too little space for another image.
     pub(crate) disk_full: watch::Receiver<bool>,
+    /// True while the disk of the data directory is nearly full.
+    pub(crate) data_disk_full: watch::Receiver<bool>,
 }
 
 /// The inputs that can change while the node runs.
@@ -51,7 +54,8 @@ struct HostStatus {
     engine: EngineStatus,
     isolation: Isolation,
     network_check: NetworkCheck,
-    disk_full: bool,
+    /// The reason if one of the disks is full.
+    disk_full: Option<&'static str>,
 }
 
 /// Submits a change whenever the node's facts or condition in the state are out of date, until the state
@@ -64,13 +68,16 @@ pub(crate) async fn report_node_status(
     let mut pauses = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     loop {
         let newest = state.newest();
+        let disks =
+            [(&mut reporter.data_disk_full, DATA_DISK_FULL), (&mut reporter.disk_full, DISK_FULL)];
+        let full = disks.map(|(is_full, reason)| is_full.borrow_and_update().then_some(reason));
         let status = HostStatus {
             addresses: *reporter.addresses.borrow_and_update(),
             mesh: reporter.mesh.borrow_and_update().clone(),
             engine: reporter.engine.borrow_and_update().clone(),
             isolation: reporter.isolation.borrow_and_update().clone(),
             network_check: reporter.network_check.borrow_and_update().clone(),
-            disk_full: *reporter.disk_full.borrow_and_update(),
+            disk_full: full.into_iter().flatten().next(),
         };
         let caught_up = *reporter.caught_up.borrow_and_update();
         let readiness = Readiness::of(caught_up, &status.isolation, &status.network_check);
@@ -107,6 +114,7 @@ pub(crate) async fn report_node_status(
             Ok(()) = reporter.mesh.changed() => {}
             Ok(()) = reporter.version.changed() => {}
             Ok(()) = reporter.disk_full.changed() => {}
+            Ok(()) = reporter.data_disk_full.changed() => {}
         }
     }
 }
@@ -215,7 +223,7 @@ fn condition(
             Some((NodeCondition::Degraded, Some(reason.clone())))
         }
         (Isolation::Loaded(_), EngineStatus::Up(_), NetworkCheck::Passed) => {
-            Some((NodeCondition::Ready, status.disk_full.then(|| DISK_FULL.to_owned())))
+            Some((NodeCondition::Ready, status.disk_full.map(str::to_owned)))
         }
         // Replicas on this node keep running, because some nodes may still reach them.
         (Isolation::Loaded(_), EngineStatus::Up(_), NetworkCheck::Failing(missing)) => {
@@ -283,6 +291,7 @@ mod tests {
             readiness: watch::Sender::default(),
             present_replicas: watch::channel(None).1,
             disk_full: watch::channel(false).1,
+            data_disk_full: watch::channel(false).1,
         }
     }
 
@@ -293,7 +302,7 @@ mod tests {
             engine: EngineStatus::Up(version()),
             isolation: Isolation::Loaded(BTreeSet::new()),
             network_check: NetworkCheck::Passed,
-            disk_full: false,
+            disk_full: None,
         }
     }
 
@@ -361,7 +370,7 @@ mod tests {
 
     #[test]
     fn a_node_with_a_full_disk_is_ready_and_says_that_it_gets_no_new_replicas() {
-        let full = HostStatus { disk_full: true, ..up() };
+        let full = HostStatus { disk_full: Some(DISK_FULL), ..up() };
         let ready = row(NodeCondition::Ready);
         let update = required_update(&ready, &reporter(), &full, true).unwrap();
         let (condition, reason) = update.condition.unwrap();

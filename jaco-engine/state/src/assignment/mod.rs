@@ -22,8 +22,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
-    ContainerSpec, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile, NetworkName,
-    NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, Subnet, SubnetKey, Volume,
+    ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
+    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, Subnet, SubnetKey, Volume,
 };
 
 pub use certificates::{ServedCertificates, served_certificates};
@@ -36,7 +36,10 @@ pub use frontends::frontends;
 pub use name_servers::{NameServers, name_servers};
 pub use network_config::node_network_config;
 
-use crate::{command::has_other_user, state::State};
+use crate::{
+    command::has_other_user,
+    state::{State, covers},
+};
 
 /// Provides decrypted container documents.
 pub trait Documents {
@@ -48,6 +51,10 @@ pub trait Documents {
     fn content(&self, digest: &Digest) -> Option<Content> {
         let _ = digest;
         None
+    }
+    /// Returns the value of a driver's option as the manifest has it, or `None` if it cannot be decrypted.
+    fn option(&self, stored: &str) -> Option<String> {
+        Some(stored.to_owned())
     }
 }
 
@@ -68,7 +75,7 @@ pub fn project(
         let assigned = assign(state, replica, documents);
         for spec in assigned.spec.iter().chain(&assigned.prepare) {
             for attachment in &spec.networks {
-                let network = assign_network(state, replica, &attachment.network);
+                let network = assign_network(state, replica, &attachment.network, documents);
                 let engine_name = NetworkSpec::engine_name(&network.deployment, &network.network);
                 networks.insert(engine_name, network);
             }
@@ -135,7 +142,7 @@ fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> Assign
         .service_of(replica)
         .map(|s| (s.schedule.restart.clone(), s.schedule.mode))
         .unwrap_or((RestartPolicy::default(), Mode::Service));
-    let (mut files, mut missing) = files(state, spec.as_deref(), documents);
+    let (mut files, mut missing) = files(state, &replica.id.deployment, spec.as_deref(), documents);
     if let (Some(spec), Some(service)) = (&spec, state.service_of(replica)) {
         missing.extend(content::add(spec, &service.schedule, documents, &mut files));
     }
@@ -205,6 +212,7 @@ fn retired(
 /// Returns the secrets and configs of a container, and descriptions of those that are missing.
 fn files(
     state: &State,
+    deployment: &DeploymentName,
     spec: Option<&ContainerSpec>,
     documents: &dyn Documents,
 ) -> (Vec<AssignedFile>, Vec<String>) {
@@ -213,10 +221,15 @@ fn files(
         let content = match &mount.source {
             FileSource::Content(content) => Some(content.clone()),
             FileSource::Named(id) => {
-                let content = state.file(id).and_then(|file| documents.file(file));
+                // Admission refuses such a use, but not one that an automatic rollback or an older node has begun.
+                let is_allowed =
+                    |file: &&Arc<NamedFile>| covers(&file.deployments, deployment.as_str());
+                let content =
+                    state.file(id).filter(is_allowed).and_then(|file| documents.file(file));
                 if content.is_none() {
                     let why = match state.file(id) {
-                        Some(_) => "this node cannot open",
+                        Some(file) if is_allowed(&file) => "this node cannot open",
+                        Some(_) => "its deployment may not use",
                         None => "the cluster does not have",
                     };
                     missing.push(format!("{} {}, which {why}", id.kind, id.name));
@@ -231,15 +244,26 @@ fn files(
     (files, missing)
 }
 
-/// Describes a network as in the revision in force, or as in the replica's revision if the former dropped it.
-fn assign_network(state: &State, replica: &Replica, name: &NetworkName) -> AssignedNetwork {
+/// Describes a network as in the active revision. Falls back to the replica's revision if the active one has dropped the
+/// network, or has sealed its options with a key that this node lacks.
+fn assign_network(
+    state: &State,
+    replica: &Replica,
+    name: &NetworkName,
+    documents: &dyn Documents,
+) -> AssignedNetwork {
     let deployment = &replica.id.deployment;
-    let spec = state
-        .revision_in_force(deployment)
-        .and_then(|r| r.networks.get(name))
-        .or_else(|| state.revision(deployment, replica.revision).and_then(|r| r.networks.get(name)))
-        .cloned()
-        .unwrap_or_default();
+    let open = |spec: &NetworkSpec| {
+        let mut spec = spec.clone();
+        for value in spec.driver_opts.values_mut() {
+            *value = documents.option(value)?;
+        }
+        Some(spec)
+    };
+    let revisions =
+        [state.revision_in_force(deployment), state.revision(deployment, replica.revision)];
+    let mut specs = revisions.into_iter().flatten().filter_map(|r| r.networks.get(name));
+    let spec = specs.find_map(open).unwrap_or_default();
     let (deployment, network) = (deployment.clone(), name.clone());
     let key = SubnetKey { deployment, network, node: replica.node };
     let subnet = state.subnet(&key).filter(|s| s.released.is_none()).map(|s| assigned_subnet(s));

@@ -21,9 +21,6 @@ use jaco_model::model::{
 use super::{Documents, assigned_subnet};
 use crate::state::State;
 
-/// The label of a network whose containers may reach all services of their host.
-const HOST_ACCESS: &str = "jaco.io/host-access";
-
 /// Derives the network configuration of `node` from the state. Returns `None` if the node is not a member.
 #[must_use]
 pub fn node_network_config(
@@ -128,11 +125,9 @@ fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
 
 fn describe(state: &State, id: &NetworkId) -> NodeNetwork {
     let spec = spec(state, id);
-    let is_set =
-        |label: &str| spec.is_some_and(|s| s.labels.get(label).is_some_and(|v| v == "true"));
     NodeNetwork {
         internal: spec.is_some_and(|spec| spec.internal),
-        host_access: is_set(HOST_ACCESS),
+        host_access: spec.is_some_and(NetworkSpec::has_host_access),
         ..NodeNetwork::default()
     }
 }

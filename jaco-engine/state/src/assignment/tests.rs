@@ -69,7 +69,7 @@ fn files_come_from_the_document_and_from_the_cluster() {
         ..Default::default()
     };
     let mut state = Scenario::new();
-    let (given, missing) = files(&state.state, Some(&spec), &Opened::default());
+    let (given, missing) = files(&state.state, &name("shop"), Some(&spec), &Opened::default());
     assert_eq!(given.iter().map(|f| f.target.as_str()).collect::<Vec<_>>(), ["/own"]);
     assert_eq!(missing, ["secret db, which the cluster does not have"]);
 
@@ -79,9 +79,17 @@ fn files_come_from_the_document_and_from_the_cluster() {
         size: 1,
         deployments: Vec::new(),
     }));
-    let (given, missing) = files(&state.state, Some(&spec), &Opened::default());
+    let (given, missing) = files(&state.state, &name("shop"), Some(&spec), &Opened::default());
     assert_eq!((given.len(), given[1].uid, given[1].gid, given[1].mode), (2, 1, 2, 0o400));
     assert_eq!(missing, [""; 0]);
+
+    let (content, deployments) = (sealed(b"y"), vec!["blog".to_owned()]);
+    state.run(Command::SetFile(SetFile { id: name("secret/db"), content, size: 1, deployments }));
+    let (given, missing) = files(&state.state, &name("shop"), Some(&spec), &Opened::default());
+    assert_eq!(
+        (given.len(), missing),
+        (1, vec!["secret db, which its deployment may not use".to_owned()])
+    );
 }
 
 #[test]

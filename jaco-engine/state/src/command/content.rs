@@ -172,6 +172,9 @@ pub(super) fn put_revision(
         routes: content.routes,
         acme_email: content.acme_email,
     };
+    if tx.view().supports(Feature::AccessRules) {
+        tx.put_owners(tx.view().contested_owners(&deployment.name, &revision));
+    }
     tx.put_revision(&deployment.name, revision);
     let name = deployment.name.clone();
     tx.put_deployment(Deployment { revision: number, last_revision: number, ..deployment });

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
-    model::{AuditKind, BackupSettings, Settings},
+    model::{AccessSettings, AuditKind, BackupSettings, InvalidSetting, Settings},
     pb,
 };
 
@@ -18,7 +18,7 @@ const LARGER_POOL_HINT: &str = "choose a pool that contains the current pool";
 /// Changes one cluster setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SetSetting {
-    /// Key, as in [`jaco_model::model::Settings::entries`].
+    /// Key, as in [`State::setting_entries`].
     pub key: String,
     /// New value.
     pub value: String,
@@ -26,41 +26,27 @@ pub struct SetSetting {
 
 impl SetSetting {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        if BackupSettings::KEYS.contains(&self.key.as_str()) {
-            return self.apply_to_backups(tx);
+        let (key, value, before) = (self.key.as_str(), &self.value, tx.view());
+        let invalid =
+            |e: InvalidSetting| Rejection::new(ErrorCode::ValidationFailed, e.to_string());
+        let old = before.setting_entries().remove(key).unwrap_or_default();
+        if BackupSettings::KEYS.contains(&key) {
+            tx.put_backup_settings(before.backup_settings().with(key, value).map_err(invalid)?);
+        } else if AccessSettings::KEYS.contains(&key) {
+            tx.put_access_settings(before.access_settings().with(key, value).map_err(invalid)?);
+        } else {
+            let new = before.settings().with(key, value).map_err(invalid)?;
+            if new != **before.settings() {
+                refuse_stranded(tx, &new)?;
+                tx.put_settings(new);
+            }
         }
-        let old = tx.view().settings().clone();
-        let new = old
-            .with(&self.key, &self.value)
-            .map_err(|e| Rejection::new(ErrorCode::ValidationFailed, e.to_string()))?;
-        if new == *old {
-            return Ok(Outcome::Done);
+        let new = tx.view().setting_entries().remove(key).unwrap_or_default();
+        if new != old {
+            let facts = payload([("key", self.key.clone()), ("old", old), ("new", new)]);
+            tx.audit(AuditKind::SettingsChanged, facts);
         }
-        refuse_stranded(tx, &new)?;
-        let value = |of: &Settings| of.entries().remove(self.key.as_str()).unwrap_or_default();
-        self.audit(tx, value(&old), value(&new));
-        tx.put_settings(new);
         Ok(Outcome::Done)
-    }
-
-    fn apply_to_backups(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let old = tx.view().backup_settings().clone();
-        let new = old
-            .with(&self.key, &self.value)
-            .map_err(|e| Rejection::new(ErrorCode::ValidationFailed, e.to_string()))?;
-        if new == *old {
-            return Ok(Outcome::Done);
-        }
-        let value =
-            |of: &BackupSettings| of.entries().remove(self.key.as_str()).unwrap_or_default();
-        self.audit(tx, value(&old), value(&new));
-        tx.put_backup_settings(new);
-        Ok(Outcome::Done)
-    }
-
-    fn audit(&self, tx: &mut Transaction<'_>, old: String, new: String) {
-        let facts = payload([("key", self.key.clone()), ("old", old), ("new", new)]);
-        tx.audit(AuditKind::SettingsChanged, facts);
     }
 }
 

@@ -30,7 +30,8 @@ pub fn touched(old: &State, new: &State) -> BTreeSet<DeploymentName> {
     for change in old.virtual_addresses.diff(&new.virtual_addresses) {
         room |= change.new.is_none();
     }
-    let settings = old.settings() != new.settings();
+    let settings = old.settings() != new.settings()
+        || old.access_settings().node_replica_limit != new.access_settings().node_replica_limit;
     let mut nodes = false;
     for change in old.nodes.diff(&new.nodes) {
         if same_for_placement(change.old.map(|n| &**n), change.new.map(|n| &**n)) {

@@ -2,10 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{NodeId, PlannedService, Replica, Timestamp};
+use jaco_model::model::{DeploymentName, NodeId, PlannedService, Replica, Timestamp};
 
 use super::{
-    Readings, addresses, blocks::BlockReservations, filter::Pin, successors, volumes::VolumeGroup,
+    Readings, addresses,
+    blocks::BlockReservations,
+    filter::{Pin, Refusal},
+    input::ServiceInput,
+    successors,
+    volumes::VolumeGroup,
 };
 use crate::{command::binds_added_volumes, state::State};
 
@@ -26,6 +31,8 @@ pub(super) struct Pass<'a> {
     keeps_room: bool,
     /// Number of replicas that this call has placed, by node.
     placed: BTreeMap<NodeId, u32>,
+    /// The same by deployment and node.
+    shares: BTreeMap<(&'a DeploymentName, NodeId), usize>,
     /// Resources that this call has reserved, by node.
     newly_reserved: BTreeMap<NodeId, Reserved>,
     /// Resources that existing replicas have reserved, for the nodes that were checked.
@@ -70,6 +77,7 @@ impl<'a> Pass<'a> {
             addresses: addresses::AddressReservations::new(state),
             keeps_room: false,
             placed: BTreeMap::new(),
+            shares: BTreeMap::new(),
             newly_reserved: BTreeMap::new(),
             reserved: BTreeMap::new(),
             pinned: BTreeMap::new(),
@@ -105,10 +113,37 @@ impl<'a> Pass<'a> {
     }
 
     /// Records a replica that will run on a node.
-    pub(super) fn note_placed(&mut self, service: &PlannedService, node: NodeId) {
+    pub(super) fn note_placed(&mut self, service: &ServiceInput<'a>, node: NodeId) {
         *self.placed.entry(node).or_default() += 1;
-        self.reserve(service, node);
-        self.pin_volumes(service, node);
+        *self.shares.entry((&service.deployment.name, node)).or_default() += 1;
+        self.reserve(service.planned, node);
+        self.pin_volumes(service.planned, node);
+    }
+
+    /// Refuses a replica on a node that has reached `node_replica_limit`, not counting the `replaced` ones. A tenth of the limit
+    /// stays open to every deployment, so that a large one cannot take the room of all others.
+    pub(super) fn refuse_crowded(
+        &self,
+        service: &ServiceInput<'a>,
+        node: NodeId,
+        replaced: u32,
+    ) -> Option<Refusal> {
+        let (limit, name) =
+            (self.state.access_settings().node_replica_limit, &service.deployment.name);
+        if self.load(node) < limit {
+            return None;
+        }
+        // A service that lacks replicas would use the room for those, and keep the old ones too.
+        let is_complete = service.present().count() >= service.planned.schedule.replicas as usize;
+        let replaced = if is_complete { replaced } else { 0 };
+        if self.load(node).saturating_sub(replaced) < limit {
+            return None;
+        }
+        let existing =
+            self.state.replicas_of_on(name, node).filter(|replica| replica.takes_room()).count();
+        let share = existing + self.shares.get(&(name, node)).copied().unwrap_or_default();
+        let is_large = share >= (limit / 10 + replaced) as usize;
+        is_large.then(|| Refusal::Constraint(format!("node_replica_limit {limit}")))
     }
 
     /// Keeps room for successors that must wait, before the first check of a node's resources.

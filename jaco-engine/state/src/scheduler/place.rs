@@ -276,7 +276,7 @@ impl<'a> CandidateNodes<'a> {
             self.groups.counts[*group].0 += 1;
             self.groups.counts[*group].1 += 1;
         }
-        pass.note_placed(service.planned, node);
+        pass.note_placed(service, node);
         pass.blocks.reserve(pass.state, service, node);
         node
     }
@@ -333,7 +333,10 @@ impl<'a> CandidateNodes<'a> {
         if self.limit > 0 && candidate.current >= self.limit {
             return Some(Refusal::Full(self.limit));
         }
-        if let Some(refusal) = pass.blocks.refuse(pass.state, service, candidate.node.id) {
+        let crowded = pass.refuse_crowded(service, candidate.node.id, candidate.outgoing);
+        if let Some(refusal) =
+            crowded.or_else(|| pass.blocks.refuse(pass.state, service, candidate.node.id))
+        {
             return Some(refusal);
         }
         if !reserves(schedule) {

@@ -6,6 +6,7 @@
 
 mod cipher;
 mod keyring;
+mod text;
 
 pub use keyring::{DataKey, Keyring};
 
@@ -25,6 +26,8 @@ pub const CERTIFICATE: &str = "certificate";
 pub const ACCOUNT: &str = "acme-account";
 /// Context of the passwords that routes require from clients.
 pub const ROUTE_PASSWORD: &str = "route-password";
+/// Context of the options of drivers, and of the values of headers.
+pub const OPTION: &str = "option";
 /// Context of the CA's private key.
 pub const CA: &str = "ca";
 /// Context of the last output of failed containers.

@@ -20,6 +20,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         cluster,
         settings,
         backup_settings,
+        access_settings,
         nodes,
         tokens,
         retired_tokens,
@@ -34,6 +35,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         replica_volumes,
         data_losses,
         inventoried_nodes,
+        owners,
         subnets,
         virtual_addresses,
         certificates,
@@ -59,6 +61,8 @@ fn has_same_rows(one: &State, other: &State) -> bool {
     *cluster == other.cluster
         && *settings == other.settings
         && *backup_settings == other.backup_settings
+        && *access_settings == other.access_settings
+        && is_same(owners, &other.owners)
         && is_same(nodes, &other.nodes)
         && is_same(tokens, &other.tokens)
         && is_same(retired_tokens, &other.retired_tokens)

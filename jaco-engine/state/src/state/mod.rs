@@ -17,6 +17,7 @@ mod incarnation;
 mod index;
 mod listeners;
 mod node_names;
+mod owners;
 mod rollout;
 pub mod row;
 mod runs;
@@ -33,10 +34,10 @@ use std::{net::IpAddr, sync::Arc};
 use imbl::{OrdMap, OrdSet};
 use ipnet::IpNet;
 use jaco_model::model::{
-    AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest, Domain, FileId,
-    Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName, OperatorToken, Protocol,
-    Replica, ReplicaEvent, ReplicaId, Revision, Sealed, ServiceName, Settings, StoredCertificate,
-    Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
+    AccessSettings, AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest,
+    Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
+    OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Revision, Sealed, ServiceName,
+    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
 };
 
 pub use addresses::AddressCount;
@@ -46,6 +47,8 @@ pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};
+pub(crate) use owners::list_claims;
+pub use owners::{ResourceUsers, covers};
 pub use rollout::{RolloutFloor, rollout_floor};
 pub use rollout::{needed_revisions, was_rolled_back};
 pub use table::{RowChange, Table};
@@ -110,6 +113,7 @@ pub struct State {
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) settings: Arc<Settings>,
     pub(crate) backup_settings: Arc<BackupSettings>,
+    pub(crate) access_settings: Arc<AccessSettings>,
     /// The nodes of the cluster.
     pub nodes: Table<NodeId, Node>,
     pub(crate) tokens: Table<Identity, OperatorToken>,
@@ -134,6 +138,8 @@ pub struct State {
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.
     pub(crate) inventoried_nodes: Table<NodeId, ()>,
+    /// The owners of the networks, domains and certificates that several deployments use, by names such as `network:proxy`.
+    pub(crate) owners: Table<String, DeploymentName>,
     /// Blocks of addresses in use and in quarantine.
     pub(crate) subnets: Table<SubnetKey, Subnet>,
     /// Virtual addresses of services.

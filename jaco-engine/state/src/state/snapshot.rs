@@ -8,9 +8,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditEvent, BackupSettings, Deployment, JoinToken, NamedFile, Node, NodeId, OperatorToken,
-        Replica, ReplicaEvent, Revision, Sealed, Settings, StoredCertificate, Subnet,
-        VirtualAddress,
+        AccessSettings, AuditEvent, BackupSettings, Deployment, InvalidSetting, JoinToken,
+        NamedFile, Node, NodeId, OperatorToken, Replica, ReplicaEvent, Revision, Sealed, Settings,
+        StoredCertificate, Subnet, VirtualAddress,
     },
     pb,
 };
@@ -77,6 +77,7 @@ fn message(state: &State) -> pb::Snapshot {
         cluster,
         settings,
         backup_settings,
+        access_settings,
         nodes,
         tokens,
         retired_tokens,
@@ -91,6 +92,7 @@ fn message(state: &State) -> pb::Snapshot {
         replica_volumes,
         data_losses,
         inventoried_nodes,
+        owners,
         subnets,
         virtual_addresses,
         certificates,
@@ -121,6 +123,7 @@ fn message(state: &State) -> pb::Snapshot {
             .entries()
             .into_iter()
             .chain(backup_settings.changed_entries())
+            .chain(access_settings.changed_entries())
             .map(|(k, v)| (k.to_owned(), v))
             .collect(),
         nodes: nodes.iter().map(|(_, n)| (**n).clone().into()).collect(),
@@ -143,6 +146,7 @@ fn message(state: &State) -> pb::Snapshot {
             .map(|(key, loss)| (key.clone(), DataLoss::clone(loss)).write())
             .collect(),
         inventoried_nodes: inventoried_nodes.iter().map(|(node, _)| node.0).collect(),
+        owners: owners.iter().map(|(name, owner)| (name.clone(), owner.to_string())).collect(),
         subnets: rows(subnets),
         virtual_addresses: rows(virtual_addresses),
         certificates: rows(certificates),
@@ -187,12 +191,13 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
     if m.encoded_len() != bytes.len() {
         return Err(SnapshotError::UnknownContent);
     }
-    let (settings, backup_settings) = settings(&m.settings)?;
+    let (settings, backup_settings, access_settings) = settings(&m.settings)?;
     let mut state = State {
         index: m.index,
         cluster: m.cluster.map(|c| value("cluster", Cluster::read(c))).transpose()?.map(Arc::new),
         settings: Arc::new(settings),
         backup_settings: Arc::new(backup_settings),
+        access_settings: Arc::new(access_settings),
         nodes: table("node", m.nodes, |n| {
             let node = Node::try_from(n)?;
             Ok((node.id, node))
@@ -222,6 +227,11 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         })?,
         data_losses: table("data loss", m.data_losses, <(_, DataLoss)>::read)?,
         inventoried_nodes: table("node", m.inventoried_nodes, |node| Ok((NodeId(node), ())))?,
+        owners: table(
+            "owner",
+            m.owners.into_iter().collect(),
+            |(name, owner): (String, String)| Ok((name, parse("deployment", &owner)?)),
+        )?,
         subnets: keyed("subnet", m.subnets, |s: &Subnet| s.key.clone())?,
         virtual_addresses: keyed(
             "virtual address",
@@ -287,15 +297,22 @@ fn keyed<K: Ord + Clone, V: Row>(
 
 fn settings(
     entries: &BTreeMap<String, String>,
-) -> Result<(Settings, BackupSettings), SnapshotError> {
-    let texts = entries.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-    let (backup, other): (Vec<_>, Vec<_>) =
-        texts.partition(|(key, _)| BackupSettings::KEYS.contains(key));
-    let change = |settings: BackupSettings, (key, value)| settings.with(key, value);
-    let backup = backup.into_iter().try_fold(BackupSettings::default(), change);
-    Settings::from_entries(other)
-        .and_then(|settings| Ok((settings, backup?)))
-        .map_err(|e| SnapshotError::Setting { source: Box::new(e) })
+) -> Result<(Settings, BackupSettings, AccessSettings), SnapshotError> {
+    let read = || {
+        let (mut backup, mut access) = (BackupSettings::default(), AccessSettings::default());
+        let mut other = Vec::new();
+        for (key, value) in entries.iter().map(|(key, value)| (key.as_str(), value.as_str())) {
+            if BackupSettings::KEYS.contains(&key) {
+                backup = backup.with(key, value)?;
+            } else if AccessSettings::KEYS.contains(&key) {
+                access = access.with(key, value)?;
+            } else {
+                other.push((key, value));
+            }
+        }
+        Ok((Settings::from_entries(other)?, backup, access))
+    };
+    read().map_err(|e: InvalidSetting| SnapshotError::Setting { source: Box::new(e) })
 }
 
 fn requests(messages: Vec<pb::RequestRow>) -> Result<Table<String, Remembered>, SnapshotError> {

@@ -85,6 +85,9 @@ fn full() -> State {
     };
     s.state.data_losses.put((name("shop"), name("db")), Arc::new(loss));
     s.state.inventoried_nodes.put(NodeId(1), Arc::new(()));
+    s.state.owners.put("network:proxy".to_owned(), Arc::new(name("shop")));
+    let access = s.state.access_settings.with("shared_resources", "network:proxy").unwrap();
+    s.state.access_settings = Arc::new(access);
     s.state
 }
 

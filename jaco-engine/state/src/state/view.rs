@@ -3,9 +3,10 @@
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
 use jaco_model::model::{
-    AuditEvent, BackupSettings, Deployment, DeploymentName, Digest, FileId, Identity, Intent,
-    JoinToken, NamedFile, Node, NodeId, NodeName, OperatorToken, PlannedService, Protocol, Replica,
-    ReplicaEvent, ReplicaId, Revision, RouteSpec, Sealed, ServiceName, Settings, Slot, Volume,
+    AccessSettings, AuditEvent, BackupSettings, Deployment, DeploymentName, Digest, FileId,
+    Identity, Intent, JoinToken, NamedFile, Node, NodeId, NodeName, OperatorToken, PlannedService,
+    Protocol, Replica, ReplicaEvent, ReplicaId, Revision, RouteSpec, Sealed, ServiceName, Settings,
+    Slot, Volume,
 };
 
 use super::{Cluster, State};
@@ -41,6 +42,18 @@ impl State {
     #[must_use]
     pub fn backup_settings(&self) -> &Arc<BackupSettings> {
         &self.backup_settings
+    }
+    /// Returns the settings for access to resources.
+    #[must_use]
+    pub fn access_settings(&self) -> &Arc<AccessSettings> {
+        &self.access_settings
+    }
+    /// Returns every setting with its value as text.
+    #[must_use]
+    pub fn setting_entries(&self) -> std::collections::BTreeMap<&'static str, String> {
+        let newer =
+            self.backup_settings.entries().into_iter().chain(self.access_settings.entries());
+        newer.chain(self.settings.entries()).collect()
     }
     /// Members in order of their numbers.
     pub fn nodes(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {

@@ -42,7 +42,7 @@ use fleet::{
     instruments, issuers, jobs, joining, leadership, membership, minority, months, networks,
     non_members, operators, ordinary, outages, own_certificates, ports, power, private_images,
     protocols, recovery, rejoining, route_options, secrecy, sidecars, singleton, spread, tags,
-    updates, upgrades, volumes, week, wire,
+    teams, updates, upgrades, volumes, week, wire,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -136,6 +136,9 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     catching_up::a_node_that_was_away_for_long_holds_the_same_state,
     secrecy::a_secret_is_where_it_must_be_and_nowhere_else,
     tags::a_tag_that_moves_during_a_rollout_changes_no_replica,
+    teams::ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else,
+    teams::port_53_is_published_beside_the_dns_responders,
+    teams::a_full_data_disk_is_reported_and_no_container_can_fill_it,
     cron::a_scheduled_run_starts_once_though_the_leader_dies_within_its_second,
     updates::a_stop_first_update_keeps_its_floor,
     images::a_project_with_a_dockerfile_needs_one_command,

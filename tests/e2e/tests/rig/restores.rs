@@ -50,9 +50,11 @@ pub(crate) fn a_cluster_continues_from_its_backup(bench: &mut Bench) -> Outcome 
     bench.node_mut().kill()?;
     fs::remove_dir_all(bench.node().data_dir())?;
 
-    let shown = cli.run(&["restore", "--input", &backup, "--check"])?;
-    assert!(shown.stdout.contains("shop") && !shown.stdout.contains(PASSWORD), "{shown:?}");
-    let recovery_key = text(&init, "recovery_key");
+    let (recovery_key, check) =
+        (text(&init, "recovery_key"), ["restore", "--input", &backup, "--check"]);
+    assert!(!cli.run(&check)?.stdout.contains("shop"), "nothing is readable without the key");
+    let shown = cli.command(&check).env("JACO_RECOVERY_KEY", &recovery_key).text()?;
+    assert!(shown.contains("shop") && !shown.contains(PASSWORD), "{shown}");
     let name = bench.node().name().to_owned();
     a_full_disk_stays_empty(bench, &mut restore(bench, &backup, &name, &recovery_key))?;
     restore(bench, &backup, &name, &recovery_key).text()?;

@@ -11,7 +11,7 @@ use crate::{
     args::complete,
     error::Error,
     output::{
-        Output,
+        Output, Printable,
         style::{age, bytes, span, upper, version},
         table::Table,
     },
@@ -122,7 +122,7 @@ fn listeners_of(detail: &NodeDetail) -> Vec<(&'static str, String)> {
 }
 
 /// Builds the table of the node's tunnels.
-fn peers(mesh: &MeshStatus, out: &Output) -> String {
+fn peers(mesh: &MeshStatus, out: &Output) -> Printable {
     let mut table = Table::new(&["PEER", "ENDPOINT", "HANDSHAKE", "RECEIVED", "SENT"]);
     for peer in &mesh.peers {
         let handshake = peer.handshake_ms.map(Duration::from_millis);
@@ -141,7 +141,7 @@ fn with_load(what: &str, permille: Option<u32>) -> String {
     permille.map_or_else(|| what.to_owned(), |used| format!("{what}, {} in use", share(used)))
 }
 
-fn tasks(tasks: &[TaskState], out: &Output) -> String {
+fn tasks(tasks: &[TaskState], out: &Output) -> Printable {
     let mut table = Table::new(&["TASK", "PASSES", "LAST", "FAILURES", "ERROR"]);
     for task in tasks {
         let last = task.last_pass.map(|at| format!("{} ago", age(out.now(), at)));

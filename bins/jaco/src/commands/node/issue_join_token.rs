@@ -6,7 +6,11 @@ use clap::Args;
 use jaco_client::{Client, JoinToken};
 use serde::Serialize;
 
-use crate::{cli::duration, error::Error, output::Output};
+use crate::{
+    cli::duration,
+    error::Error,
+    output::{Output, Printable},
+};
 
 /// The arguments of `jaco node issue-join-token`.
 #[derive(Debug, Args)]
@@ -37,7 +41,7 @@ pub async fn run(args: &IssueArgs, client: &Client, out: &mut Output) -> Result<
     let command = format!("{sudo}jaco node join --peer {} --token {}", issued.peer, issued.token);
     out.result(&JoinTokenReport { issued: &issued, command: &command }, |out| {
         out.line(&command)?;
-        if args.show_ca { out.text(&issued.ca_pem) } else { Ok(()) }
+        if args.show_ca { out.text(&Printable::from_lines(&issued.ca_pem)) } else { Ok(()) }
     })?;
     out.flush()?;
     out.say(&format!(

@@ -6,7 +6,7 @@ use jaco_api::model::{NodeName, VolumeDetails, VolumeKind};
 use jaco_client::{Client, Error, ErrorCode};
 
 use crate::{
-    output::{Output, style, table::one_line},
+    output::{Output, Printable, style, table::one_line},
     resources::volumes::format_users,
 };
 
@@ -27,7 +27,11 @@ pub(super) async fn warn_about_volumes(
         Err(Error::Connect { .. } | Error::NoServer { .. }) => return,
         Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => return,
         Err(error) => {
-            return out.warn(&format!("cannot list the volumes of {node}: {error}\n{consequence}"));
+            let text = format!(
+                "cannot list the volumes of {node}: {}\n{consequence}",
+                one_line(&error.to_string())
+            );
+            return out.warn(Printable::from_lines(&text));
         }
     };
     let volumes = list(node, true, client).await.unwrap_or(recorded);
@@ -41,7 +45,7 @@ pub(super) async fn warn_about_volumes(
         };
         let _ = writeln!(text, "  {}{size}, {users}", one_line(&volume.id));
     }
-    out.warn(&(text + consequence));
+    out.warn(Printable::from_lines(&(text + consequence)));
 }
 
 async fn list(

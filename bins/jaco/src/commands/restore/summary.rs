@@ -27,13 +27,9 @@ pub(super) struct BackupSummary {
     /// True if no leader has confirmed that the last changes are in it.
     stale: bool,
     bytes: u64,
-    nodes: Vec<String>,
-    deployments: Vec<DeploymentSummary>,
-    secrets: usize,
-    configs: usize,
-    certificates: usize,
-    /// Operator tokens that are not revoked.
-    tokens: usize,
+    /// Absent while the backup is locked.
+    #[serde(flatten)]
+    state: Option<StateSummary>,
     /// Files that manifests mount.
     contents: usize,
     missing_contents: Vec<Digest>,
@@ -44,25 +40,49 @@ pub(super) struct BackupSummary {
 }
 
 #[derive(Debug, Serialize)]
+struct StateSummary {
+    nodes: Vec<String>,
+    deployments: Vec<DeploymentSummary>,
+    secrets: usize,
+    configs: usize,
+    certificates: usize,
+    /// Operator tokens that are not revoked.
+    tokens: usize,
+}
+
+#[derive(Debug, Serialize)]
 struct DeploymentSummary {
     name: String,
     revision: u64,
     replicas: usize,
 }
 
-impl BackupSummary {
-    /// Reads the state in the backup. This also proves that it is one.
-    pub(super) fn of<R>(backup: &BackupArchive<R>) -> Result<Self, BackupError> {
-        let state = pb::Snapshot::decode(backup.snapshot()).map_err(unreadable)?;
+impl StateSummary {
+    fn decode(snapshot: &[u8]) -> Result<Self, BackupError> {
+        let state = pb::Snapshot::decode(snapshot).map_err(unreadable)?;
         if state.cluster.is_none() {
             return Err(unreadable("its state has no cluster"));
         }
-        let meta = backup.meta();
         let count_files =
             |kind: &str| state.files.iter().filter(|file| file.id.starts_with(kind)).count();
         let is_valid = |row: &&pb::TokenRow| {
             row.token.as_ref().is_some_and(|token| token.revoked_at.is_none())
         };
+        Ok(Self {
+            nodes: state.nodes.iter().map(|node| node.name.clone()).collect(),
+            deployments: deployments(&state),
+            secrets: count_files("secret/"),
+            configs: count_files("config/"),
+            certificates: state.certificates.len(),
+            tokens: state.tokens.iter().filter(is_valid).count(),
+        })
+    }
+}
+
+impl BackupSummary {
+    /// Describes a backup. Unless it is locked, this also proves that it has a state.
+    pub(super) fn of<R>(backup: &BackupArchive<R>) -> Result<Self, BackupError> {
+        let meta = backup.meta();
         Ok(Self {
             cluster_id: meta.cluster_id,
             taken_at: meta.taken_at,
@@ -71,12 +91,9 @@ impl BackupSummary {
             leader: meta.leader.clone(),
             stale: meta.stale,
             bytes: backup.bytes(),
-            nodes: state.nodes.iter().map(|node| node.name.clone()).collect(),
-            deployments: deployments(&state),
-            secrets: count_files("secret/"),
-            configs: count_files("config/"),
-            certificates: state.certificates.len(),
-            tokens: state.tokens.iter().filter(is_valid).count(),
+            state: (!backup.is_locked())
+                .then(|| StateSummary::decode(backup.snapshot()))
+                .transpose()?,
             contents: meta.contents.len(),
             missing_contents: meta.missing_contents.clone(),
             recipients: backup.recipients().cloned().collect(),
@@ -86,7 +103,7 @@ impl BackupSummary {
 
     /// Returns the names of all nodes except one.
     pub(super) fn nodes_besides(&self, name: &NodeName) -> Vec<&str> {
-        let names = self.nodes.iter().map(String::as_str);
+        let names = self.state.iter().flat_map(|state| &state.nodes).map(String::as_str);
         names.filter(|other| *other != name.as_str()).collect()
     }
 
@@ -114,11 +131,13 @@ impl BackupSummary {
         pair("Index:", &self.snapshot_index.to_string())?;
         pair("Version:", &version(&self.version))?;
         pair("Leader:", self.leader.as_ref().map_or("none", |leader| leader.as_str()))?;
-        pair("Nodes:", &self.nodes.join(", "))?;
-        pair("Secrets:", &self.secrets.to_string())?;
-        pair("Configs:", &self.configs.to_string())?;
-        pair("Certificates:", &self.certificates.to_string())?;
-        pair("Tokens:", &self.tokens.to_string())?;
+        if let Some(state) = &self.state {
+            pair("Nodes:", &state.nodes.join(", "))?;
+            pair("Secrets:", &state.secrets.to_string())?;
+            pair("Configs:", &state.configs.to_string())?;
+            pair("Certificates:", &state.certificates.to_string())?;
+            pair("Tokens:", &state.tokens.to_string())?;
+        }
         pair("Files:", &self.contents.to_string())?;
         for recipient in &self.recipients {
             pair("Opens with:", &recipient.to_string())?;
@@ -126,11 +145,12 @@ impl BackupSummary {
         if let Some(opens) = self.key_opens {
             pair("Given key:", if opens { "opens it" } else { "does not open it" })?;
         }
-        if self.deployments.is_empty() {
+        let deployments = self.state.as_ref().map_or(&[][..], |state| &state.deployments);
+        if deployments.is_empty() {
             return Ok(());
         }
         let mut table = Table::new(&["DEPLOYMENT", "REVISION", "REPLICAS"]);
-        for deployment in &self.deployments {
+        for deployment in deployments {
             table.row([
                 deployment.name.as_str().into(),
                 deployment.revision.to_string().into(),

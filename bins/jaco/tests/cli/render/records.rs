@@ -86,3 +86,34 @@ async fn audit_and_events() {
     );
     insta::assert_snapshot!("events", jaco(&fake, &["events", "shop"]).await);
 }
+
+#[tokio::test]
+async fn the_text_of_users_forges_no_line_and_moves_no_cursor() {
+    let (fake, forged) = (shop(), "/x\nFORGED\r\u{1b}[2K\u{9b}1A");
+    fake.edit(|t| {
+        let (actor, payload) =
+            (Actor::system(None), [("path".to_owned(), forged.to_owned())].into());
+        t.audit =
+            vec![AuditEvent { sequence: 1, at: ago(1), kind: AuditKind::Exec, actor, payload }];
+        t.events = vec![ReplicaEvent {
+            sequence: 1,
+            at: ago(1),
+            replica: "shop.db.1".parse().unwrap(),
+            node: "node-a".parse().unwrap(),
+            generation: 1,
+            state: ReplicaState::Failed,
+            reason: Some(jaco_api::model::Reason { code: None, message: forged.to_owned() }),
+            exit_code: None,
+        }];
+        let (replica, node) = ("shop.web.1".into(), "node-a".into());
+        let line = pb::LogLine { replica, node, text: forged.into(), ..pb::LogLine::default() };
+        t.logs = vec![pb::LogBatch { lines: vec![line], gaps: Vec::new() }];
+    });
+    for command in [&["audit", "-f"][..], &["events", "shop", "-f"], &["logs", "shop"]] {
+        for format in ["table", "json", "yaml"] {
+            let printed = jaco(&fake, &[command, &["-o", format]].concat()).await;
+            assert!(printed.contains("FORGED") && !printed.contains("\nFORGED"), "{printed:?}");
+            assert!(!printed.contains(|c: char| c.is_control() && c != '\n'), "{printed:?}");
+        }
+    }
+}

@@ -27,7 +27,7 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "oom_score_adj",
-        "Adjusts how likely the kernel is to kill the container when memory runs out: from -1000 (least) to 1000 (most).",
+        "Adjusts how likely the kernel is to kill the container when memory runs out: from -1000 (least) to 1000 (most). A negative value requires `allow-privileged`.",
         |s, n, r| {
             s.spec.oom_score_adj = values::integer(n, -1000..=1000, r)
                 .and_then(|v| i32::try_from(v).ok())
@@ -88,7 +88,7 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "cpu_rt_runtime",
-        "Real-time CPU time per period: microseconds, or a duration such as `950ms`.",
+        "Real-time CPU time per period: microseconds, or a duration such as `950ms`. Requires `allow-privileged`.",
         limits::rt_runtime,
     ),
     accepted(
@@ -98,7 +98,7 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "oom_kill_disable",
-        "`true` makes a container at its memory limit wait instead of being killed. Not available with cgroup v2.",
+        "`true` makes a container at its memory limit wait instead of being killed. Without a memory limit, it requires `allow-privileged`. Not available with cgroup v2.",
         limits::oom_kill_disable,
     ),
     accepted("blkio_config", "Block I/O weights and limits.", limits::block_io),

@@ -3938,6 +3938,12 @@ pub struct Snapshot {
     /// The nodes whose unrecorded volumes were recorded.
     #[prost(uint64, repeated, tag = "73")]
     pub inventoried_nodes: ::prost::alloc::vec::Vec<u64>,
+    /// The owners of resources that several deployments use, by names such as `network:proxy`.
+    #[prost(btree_map = "string, string", tag = "74")]
+    pub owners: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// The listeners that a node cannot open.
 #[derive(Clone, PartialEq, ::prost::Message)]

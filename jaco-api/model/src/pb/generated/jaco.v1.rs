@@ -5794,7 +5794,7 @@ pub struct SetFileRequest {
     pub name: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "3")]
     pub content: ::prost::alloc::vec::Vec<u8>,
-    /// Patterns for the deployments that may use it. Empty means all deployments.
+    /// Patterns for the deployments that may use it. Empty keeps the current limit, and `*` lifts it.
     #[prost(string, repeated, tag = "4")]
     pub deployments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "5")]

@@ -2,8 +2,10 @@
 
 use jaco_api::model::{
     ManifestDocument, Mount, MountSource, NodeName, ServiceName, binds_host_directory,
-    image_repository, is_system_path, network_address, path_below,
+    image_repository, is_system_path, network_address, path_below, volume_location,
 };
+
+use crate::state::{State, is_host_path};
 
 /// The store that contains the data of a mount.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,4 +164,29 @@ pub(in crate::admission) fn without_kept_paths(
             .retain(|mount| has(proposed, mount) || !in_force.is_some_and(|old| has(old, mount)));
     }
     rest
+}
+
+/// Returns a stored manifest without the mounts of relative paths that are recorded as its own. Keeping its storage gives a
+/// deployment no new rights.
+pub(in crate::admission) fn without_own_paths(
+    state: &State,
+    mut document: ManifestDocument,
+) -> ManifestDocument {
+    let recorded = state.volumes_of(&document.deployment).map(|volume| volume.name.as_str());
+    let described = document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
+    let names = recorded.filter(|name| is_host_path(name)).chain(described.map(|(name, _)| name));
+    let own: Vec<String> = names.map(|name| volume_location(name).to_owned()).collect();
+    for (_, container) in document.services.values_mut() {
+        container.mounts.retain_mut(|mount| match &mut mount.source {
+            MountSource::Bind { path, .. } => {
+                own.iter().all(|root| path_below(path, root).is_none())
+            }
+            MountSource::Volume { name, driver_opts, .. } => {
+                driver_opts.retain(|_, _| !own.contains(name));
+                true
+            }
+            _ => true,
+        });
+    }
+    document
 }

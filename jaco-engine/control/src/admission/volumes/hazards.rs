@@ -18,7 +18,6 @@ use super::{
 };
 use crate::{
     admission::{document_of, volumes::writers::warn_about_more_writers},
-    seal::Keyring,
     state::host_path_name,
 };
 
@@ -28,10 +27,10 @@ fn is_absolute(a: &DataAccess<'_>, b: &DataAccess<'_>) -> bool {
 }
 
 impl StorageChoice<'_> {
-    pub(super) fn find_hazards(&mut self, document: &ManifestDocument, keyring: &Keyring) {
+    pub(super) fn find_hazards(&mut self, document: &ManifestDocument) {
         let (accesses, previous) =
             (list_accesses(document), self.in_force.map(list_accesses).unwrap_or_default());
-        self.check_other_deployments(document, keyring);
+        self.check_other_deployments(document);
         for access in accesses.iter().filter(|access| access.writes()) {
             if !previous.iter().any(|old| old.overlaps(access) && old.writes()) {
                 self.check_foreign_writers(access, &self.describe_access(document, access));
@@ -49,17 +48,13 @@ impl StorageChoice<'_> {
     }
 
     /// Checks whether a manifest shares data with other deployments.
-    pub(super) fn check_other_deployments(
-        &mut self,
-        document: &ManifestDocument,
-        keyring: &Keyring,
-    ) {
+    pub(super) fn check_other_deployments(&mut self, document: &ManifestDocument) {
         let accesses = list_accesses(document);
         if accesses.is_empty() {
             return;
         }
         let previous = self.in_force.map(list_accesses).unwrap_or_default();
-        for (other, is_active) in self.open_other_manifests(keyring) {
+        for (other, is_active) in self.open_other_manifests() {
             let theirs = list_accesses(&other);
             for access in &accesses {
                 let had = || {
@@ -82,7 +77,7 @@ impl StorageChoice<'_> {
 
     /// Returns the manifests with data that other deployments run or may return to, and whether each is the active one. That
     /// one comes first.
-    fn open_other_manifests(&self, keyring: &Keyring) -> Vec<(ManifestDocument, bool)> {
+    fn open_other_manifests(&self) -> Vec<(ManifestDocument, bool)> {
         let state = self.state;
         let has_data = |s: &PlannedService| s.schedule.stateful || !s.schedule.volumes.is_empty();
         let mut manifests = Vec::new();
@@ -98,9 +93,10 @@ impl StorageChoice<'_> {
                 .collect();
             for number in numbers.into_iter().rev() {
                 let revision = state.revision(&other.name, number);
-                let document = revision
-                    .filter(|revision| revision.services.values().any(has_data))
-                    .and_then(|revision| document_of(state, keyring, &other.name, revision).ok());
+                let document =
+                    revision.filter(|revision| revision.services.values().any(has_data)).and_then(
+                        |revision| document_of(state, self.keyring, &other.name, revision).ok(),
+                    );
                 manifests.extend(document.map(|document| (document, number == other.revision)));
             }
         }

@@ -14,10 +14,10 @@ mod named;
 mod stores;
 pub(super) mod writers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use access::pinned_host_paths;
-pub(super) use access::without_kept_paths;
+pub(super) use access::{without_kept_paths, without_own_paths};
 pub(crate) use delivery::{Listing, list_archive};
 pub(crate) use inventory::Inventories;
 pub use inventory::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery};
@@ -42,6 +42,8 @@ pub(crate) struct StorageFacts {
     pub(crate) inventories: Option<Inventories>,
     /// The files of the directories that were sent, now or for the active revision.
     pub(crate) listings: BTreeMap<Digest, Listing>,
+    /// The sent files that the caller may name; `None` if it may name any.
+    pub(crate) sent_files: Option<BTreeSet<Digest>>,
     /// The name of the project in Docker Compose, in the form of a deployment's name; empty if it is unknown.
     pub(crate) compose_project: String,
     /// True if the deployment has its name only from a directory.
@@ -51,6 +53,7 @@ pub(crate) struct StorageFacts {
 /// The choice of storage for one apply.
 pub(super) struct StorageChoice<'a> {
     state: &'a State,
+    keyring: &'a Keyring,
     deployment: &'a DeploymentName,
     /// The manifest of the active revision.
     in_force: Option<&'a ManifestDocument>,
@@ -64,7 +67,7 @@ pub(super) struct StorageChoice<'a> {
 
 impl<'a> StorageChoice<'a> {
     fn new(
-        state: &'a State,
+        (state, keyring): (&'a State, &'a Keyring),
         deployment: &'a DeploymentName,
         in_force: Option<&'a ManifestDocument>,
         facts: &'a StorageFacts,
@@ -72,7 +75,7 @@ impl<'a> StorageChoice<'a> {
         let mut bindings = StorageBindings::default();
         bindings.describe = state.supports(Feature::VolumeIdentity);
         let (records, warnings) = (Vec::new(), Vec::new());
-        Self { state, deployment, in_force, facts, bindings, records, warnings }
+        Self { state, keyring, deployment, in_force, facts, bindings, records, warnings }
     }
 
     /// Chooses the storage for a request. `proposed` is the manifest with the client's proposals.
@@ -80,13 +83,13 @@ impl<'a> StorageChoice<'a> {
     /// # Errors
     /// `validation_failed`, `path_not_found`, or `conflict` for a path that the node cannot mount.
     pub(super) fn choose(
-        state: &'a State,
+        (state, keyring): (&'a State, &'a Keyring),
         deployment: &'a DeploymentName,
         in_force: Option<&'a ManifestDocument>,
         facts: &'a StorageFacts,
         (proposed, request): (&ManifestDocument, &StorageRequest),
     ) -> Result<Self, ApiError> {
-        let mut choice = Self::new(state, deployment, in_force, facts);
+        let mut choice = Self::new((state, keyring), deployment, in_force, facts);
         choice.bind_named_volumes(request)?;
         let (stores, paths) = choice.find_stores(proposed, request);
         choice.bind_paths(stores, &paths)?;
@@ -97,13 +100,9 @@ impl<'a> StorageChoice<'a> {
     ///
     /// # Errors
     /// `volume_not_found`, or `conflict` if the node of a service's data is ambiguous.
-    pub(super) fn review(
-        &mut self,
-        document: &ManifestDocument,
-        keyring: &Keyring,
-    ) -> Result<(), ApiError> {
+    pub(super) fn review(&mut self, document: &ManifestDocument) -> Result<(), ApiError> {
         self.locate_volumes(document)?;
-        self.find_hazards(document, keyring);
+        self.find_hazards(document);
         Ok(())
     }
 
@@ -170,8 +169,8 @@ pub(crate) fn find_rollback_hazards(
     };
     let active = state.revision_in_force(deployment).and_then(|r| open(r));
     let facts = StorageFacts::default();
-    let mut choice = StorageChoice::new(state, deployment, active.as_ref(), &facts);
-    choice.check_other_deployments(&restored, keyring);
+    let mut choice = StorageChoice::new((state, keyring), deployment, active.as_ref(), &facts);
+    choice.check_other_deployments(&restored);
     choice.warnings.retain(|warning| Hazard::from_warning(warning).is_some());
     for warning in &mut choice.warnings {
         warning.hint = Some("apply a manifest that gives the service its own volume".to_owned());

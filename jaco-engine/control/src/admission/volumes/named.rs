@@ -12,6 +12,7 @@ use jaco_api::{
 };
 
 use super::{FoundVolume, StorageChoice, VolumeCreator};
+use crate::admission::sealing::open_values;
 
 /// The driver of a volume with its options.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -178,11 +179,14 @@ impl<'a> StorageChoice<'a> {
         let original = previous.map_or(name.as_str(), original_name);
         let stored =
             self.state.revisions(self.deployment).flat_map(|revision| revision.volumes.values());
-        let mut drivers =
-            stored.filter(|spec| spec.engine_name == original).map(VolumeDriver::from_spec);
+        let mut specs = stored.filter(|spec| spec.engine_name == original).cloned();
+        let has_driver = |mut spec: VolumeSpec| {
+            open_values(self.keyring, spec.driver_opts.values_mut()).is_ok()
+                && VolumeDriver::from_spec(&spec) == wanted
+        };
         let had_driver = match self.find(original).first() {
             Some((_, found)) => VolumeDriver::from_found(found) == wanted,
-            None => drivers.any(|driver| driver == wanted),
+            None => specs.any(has_driver),
         };
         let next = if had_driver && original != name {
             original.to_owned()

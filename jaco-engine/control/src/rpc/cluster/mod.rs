@@ -145,7 +145,7 @@ async fn check_backup_target(value: &str) -> Result<(), ApiError> {
 }
 
 fn settings(state: &State) -> pb::GetSettingsResponse {
-    let entries = state.settings().entries().into_iter().chain(state.backup_settings().entries());
+    let entries = state.setting_entries().into_iter();
     pb::GetSettingsResponse {
         settings: entries.map(|(key, value)| (key.to_owned(), value)).collect(),
     }

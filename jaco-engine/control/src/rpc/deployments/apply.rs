@@ -67,11 +67,13 @@ async fn try_apply(
     let jaco = Source { name: message.jaco_name.clone(), text: message.jaco.clone() };
     let compose = Source { name: message.compose_name.clone(), text: message.compose.clone() };
     let requested = RequestedManifest::read(&membership.state.newest(), who, &jaco, &compose)?;
-    let facts = StorageFacts {
+    let mut facts = StorageFacts {
         compose_project: message.compose_project.clone(),
         named_after_directory: message.named_after_directory,
-        ..collect_facts(api, membership, &requested).await
+        ..collect_facts(api, membership, who, &requested).await
     };
+    // A dry run has not sent its files.
+    facts.sent_files.take_if(|_| message.dry_run);
     let mut admitted =
         requested.admit(&membership.state.newest(), who, &membership.keyring, &facts)?;
     if !message.dry_run {
@@ -89,6 +91,7 @@ async fn try_apply(
         ..pb::ApplyResponse::default()
     };
     if message.dry_run {
+        admitted.rehearse(&state, api.clock.now())?;
         preview_apply(membership, &state, &admitted, message.show_secrets, &mut answer)?;
         return Ok(answer);
     }
@@ -108,6 +111,7 @@ async fn try_apply(
 async fn collect_facts(
     api: &Api,
     membership: &Membership,
+    who: &Principal,
     requested: &RequestedManifest<'_>,
 ) -> StorageFacts {
     let (state, mut facts) = (membership.state.newest(), StorageFacts::default());
@@ -116,7 +120,11 @@ async fn collect_facts(
             VolumeQuery { deployment: Some(requested.deployment().clone()), measure: false };
         facts.inventories = Some(inventories::ask_nodes(api, membership, &query).await);
     }
-    for content in requested.compared_contents(&state) {
+    let is_limited = !who.deployments.is_empty();
+    facts.sent_files = is_limited.then(|| contents::list_known(api, &state, who));
+    let may_read =
+        |content: &_| facts.sent_files.as_ref().is_none_or(|known| known.contains(content));
+    for content in requested.compared_contents(&state, may_read) {
         // A dry run has not sent its files.
         if contents::require(api, membership, [content].into()).await.is_ok()
             && let Some(archive) =

@@ -140,7 +140,10 @@ impl deploy_server::Deploy for DeployService {
         // Nobody may read the passwords of a service's clients, not even with `show_secrets`.
         document = match message.show_secrets {
             true => manifest::mask_passwords(&document),
-            false => manifest::mask(&document),
+            false if admission::permit_change(&who, &deployment).is_ok() => {
+                manifest::mask(&document)
+            }
+            false => manifest::mask_for_viewers(&document),
         };
         let text = serde_json::to_string(&document)
             .expect("a manifest document has only string keys and finite numbers");

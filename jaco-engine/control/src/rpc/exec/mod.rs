@@ -173,8 +173,8 @@ impl exec_server::Exec for ExecService {
         else {
             return Err(no_start().into());
         };
-        let port = port(start.port)?;
         let call = AuthorizedExec::admit(&self.0, who, &ReplicaSelector::parse(start.target)?)?;
+        let port = port(start.port)?;
         let inputs = forward::data(inputs);
         let mut refusal = None;
         for target in call.targets(&self.0).take(MAX_REPLICAS) {

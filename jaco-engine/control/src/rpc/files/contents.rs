@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures::future::join_all;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Digest, MAX_CONTENT_BYTES, Node, NodeId},
+    model::{Digest, MAX_CONTENT_BYTES, Node, NodeId, Principal},
     pb::{self, contents_server, relay_client::RelayClient},
 };
 use tonic::{Request, Response, Status, Streaming};
@@ -16,8 +16,12 @@ use crate::{
     rpc::{
         Api, Membership,
         relay::relayed,
-        transport::stream::{Answers, answers},
+        transport::{
+            gate::caller,
+            stream::{Answers, answers},
+        },
     },
+    state::{State, covers},
 };
 
 /// Maximum bytes of one message.
@@ -34,11 +38,16 @@ impl contents_server::Contents for ContentService {
         &self,
         request: Request<pb::MissingContentsRequest>,
     ) -> Result<Response<pb::MissingContentsResponse>, Status> {
+        let (who, (_, state)) = (caller(&request)?, self.0.state()?);
+        let known = (!who.deployments.is_empty()).then(|| list_known(&self.0, &state, &who));
         let mut digests = request.into_inner().digests;
         let asked: Vec<Digest> =
             digests.iter().map(|bytes| digest(bytes)).collect::<Result<_, _>>()?;
         let contents = self.0.contents()?;
-        let mut missing = asked.into_iter().map(|content| !contents.touch(&content));
+        let is_known =
+            |content: &Digest| known.as_ref().is_none_or(|known| known.contains(content));
+        let mut missing =
+            asked.iter().map(|content| !(is_known(content) && contents.touch(content)));
         digests.retain(|_| missing.next().unwrap_or_default());
         Ok(Response::new(pb::MissingContentsResponse { digests }))
     }
@@ -47,11 +56,22 @@ impl contents_server::Contents for ContentService {
         &self,
         request: Request<Streaming<pb::ContentPiece>>,
     ) -> Result<Response<pb::PutContentResponse>, Status> {
-        let membership = self.0.membership()?;
+        let (who, membership) = (caller(&request)?, self.0.membership()?);
         let (content, archive) = collect(request.into_inner()).await?;
         replicate(&self.0, &membership, content, archive).await?;
+        self.0.contents()?.note_sender(&who.identity, content);
         Ok(Response::new(pb::PutContentResponse {}))
     }
+}
+
+/// Lists the contents that a caller may name: those of its deployments, and those that it has sent to this node. Knowing a
+/// digest is not enough, because viewers see digests, and those of small files can be guessed.
+pub(in crate::rpc) fn list_known(api: &Api, state: &State, who: &Principal) -> BTreeSet<Digest> {
+    let own = state.deployments().filter(|d| covers(&who.deployments, d.name.as_str()));
+    let services = own.flat_map(|d| state.revisions(&d.name)).flat_map(|r| r.services.values());
+    let mut known: BTreeSet<_> = services.flat_map(|planned| planned.schedule.contents()).collect();
+    known.extend(api.contents().iter().flat_map(|store| store.list_sent_by(&who.identity)));
+    known
 }
 
 fn digest(bytes: &[u8]) -> Result<Digest, ApiError> {

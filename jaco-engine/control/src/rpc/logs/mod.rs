@@ -6,6 +6,7 @@ mod order;
 mod ordered;
 mod outputs;
 mod position;
+mod quota;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -67,7 +68,7 @@ pub trait LogSource: Send + Sync {
 }
 
 /// Streams the merged output of containers.
-pub(crate) struct LogService(pub(crate) Arc<Api>);
+pub(crate) struct LogService(pub(crate) Arc<Api>, pub(crate) Arc<quota::FollowQuota>);
 
 #[tonic::async_trait]
 impl logs_server::Logs for LogService {
@@ -94,6 +95,7 @@ impl logs_server::Logs for LogService {
             source: Arc::clone(&self.0.logs),
             peers: Arc::clone(&self.0.peers),
             actor: membership.actor(&who),
+            quota: Arc::clone(&self.1),
         };
         let after = positions(message.after)?;
         let former = read_former(&state, &selector, query, &after, &membership.keyring);

@@ -13,6 +13,7 @@ use tonic::Status;
 use super::{
     super::relay::{Peers, header, relayed},
     LogSource, ReplicaLogLine, ReplicaLogQuery,
+    quota::{FollowQuota, MAX_FOLLOWED},
 };
 
 /// An item of one container's output.
@@ -42,6 +43,7 @@ pub(super) struct Outputs {
     pub(super) peers: Arc<dyn Peers>,
     /// The operator who reads it.
     pub(super) actor: Actor,
+    pub(super) quota: Arc<FollowQuota>,
 }
 
 impl Outputs {
@@ -53,7 +55,16 @@ impl Outputs {
         container: &str,
         query: ReplicaLogQuery,
     ) -> BoxStream<'static, Item> {
-        let items = if replica.node == self.here {
+        let permit = query.follow.then(|| self.quota.take(&self.actor.identity, replica.node));
+        let items = if matches!(permit, Some(None)) {
+            let identity = &self.actor.identity;
+            failed(
+                false,
+                format!(
+                    "{identity} already follows {MAX_FOLLOWED} containers of this node; end some of its `jaco logs -f`"
+                ),
+            )
+        } else if replica.node == self.here {
             self.source.open(container, query).map(to_item).boxed()
         } else {
             match node {
@@ -61,7 +72,12 @@ impl Outputs {
                 None => failed(true, "it is no longer a member of the cluster".to_owned()),
             }
         };
-        items.chain(stream::once(async { Item::End })).boxed()
+        items
+            .chain(stream::once(async move {
+                drop(permit);
+                Item::End
+            }))
+            .boxed()
     }
 
     fn open_remote(

@@ -11,12 +11,14 @@ use jaco_api::{
 };
 use tonic::Response;
 
+use crate::admission::{VisibleDeployments, list_exceptions};
 use crate::rpc::{
     Api, Membership,
     nodes::ask::with_time_limit,
     relay::relayed,
     transport::stream::{Answers, answers},
 };
+use crate::state::State;
 
 /// Time limits for a node to check itself, and to repair and check again.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(6);
@@ -57,6 +59,18 @@ fn closed_port(listener: Listener) -> Option<Finding> {
     Some(Finding::failed(Check::Node, subject, cause, fix))
 }
 
+/// Returns a failed finding for a node that has reported a full disk.
+fn full_disk(state: &State, node: &Node) -> Option<Finding> {
+    let reason =
+        state.node(node.id).filter(|node| node.is_ready_without_space())?.reason.clone()?;
+    Some(Finding::failed(
+        Check::Node,
+        "disk",
+        reason,
+        "free some space on that disk; `jaco image prune` removes unused images",
+    ))
+}
+
 /// Returns a failed finding if the clock of another node differs much from that of this node. `here` is this node.
 fn wrong_clock(here: &NodeName, now: Timestamp, there: Timestamp) -> Option<Finding> {
     let (ahead, behind) = (there.since(now), now.since(there));
@@ -71,19 +85,32 @@ fn wrong_clock(here: &NodeName, now: Timestamp, there: Timestamp) -> Option<Find
     Some(Finding::failed(Check::Node, "clock", cause, fix))
 }
 
-/// Checks each of these nodes, and sends every report as soon as it is there.
+/// Checks each of these nodes, and sends every report as soon as it is there. The report of the first node also lists the
+/// exceptions to the access rules, which belong to no node.
 pub(in crate::rpc) fn of_nodes(
     api: &Arc<Api>,
     membership: Arc<Membership>,
+    visible: VisibleDeployments,
     nodes: Vec<Arc<Node>>,
     repair: bool,
 ) -> Response<Answers<pb::DoctorReport>> {
     let here = Arc::clone(api);
     answers(api, move |reader| {
         Box::pin(async move {
-            let reports =
-                nodes.iter().map(|node| report(&here, &membership, node, repair)).collect();
-            reader.send_when_ready(reports).await
+            let (api, membership, visible) = (&here, &membership, &visible);
+            let reports = nodes.iter().enumerate().map(|(at, node)| async move {
+                let mut report = report(api, membership, node, repair).await;
+                let state = membership.state.newest();
+                report.findings.retain(|finding| visible.includes_finding(&state, finding));
+                report.findings.extend(full_disk(&state, node).map(Into::into));
+                if at == 0 {
+                    let exceptions =
+                        list_exceptions(&state, &membership.keyring, visible, api.clock.now());
+                    report.findings.extend(exceptions.into_iter().map(Into::into));
+                }
+                report
+            });
+            reader.send_when_ready(reports.collect()).await
         })
     })
 }

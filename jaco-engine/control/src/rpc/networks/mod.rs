@@ -6,7 +6,10 @@ pub(super) mod mesh;
 
 use std::sync::Arc;
 
-use jaco_api::pb::{self, networks_server};
+use jaco_api::{
+    model::{ResourceKind, ResourceName},
+    pb::{self, networks_server},
+};
 use tonic::{Request, Response, Status};
 
 use super::{Api, transport::gate::caller};
@@ -25,8 +28,12 @@ impl networks_server::Networks for NetworkService {
         let (_, state) = self.0.state()?;
         let mut networks = summary::networks(&state);
         networks.retain(|network| network.shared || visible.includes_part(&network.name));
+        let users = state.resource_users();
         for network in &mut networks {
-            network.services.retain(|service| visible.includes_part(service));
+            // The owner of a network sees who has joined it.
+            let claim = users.get(&ResourceName::new(ResourceKind::Network, &network.name));
+            let is_owner = claim.is_some_and(|users| visible.includes(users.owner));
+            network.services.retain(|service| is_owner || visible.includes_part(service));
         }
         let networks = networks.into_iter().map(Into::into).collect();
         Ok(Response::new(pb::ListNetworksResponse { networks }))

@@ -85,6 +85,8 @@ impl nodes_server::Nodes for NodeService {
         let serving = serving::of_node(&self.0, &membership, &node, None);
         let ((mesh, mesh_unknown), serving) = tokio::join!(mesh, serving);
         let (serving, listeners_unknown) = split_answer(serving.map(pb::ServedDomain::from));
+        let mut listeners = serving.map(|serving| serving.listeners).unwrap_or_default();
+        listeners.retain(|listener| visible.includes_listener(&state, &listener.name));
         Ok(Response::new(pb::NodeDetail {
             summary: Some(views.summarize(&state, &node)),
             lag: lag.or_else(|| views.raft.members.get(&node.id)?.lag),
@@ -93,7 +95,7 @@ impl nodes_server::Nodes for NodeService {
             tasks: tasks.into_iter().map(task).collect(),
             mesh,
             mesh_unknown,
-            listeners: serving.map(|serving| serving.listeners).unwrap_or_default(),
+            listeners,
             listeners_unknown,
             ended,
         }))
@@ -104,6 +106,8 @@ impl nodes_server::Nodes for NodeService {
         request: Request<pb::IssueJoinTokenRequest>,
     ) -> Result<Response<pb::IssueJoinTokenResponse>, Status> {
         let who = caller(&request)?;
+        // A member gets the keys to all secrets.
+        admission::permit_unlimited(&who)?;
         let (membership, state) = self.0.state()?;
         let ttl = match request.into_inner().ttl {
             0 => JOIN_TOKEN_LIFE,
@@ -151,6 +155,7 @@ impl nodes_server::Nodes for NodeService {
         let message = request.into_inner();
         let node = named(&state, &message.node)?;
         if state.members().all(|member| member.id == node.id) {
+            admission::permit_unlimited(&who)?;
             self.dissolve(&node, message.force).await?;
             return Ok(Response::new(pb::RemoveNodeResponse {}));
         }
@@ -185,7 +190,13 @@ impl nodes_server::Nodes for NodeService {
             "" => state.nodes().cloned().collect(),
             name => vec![named(&state, name)?],
         };
-        Ok(diagnose::of_nodes(&self.0, membership, nodes, message.repair))
+        Ok(diagnose::of_nodes(
+            &self.0,
+            membership,
+            VisibleDeployments::of(&who),
+            nodes,
+            message.repair,
+        ))
     }
 
     async fn rotate_mesh_key(

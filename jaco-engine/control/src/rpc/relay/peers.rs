@@ -1,4 +1,4 @@
-//! Connections to members of real clusters: mutual TLS, one pooled connection for streams.
+//! Connections to members of real clusters: mutual TLS, pooled connections for streams.
 
 use std::sync::Arc;
 

@@ -7,7 +7,10 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Node, NodeRoutes},
+    model::{
+        Hidden, Node, NodeRoutes, Principal, ResourceKind, ResourceName, RouteOptions, StoredRoute,
+        StoredRoutes,
+    },
     pb::{self, route_report, routes_server},
 };
 use tonic::{Request, Response, Status};
@@ -20,7 +23,8 @@ use super::{
     },
 };
 use crate::{
-    admission::{VisibleDeployments, permit_read},
+    admission::{VisibleDeployments, open_values, permit_change, permit_read},
+    state::State,
     summary,
 };
 
@@ -42,12 +46,7 @@ impl routes_server::Routes for RouteService {
         let mut stored = summary::stored_routes(&state, &domain).ok_or_else(|| {
             ApiError::new(ErrorCode::RouteNotFound, format!("no route has domain {domain}"))
         })?;
-        if let Some(first) = stored.routes.first().map(|route| route.deployment.clone()) {
-            stored.routes.retain(|route| visible.includes(&route.deployment));
-            if stored.routes.is_empty() {
-                permit_read(&who, &first)?;
-            }
-        }
+        restrict(&state, &membership, &who, &mut stored)?;
         let nodes: Vec<_> = state.nodes().cloned().collect();
         let here = Arc::clone(&self.0);
         Ok(answers(&self.0, move |reader| {
@@ -64,6 +63,35 @@ impl routes_server::Routes for RouteService {
             })
         }))
     }
+}
+
+/// Reduces the routes of a domain to what a caller may know. The owner of the domain sees the routes of other deployments too,
+/// but without their options. Only callers that may change a route see the values of its headers.
+fn restrict(
+    state: &State,
+    membership: &Membership,
+    who: &Principal,
+    stored: &mut StoredRoutes,
+) -> Result<(), ApiError> {
+    let visible = VisibleDeployments::of(who);
+    let users =
+        state.resource_users().remove(&ResourceName::new(ResourceKind::Domain, &stored.domain));
+    if let Some(owner) = users.map(|users| users.owner).filter(|owner| !visible.includes(owner)) {
+        stored.routes.retain(|route| visible.includes(&route.deployment));
+        if stored.routes.is_empty() {
+            permit_read(who, owner)?;
+        }
+    }
+    for StoredRoute { deployment, route } in &mut stored.routes {
+        if !visible.includes(deployment) {
+            route.options = RouteOptions::default();
+        } else if permit_change(who, deployment).is_ok() {
+            open_values(&membership.keyring, route.options.headers.values_mut())?;
+        } else {
+            route.options.headers.values_mut().for_each(|value| *value = Hidden.into());
+        }
+    }
+    Ok(())
 }
 
 fn report(message: route_report::Message) -> pb::RouteReport {

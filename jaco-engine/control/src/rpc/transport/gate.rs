@@ -19,6 +19,7 @@ use jaco_api::{
 use tonic::{Request, Status, body::Body};
 use tower::{Layer, Service};
 
+use super::expiry::TokenEnd;
 use crate::{
     admission::{self, Need, Peer},
     rpc::{
@@ -67,7 +68,13 @@ where
                 if let Some(principal) = caller {
                     request.extensions_mut().insert(principal);
                 }
-                let mark = outdated::mark(membership.as_deref());
+                let mut mark = outdated::mark(membership.as_deref());
+                if let Some(end) = membership.and_then(|m| watch_token(&self.api, &m, &request)) {
+                    request = request.map(|body| end.guard_request(body));
+                    mark = Box::new(move |response| {
+                        mark(response).map(|body| end.guard_response(body))
+                    });
+                }
                 Either::Left(self.inner.call(request).map_ok(mark))
             }
             Err(error) => {
@@ -76,6 +83,23 @@ where
             }
         }
     }
+}
+
+/// Returns the end of the token of an authorized request. Local callers have no token.
+fn watch_token(
+    api: &Api,
+    membership: &Membership,
+    request: &http::Request<Body>,
+) -> Option<TokenEnd> {
+    let peer =
+        request.extensions().get::<Peer>().filter(|peer| matches!(peer, Peer::Remote { .. }))?;
+    let header = request.headers().get(http::header::AUTHORIZATION)?;
+    Some(TokenEnd::new(
+        membership.state.subscribe(),
+        Arc::clone(&api.clock),
+        peer.clone(),
+        header.clone(),
+    ))
 }
 
 /// Authorizes one request. Returns no caller if the method needs none.

@@ -80,7 +80,7 @@ impl Server {
             .add_service(images)
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))
             .add_service(WatchServer::new(status::WatchService(Arc::clone(&api))))
-            .add_service(LogsServer::new(logs::LogService(Arc::clone(&api))))
+            .add_service(LogsServer::new(logs::LogService(Arc::clone(&api), Arc::default())))
             .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
             .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))
             .add_service(CertsServer::new(certificates::CertService(Arc::clone(&api))))

@@ -39,7 +39,10 @@ impl resources_server::Resources for ResourceService {
         let mut volumes = summary::volume_details(&membership.state.newest());
         volumes.retain(|(_, volume)| visible.includes(&volume.summary.deployment));
         let complete = |(record, mut volume): (Arc<VolumeRecord>, VolumeDetails)| {
-            volume.users.retain(|user| visible.includes(&user.deployment));
+            // The owner of a volume sees who uses it. An external one has no owner among the deployments.
+            volume
+                .users
+                .retain(|user| !record.volume.external || visible.includes(&user.deployment));
             match inventories
                 .get(&record.volume.node)
                 .map(|inventory| inventory.volumes.get(&record.volume.name))

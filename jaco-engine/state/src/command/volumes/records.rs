@@ -19,7 +19,7 @@ use super::data_loss;
 use crate::{
     command::{ApplyDeployment, Outcome, delete, placing, rejection::Rejection, volumes},
     state::{
-        State, Transaction, VolumeRecord, key_in_revision, payload,
+        State, Transaction, VolumeRecord, key_in_revision, list_claims, payload,
         row::{Row, digest, required},
     },
 };
@@ -73,15 +73,18 @@ impl ApplyDeployment {
     /// Returns the digest of the facts on which the choice of its storage relies.
     pub fn storage_basis(&self, state: &State) -> Digest {
         let chosen = self.services.values().flat_map(|(schedule, _)| &schedule.volumes);
-        state.storage_basis(&self.deployment, &chosen.collect())
+        let claims = list_claims(&self.networks, &self.routes);
+        state.storage_basis(&self.deployment, &chosen.collect(), &claims)
     }
 }
 
 impl ApplyWithVolumes {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         if self.apply.storage_basis(tx.view()) != self.basis {
-            let message =
-                format!("another change has affected the volumes of {}", self.apply.deployment);
+            let message = format!(
+                "another change has affected the volumes, networks or domains of {}",
+                self.apply.deployment
+            );
             return Err(Rejection::conflict(message).with(STORAGE_CHANGED, true));
         }
         for record in &self.volumes {

@@ -52,11 +52,14 @@ impl<'a> Steps<'_, 'a> {
                 self.unplaced = Some(format!("volume {volume} is being removed"));
                 continue;
             }
-            if let Some(refusal) = pass.blocks.refuse(pass.state, service, node.id) {
+            let crowded = pass.refuse_crowded(service, node.id, 0);
+            if let Some(refusal) =
+                crowded.or_else(|| pass.blocks.refuse(pass.state, service, node.id))
+            {
                 *refused.entry(refusal).or_default() += 1;
             } else {
                 pass.blocks.reserve(pass.state, service, node.id);
-                pass.note_placed(service.planned, node.id);
+                pass.note_placed(service, node.id);
                 self.actions.push(Action::Create {
                     service: service.name.clone(),
                     node: node.id,

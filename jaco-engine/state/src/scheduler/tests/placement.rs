@@ -261,3 +261,37 @@ fn a_job_runs_on_until_a_node_has_room_for_its_next_version() {
     let running = world.state().replicas().filter(|r| r.is_running()).count();
     assert_eq!(running, 2, "{}", world.transcript());
 }
+
+#[test]
+fn a_node_at_its_limit_takes_only_small_deployments_and_replacements() {
+    let mut world = World::new(&["a", "b"]);
+    let set_limit = |world: &mut World, limit: &str| {
+        let (key, value) = ("node_replica_limit".to_owned(), limit.to_owned());
+        world.command(crate::command::Command::SetSetting(crate::command::SetSetting {
+            key,
+            value,
+        }));
+    };
+    set_limit(&mut world, "20");
+    world.deploy("many", &[("web", service(10_000), "web:1")]);
+    world.settle(&[]);
+    assert_eq!(spread(&world, &["a", "b"]), [20, 20]);
+    let reason = &world.state().deployment(&name("many")).unwrap().unplaced["web"];
+    assert!(reason.contains("node_replica_limit 20"), "{reason}");
+
+    for image in ["web:1", "web:2"] {
+        world.deploy("shop", &[("agent", global(), "agent:1"), ("web", service(2), image)]);
+        world.settle(&[]);
+        assert_eq!(spread(&world, &["a", "b"]), [22, 22]);
+        assert!(
+            world.state().replicas_of(&name("shop")).all(|r| world.state().is_current(r)),
+            "{image}"
+        );
+    }
+    world.deploy("shop", &[("agent", global(), "agent:1"), ("web", service(100), "web:3")]);
+    world.settle(&[]);
+    assert_eq!(spread(&world, &["a", "b"]), [22, 22], "an update is no way around the limit");
+    set_limit(&mut world, "30");
+    world.settle(&[]);
+    assert!(spread(&world, &["a", "b"]).iter().all(|count| (30..=33).contains(count)));
+}

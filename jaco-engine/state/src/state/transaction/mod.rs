@@ -21,8 +21,8 @@ use std::{
 };
 
 use jaco_model::model::{
-    Actor, BackupSettings, BlockCount, Deployment, DeploymentName, Digest, FileId, JoinToken,
-    NamedFile, Node, NodeId, OperatorToken, Sealed, Settings, Timestamp,
+    AccessSettings, Actor, BackupSettings, BlockCount, Deployment, DeploymentName, Digest, FileId,
+    JoinToken, NamedFile, Node, NodeId, OperatorToken, ResourceName, Sealed, Settings, Timestamp,
 };
 
 use super::{ClosedListeners, Cluster, RetiredToken, State, Table};
@@ -128,6 +128,19 @@ impl<'a> Transaction<'a> {
     /// Replaces the settings for backups.
     pub(crate) fn put_backup_settings(&mut self, settings: BackupSettings) {
         self.state.backup_settings = Arc::new(settings);
+    }
+
+    /// Replaces the settings for access to resources.
+    pub(crate) fn put_access_settings(&mut self, settings: AccessSettings) {
+        self.state.access_settings = Arc::new(settings);
+    }
+
+    /// Replaces the recorded owners of resources.
+    pub(crate) fn put_owners(&mut self, owners: BTreeMap<ResourceName, DeploymentName>) {
+        self.state.owners = Table::default();
+        for (resource, owner) in owners {
+            self.state.owners.put(resource.to_string(), Arc::new(owner));
+        }
     }
 
     /// Adds or replaces a secret or config.

@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
     DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, NodeId, NodeName, PlannedService,
-    Replica, Revision, ServiceName, Timestamp, Volume, VolumeKind, VolumeName, directory_of_key,
-    volume_location,
+    Replica, ResourceName, Revision, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
+    directory_of_key, volume_location,
 };
 
 use super::State;
@@ -262,11 +262,12 @@ impl State {
     }
 
     /// Returns a digest of the facts on which the choice of a deployment's storage relies: the storage that it has, and
-    /// the other deployments that use the `chosen` volumes.
+    /// the other deployments that use the `chosen` volumes. It also covers the owners of the `claims`.
     pub(crate) fn storage_basis(
         &self,
         deployment: &DeploymentName,
         chosen: &BTreeSet<&String>,
+        claims: &BTreeSet<ResourceName>,
     ) -> Digest {
         let mut facts = BTreeSet::new();
         for (user, _, service) in self.services_in_force() {
@@ -274,6 +275,10 @@ impl State {
             let relevant = volumes.filter(|name| user == deployment || chosen.contains(name));
             facts.extend(relevant.map(|name| format!("{user} {name}\n")));
         }
+        let claimed = self.resource_users().into_iter();
+        let foreign =
+            claimed.filter(|(name, users)| claims.contains(name) && users.owner != deployment);
+        facts.extend(foreign.map(|(name, users)| format!("{} {name}\n", users.owner)));
         Digest::of(facts.into_iter().collect::<String>().as_bytes())
     }
 }

@@ -49,6 +49,7 @@ pub(crate) mod sidecars;
 pub(crate) mod singleton;
 pub(crate) mod spread;
 pub(crate) mod tags;
+pub(crate) mod teams;
 pub(crate) mod updates;
 pub(crate) mod upgrades;
 pub(crate) mod volumes;

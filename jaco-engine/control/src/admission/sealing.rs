@@ -1,13 +1,18 @@
-//! Encrypts the passwords of routes before they are stored, and decrypts them to compare manifests.
+//! Encrypts the secrets of a revision outside its container documents: the passwords and header values of routes, and the
+//! options of drivers. Decrypts them to compare manifests.
 
 use std::collections::BTreeMap;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{ManifestDocument, Password, RouteSpec, Sealed},
+    model::{
+        Feature, ManifestDocument, NetworkName, NetworkSpec, Password, RouteSpec, Sealed,
+        VolumeName, VolumeSpec,
+    },
 };
 
 use crate::{
+    command::ApplyDeployment,
     seal::{self, Keyring, SealError},
     state::State,
 };
@@ -50,7 +55,7 @@ pub(super) fn seal_routes(
 ///
 /// # Errors
 /// [`SealError`], also if the plaintext is not UTF-8.
-pub(crate) fn open_password(keyring: &Keyring, sealed: &Sealed) -> Result<Password, SealError> {
+fn open_password(keyring: &Keyring, sealed: &Sealed) -> Result<Password, SealError> {
     let plain = keyring.open(seal::ROUTE_PASSWORD, sealed)?;
     let text = std::str::from_utf8(&plain)
         .map_err(|_| SealError::DoesNotOpen { context: seal::ROUTE_PASSWORD.to_owned() })?;
@@ -76,6 +81,58 @@ pub(super) fn open_routes(
         })
     };
     routes.iter().map(open).collect()
+}
+
+/// Lists the values that are stored in sealed form inside readable specifications.
+pub(super) fn list_options<'a, P>(
+    volumes: &'a mut BTreeMap<VolumeName, VolumeSpec>,
+    networks: &'a mut BTreeMap<NetworkName, NetworkSpec>,
+    routes: &'a mut [RouteSpec<P>],
+) -> impl Iterator<Item = &'a mut String> {
+    let volumes = volumes.values_mut().flat_map(|spec| spec.driver_opts.values_mut());
+    let networks = networks.values_mut().flat_map(|spec| spec.driver_opts.values_mut());
+    volumes
+        .chain(networks)
+        .chain(routes.iter_mut().flat_map(|route| route.options.headers.values_mut()))
+}
+
+/// Seals the options of a command if all members can open them. A value of the active revision keeps its ciphertext, so that
+/// the state can tell that nothing changed.
+pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDeployment) {
+    if !state.supports(Feature::SealedOptions) {
+        return;
+    }
+    let mut sealed = BTreeMap::new();
+    if let Some(active) = state.revision_in_force(&command.deployment) {
+        let (mut volumes, mut networks, mut routes) =
+            (active.volumes.clone(), active.networks.clone(), active.routes.clone());
+        for stored in list_options(&mut volumes, &mut networks, &mut routes) {
+            let plain = keyring.open_text(stored).ok().filter(|plain| plain != stored);
+            sealed.extend(plain.map(|plain| (plain, stored.clone())));
+        }
+    }
+    for value in list_options(&mut command.volumes, &mut command.networks, &mut command.routes) {
+        *value = sealed.entry(value.clone()).or_insert_with(|| keyring.seal_text(value)).clone();
+    }
+}
+
+/// Replaces stored options by the values of the manifest.
+///
+/// # Errors
+/// `internal` if this node's keys cannot decrypt a value.
+pub(crate) fn open_values<'a>(
+    keyring: &Keyring,
+    values: impl Iterator<Item = &'a mut String>,
+) -> Result<(), ApiError> {
+    for value in values {
+        *value = keyring.open_text(value).map_err(|error| {
+            ApiError::new(
+                ErrorCode::Internal,
+                format!("an option or a header cannot be opened: {error}"),
+            )
+        })?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,0 +1,165 @@
+//! Leads every command of a caller through the gate. The match names all commands, so that a new one does not compile before
+//! somebody has decided whether it puts content into effect.
+
+use std::collections::BTreeSet;
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{DeploymentName, DeploymentPhase, Principal, ServiceName},
+};
+
+use super::{Effect, Owner, Owners, Proposal, Use, refusal, resources::Resource, review};
+use crate::{
+    admission::{
+        StorageFacts, covers, document_of, permit_change, token, volumes::without_own_paths,
+    },
+    command::{AdoptVolumes, Command, ScaleDeployment, SetFile},
+    seal::Keyring,
+    state::State,
+};
+
+/// Checks a command that admission has built, just before it is submitted.
+///
+/// # Errors
+/// As [`review`]; `conflict` for a secret whose limit excludes a deployment that runs with it.
+pub(crate) fn permit_command(
+    state: &State,
+    who: &Principal,
+    keyring: &Keyring,
+    command: &Command,
+) -> Result<(), ApiError> {
+    let stored = |deployment, number, effect| {
+        review_stored(state, who, keyring, (deployment, number), effect)
+    };
+    match command {
+        Command::RollbackDeployment(rollback) => {
+            stored(&rollback.deployment, rollback.to, Effect::Activate)
+        }
+        Command::HoldDeployment(change) => {
+            let is_stopped = state
+                .deployment(&change.deployment)
+                .is_some_and(|d| d.phase == DeploymentPhase::Stopped);
+            match is_stopped && !change.stopped {
+                true => stored(&change.deployment, None, Effect::Activate),
+                false => Ok(()),
+            }
+        }
+        Command::ScaleDeployment(scale) => {
+            stored(&scale.deployment, None, Effect::Grow(&list_growing(state, scale)))
+        }
+        Command::RestartDeployment(restart) => stored(&restart.deployment, None, Effect::Renew),
+        Command::SetFile(file) => refuse_excluded_users(state, file),
+        Command::AdoptVolumes(adoption) => permit_adoption(state, who, adoption),
+        Command::IssueToken(issue) => token::permit_ending(state, who, &issue.token.identity),
+        Command::RevokeToken(revoke) => token::permit_ending(state, who, &revoke.identity),
+        // An apply passes the gate when its storage is chosen, with what the nodes have reported.
+        Command::ApplyDeployment(_) | Command::ApplyWithVolumes(_) => Ok(()),
+        Command::InitCluster(_)
+        | Command::UpdateNode(_)
+        | Command::IssueJoinToken(_)
+        | Command::AdmitNode(_)
+        | Command::SetAvailability(_)
+        | Command::LabelNode(_)
+        | Command::RemoveNode(_)
+        | Command::RotateKey(_)
+        | Command::ReserveKey(_)
+        | Command::SetSetting(_)
+        | Command::DeleteFile(_)
+        | Command::DeleteDeployment(_)
+        | Command::Reconcile(_)
+        | Command::Report(_)
+        | Command::RecordAudit(_)
+        | Command::ReleaseSubnets(_)
+        | Command::Tick(_)
+        | Command::AdvanceIssuance(_)
+        | Command::PublishChallenge(_)
+        | Command::WithdrawChallenge(_)
+        | Command::KeepAccount(_)
+        | Command::ImportCertificate(_)
+        | Command::DeleteCertificate(_)
+        | Command::HurryIssuance(_)
+        | Command::NoteVolumes(_)
+        | Command::RecordVolumes(_)
+        | Command::ForgetVolume(_) => Ok(()),
+    }
+}
+
+/// Reviews a stored revision, by default the active one. The state machine refuses a revision that does not exist.
+fn review_stored(
+    state: &State,
+    who: &Principal,
+    keyring: &Keyring,
+    (deployment, number): (&DeploymentName, Option<u64>),
+    effect: Effect<'_>,
+) -> Result<(), ApiError> {
+    let in_force = state.revision_in_force(deployment);
+    let Some(revision) = number.map_or(in_force, |number| state.revision(deployment, number))
+    else {
+        return Ok(());
+    };
+    let document = without_own_paths(state, document_of(state, keyring, deployment, revision)?);
+    let active =
+        in_force.and_then(|revision| document_of(state, keyring, deployment, revision).ok());
+    let external_networks = &BTreeSet::new();
+    let proposal =
+        Proposal { document: &document, active: active.as_ref(), effect, external_networks };
+    review(state, who, &StorageFacts::default(), proposal).map(drop)
+}
+
+/// Lists the services that get more replicas, with their sidecars.
+fn list_growing(state: &State, scale: &ScaleDeployment) -> BTreeSet<ServiceName> {
+    let deployment = &scale.deployment;
+    let growing = scale.replicas.iter().filter(|(name, count)| {
+        state.service(deployment, name).is_some_and(|planned| planned.schedule.replicas < **count)
+    });
+    let with_sidecars = |name: &ServiceName| {
+        state.sidecar_services(deployment, name).into_iter().chain([name.clone()])
+    };
+    growing.flat_map(|(name, _)| with_sidecars(name)).collect()
+}
+
+/// Refuses a value or a limit of a secret that a deployment would get although the limit excludes it.
+fn refuse_excluded_users(state: &State, file: &SetFile) -> Result<(), ApiError> {
+    let users = state.live_revisions().filter(|(name, revision)| {
+        let runs = state.deployment(name).is_some_and(|d| d.phase == DeploymentPhase::Running);
+        runs && revision.services.values().any(|planned| planned.schedule.files.contains(&file.id))
+    });
+    let mut excluded =
+        users.map(|(name, _)| name).filter(|name| !covers(&file.deployments, name.as_str()));
+    let Some(user) = excluded.next() else { return Ok(()) };
+    let (kind, name) = (file.id.kind, &file.id.name);
+    let message = format!(
+        "{user} uses {kind} {name}, and the limit {} excludes it",
+        file.deployments.join(",")
+    );
+    let hint = format!(
+        "add it to `--deployments`, or first apply it without the {kind} or run `jaco stop {user}`"
+    );
+    Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint))
+}
+
+/// Checks that the data which a deployment adopts on a node is neither another deployment's nor the host's.
+fn permit_adoption(
+    state: &State,
+    who: &Principal,
+    adoption: &AdoptVolumes,
+) -> Result<(), ApiError> {
+    let facts = StorageFacts::default();
+    let owners = Owners::new(state, &facts);
+    for record in &adoption.volumes {
+        let (name, deployment) = (&record.volume.name, &record.volume.deployment);
+        if let Some(present) = state.volume_record(name, record.volume.node) {
+            permit_change(who, &present.volume.deployment)?;
+            continue;
+        }
+        let resource = Resource::Volume { name: name.clone(), writes: true };
+        let is_hosts = record.adopted
+            && !name.starts_with(&format!("jaco_{deployment}_"))
+            && !owners.is_shared(&resource);
+        let found = Use { resource, owner: Owner::Host, services: BTreeSet::new() };
+        if is_hosts && !found.is_permitted(who, deployment) {
+            return Err(refusal::explain(state, who, deployment, &[&found]));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,80 @@
+//! Tests the rules of the gate that need no running node. `jaco-engine/tests/nodes/teams` has the table of all rules.
+
+use jaco_api::{error::ErrorCode, manifest::Source};
+
+use super::*;
+use crate::{
+    admission::{
+        Admitted, apply,
+        tests::{deployer, world},
+    },
+    seal::Keyring,
+    testing::world::World,
+};
+
+fn limited() -> Principal {
+    Principal { deployments: vec!["b-*".to_owned()], allow_privileged: false, ..deployer() }
+}
+
+fn admit(world: &World, who: &Principal, jaco: &str, compose: &str) -> Result<Admitted, ApiError> {
+    let source = |text: &str| Source { name: String::new(), text: text.to_owned() };
+    apply(world.state(), who, &Keyring::ephemeral(), &source(jaco), &source(compose))
+}
+
+fn try_service(world: &World, keys: &str, rest: &str) -> Option<ErrorCode> {
+    let compose = format!("services: {{web: {{{keys}}}}}\n{rest}");
+    admit(world, &limited(), "deployment: b-app", &compose).err().map(|error| error.code)
+}
+
+#[test]
+fn every_spelling_of_an_image_has_the_same_owner() {
+    let world = world(&["a"]);
+    let digest = "0".repeat(64);
+    let try_image = |image: &str| try_service(&world, &format!("image: '{image}'"), "");
+    for image in [
+        "a-app.web",
+        "library/a-app.web:1",
+        "index.docker.io/a-app.web",
+        &format!("a-app.web@sha256:{digest}"),
+    ] {
+        assert_eq!(try_image(image), Some(ErrorCode::PermissionDenied), "{image}");
+    }
+    assert_eq!(try_image(&format!("sha256:{digest}")), Some(ErrorCode::PrivilegeDenied));
+    for image in ["b-api.web:1", "nginx", "cafe:1", "ghcr.io/a-app.web", "team/a-app.web"] {
+        assert_eq!(try_image(image), None, "{image}");
+    }
+    let mounted = "image: nginx, volumes: [{type: image, source: 'a-app.web:1', target: /src}]";
+    assert_eq!(try_service(&world, mounted, ""), Some(ErrorCode::PermissionDenied));
+}
+
+#[test]
+fn a_domain_below_a_wildcard_belongs_to_the_owner_of_the_wildcard() {
+    let mut world = world(&["a"]);
+    let route = |world: &World, who: &Principal, deployment: &str, domain: &str| {
+        let jaco = format!(
+            "deployment: {deployment}\nroutes: [{{domain: '{domain}', service: web, port: 80, tls: off}}]"
+        );
+        admit(world, who, &jaco, "services: {web: {image: nginx}}")
+    };
+    let wildcard = route(&world, &deployer(), "a-app", "*.shop.example").unwrap();
+    world.command(wildcard.into_command());
+    let error = route(&world, &limited(), "b-app", "pay.shop.example").unwrap_err();
+    assert_eq!(error.message, "ci may not use domain pay.shop.example of deployment a-app");
+    assert!(route(&world, &limited(), "b-app", "shop.example").is_ok());
+}
+
+#[test]
+fn the_ports_of_the_cluster_are_protected() {
+    let world = world(&["a"]);
+    let port = world.state().nodes().next().unwrap().facts.raft_addr.port();
+    let publish = |port| try_service(&world, &format!("image: nginx, ports: ['{port}:80']"), "");
+    assert_eq!((publish(port), publish(2222)), (Some(ErrorCode::PrivilegeDenied), None));
+}
+
+#[test]
+fn a_named_volume_waits_for_the_nodes_that_may_have_it() {
+    let world = world(&["a"]);
+    let mount = |volume| try_service(&world, "image: nginx, volumes: ['data:/data']", volume);
+    assert_eq!(mount("volumes: {data: {name: pgdata}}"), Some(ErrorCode::NodeUnreachable));
+    assert_eq!(mount("volumes: {data: {}}"), None);
+}

@@ -1,0 +1,253 @@
+//! Tests that one team's replicas, readers, ports and files leave the cluster usable for another team.
+
+use std::{
+    fs,
+    path::Path,
+    process::{Child, Stdio},
+    time::{Duration, Instant},
+};
+
+use jaco_e2e::{Fleet, Outcome, observe};
+use jaco_harness::{Cli, NodeOptions, Timeout, run, until};
+use serde_json::Value;
+
+use crate::stacks::{QUIET, many, named, pages, shell};
+
+const ON_NODE_2: &str = "      placement: {constraints: [node.hostname == node2]}\n";
+
+/// Returns the CLI of a team that may change the deployments `<team>-*`. It calls the first node.
+fn connect(fleet: &Fleet, init: &Value, team: &str) -> Outcome<Cli> {
+    let limit = format!("{team}-*");
+    let issue = ["token", "issue", "--name", team, "--role", "deployer", "--deployments", &limit];
+    let issued = fleet.cli(0).json(&issue)?;
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let flags =
+        ["--token", &text(&issued["token"]), "--ca-fingerprint", &text(&init["ca_fingerprint"])];
+    Ok(fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags))
+}
+
+/// Processes that end with the scenario.
+struct Readers(Vec<Child>);
+
+impl Drop for Readers {
+    fn drop(&mut self) {
+        for reader in &mut self.0 {
+            let _ = reader.kill().and_then(|()| reader.wait());
+        }
+    }
+}
+
+fn count_open_files(pid: i32) -> usize {
+    fs::read_dir(format!("/proc/{pid}/fd")).map_or(0, Iterator::count)
+}
+
+fn read_peak_mib(pid: i32) -> Outcome<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let kib =
+        status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next());
+    Ok(kib.ok_or("the process has no peak")?.parse::<u64>()? >> 10)
+}
+
+pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
+    fleet: &mut Fleet,
+) -> Outcome {
+    let init = fleet.form()?;
+    let (a, b) = (connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    let route =
+        "deployment: a-app\nroutes: [{domain: a.example, service: app, port: 8080, tls: off}]\n";
+    let shop = fleet.stack(route, &(pages("page", 1, "") + ON_NODE_2))?;
+    a.run(&["apply", &shop.manifest(), "--wait=60s"])?;
+    let talkers = fleet.stack(&named("b-app"), &(many(4, "") + ON_NODE_2))?;
+    b.run(&["apply", &talkers.manifest(), "--wait=60s"])?;
+    let events = a.json(&["events", "a-app"])?;
+    let nodes = fleet.cluster_mut().nodes_mut().iter_mut();
+    let pids: Vec<i32> = nodes.filter_map(|node| Some(node.process()?.pid())).collect();
+
+    // No node has the image, so that the test needs no memory for containers.
+    let flood =
+        fleet.stack(&named("b-many"), &many(10_000, "").replace("busybox:rig", "missing:1"))?;
+    b.run(&["apply", &flood.manifest()])?;
+    let (idle, mut readers) = (count_open_files(pids[1]), Readers(Vec::new()));
+    for _ in 0..100 {
+        readers.0.push(
+            b.command(&["logs", "-f", "b-app"])
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .spawn()?,
+        );
+    }
+    until(Timeout::NORMAL, "more followed containers than one connection carries", || {
+        let more = count_open_files(pids[1]).saturating_sub(idle);
+        if more >= 400 { Ok(()) } else { Err(format!("{more} more open files")) }
+    })?;
+
+    let host = fleet.cluster().rig().host(0);
+    let (mut open_files, mut slowest) = (0, Duration::ZERO);
+    observe(Duration::from_secs(10), || {
+        let began = Instant::now();
+        assert_eq!(host.http_get_of("a.example", "http://127.0.0.1/")?.trim(), "page");
+        assert_eq!(a.run(&["exec", "a-app/app", "--", "echo", "ok"])?.stdout, "ok\n");
+        slowest = slowest.max(began.elapsed());
+        let nodes = a.run(&["node", "list"])?.stdout;
+        assert_eq!(nodes.matches("READY").count(), 3, "{nodes}");
+        open_files = pids.iter().map(|pid| count_open_files(*pid)).fold(open_files, usize::max);
+        Ok(())
+    })?;
+    assert_eq!(a.json(&["events", "a-app"])?, events, "its replica was left alone");
+    let began = Instant::now();
+    shop.edit("compose.yml", "echo page", "echo next")?;
+    a.run(&["apply", &shop.manifest(), "--wait=60s"])?;
+    fleet.record("seconds for the other team's update", began.elapsed().as_secs());
+    fleet.record("slowest request and exec in ms", slowest.as_millis());
+    fleet.record("most open files of a daemon", open_files);
+    let peaks = pids.iter().map(|pid| read_peak_mib(*pid)).collect::<Outcome<Vec<_>>>()?;
+    fleet.record("peak memory of the daemons in MiB", format!("{peaks:?}"));
+
+    let status = b.run(&["status", "b-many"])?.stdout;
+    assert!(status.contains("node_replica_limit 500"), "{}", &status[..status.len().min(2_000)]);
+    assert!(readers.0.iter_mut().all(|reader| matches!(reader.try_wait(), Ok(None))));
+    let began = Instant::now();
+    fleet.cli(0).run(&["token", "revoke", "b"])?;
+    until(Timeout::NORMAL, "the end of the readers", || {
+        readers.0.retain_mut(|reader| matches!(reader.try_wait(), Ok(None)));
+        if readers.0.is_empty() { Ok(()) } else { Err(format!("{} are left", readers.0.len())) }
+    })?;
+    fleet.record("ms from the revocation to the exit of 100 readers", began.elapsed().as_millis());
+    fleet.cli(0).run(&["delete", "b-many", "--wait=120s"])?;
+    Ok(())
+}
+
+pub(crate) fn port_53_is_published_beside_the_dns_responders(fleet: &mut Fleet) -> Outcome {
+    let init = fleet.form()?;
+    let (a, b) = (connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    // One node has a responder before the port opens, and another one gets its first afterwards.
+    let script = "echo blocked.example 192.0.2.53 >/tmp/zone; echo tcp >/tmp/index.html; httpd -p 53 -h /tmp; \
+                  exec busybox dnsd -c /tmp/zone";
+    let ports = format!("    ports: ['53:53/udp', '53:53/tcp']\n    deploy:\n{ON_NODE_2}");
+    let dns = fleet.stack(&named("b-dns"), &shell(script, &ports))?;
+    b.run(&["apply", &dns.manifest(), "--wait=60s"])?;
+    let everywhere = fleet.stack(&named("a-app"), &shell(QUIET, "    deploy: {mode: global}\n"))?;
+    a.run(&["apply", &everywhere.manifest(), "--wait=30s"])?;
+    for round in ["first start", "restart"] {
+        for (n, host) in fleet.cluster().rig().hosts().iter().enumerate() {
+            let (address, replica) =
+                (host.address().to_string(), format!("a-app.app.node{}", n + 1));
+            until(
+                Timeout::NORMAL,
+                &format!("both servers on {address} after the {round}"),
+                || {
+                    let ask = |server: &[&str]| {
+                        let answer = a.try_run(
+                            &[
+                                &["exec", &replica, "--", "busybox", "nslookup", "-type=a"][..],
+                                server,
+                            ]
+                            .concat(),
+                        );
+                        answer.map(|answer| answer.stdout).unwrap_or_default()
+                    };
+                    let answers = [
+                        (ask(&["blocked.example", &address]), "192.0.2.53"),
+                        (ask(&["app"]), "10.242."),
+                        (
+                            host.http_get(&format!("http://{address}:53/")).unwrap_or_default(),
+                            "tcp",
+                        ),
+                    ];
+                    answers
+                        .iter()
+                        .all(|(answer, part)| answer.contains(part))
+                        .then_some(())
+                        .ok_or(format!("{answers:?}"))
+                },
+            )?;
+        }
+        if round != "restart" {
+            fleet
+                .cluster_mut()
+                .nodes_mut()
+                .iter_mut()
+                .try_for_each(|node| node.restart().map(drop))?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn a_full_data_disk_is_reported_and_no_container_can_fill_it(
+    fleet: &mut Fleet,
+) -> Outcome {
+    fleet.cluster_mut().prepare(&NodeOptions::default())?;
+    let disks: Vec<String> =
+        fleet.cluster().nodes().iter().map(|n| n.data_dir().display().to_string()).collect();
+    let outcome = (|| {
+        for disk in &disks {
+            fs::create_dir_all(disk)?;
+            run("mount", &["-t", "tmpfs", "-o", "size=24m,mode=700", "tmpfs", disk])?;
+        }
+        fleet.cluster_mut().start()?;
+        fleet.cluster().form()?;
+        fill_disks(fleet)
+    })();
+    for (node, disk) in fleet.cluster_mut().nodes_mut().iter_mut().zip(&disks) {
+        drop(node.stop());
+        drop(run("umount", &["-l", disk]));
+    }
+    outcome
+}
+
+fn fill(directory: &Path) {
+    assert!(fs::write(directory.join("filler"), vec![1; 32 << 20]).is_err());
+}
+
+fn fill_disks(fleet: &mut Fleet) -> Outcome {
+    let stack = fleet.stack(&named("shop"), &many(3, "    volumes: ['./app.conf:/app.conf']\n"))?;
+    stack.put("app.conf", "conf")?;
+    let leader = fleet.cluster().leader(&[0, 1, 2])?;
+    let (cli, follower) = (fleet.cli(leader), fleet.cluster().node((leader + 1) % 3));
+    cli.run(&["apply", &stack.manifest(), "--wait=60s"])?;
+    let flood = "busybox head -c 30000000 /dev/zero >>/etc/resolv.conf";
+    cli.run(&["exec", "shop.app.1", "--", "sh", "-c", flood])?;
+    assert!(!cli.run(&["node", "list"])?.stdout.contains("full"));
+
+    fill(follower.data_dir());
+    // Its log fails too, once its last page is used up.
+    for count in 0..40 {
+        cli.run(&["cluster", "set", "audit_retention", &(1_000 + count).to_string()])?;
+    }
+    until(Timeout::NORMAL, "the full disk in the list of nodes", || {
+        let nodes = cli.run(&["node", "list"]).map_err(|e| e.to_string())?.stdout;
+        nodes.contains("the disk of its data directory is full").then_some(()).ok_or(nodes)
+    })?;
+    assert!(cli.try_run(&["doctor", "--no-repair"])?.stdout.contains("FAILED node disk"));
+    let count_there = || {
+        Outcome::Ok(fleet.replicas(leader)?.iter().filter(|r| r.node == follower.name()).count())
+    };
+    let before = count_there()?;
+    cli.run(&["scale", "shop/app=6", "--wait=60s"])?;
+    assert_eq!(count_there()?, before);
+    let own = follower.cli().run(&["cluster", "status"])?.stdout;
+    assert!(own.contains("the disk of the data directory is full"), "{own}");
+
+    // Without a second disk that can be written, no command is committed, but one may already be in the leader's log.
+    let full = [follower.data_dir(), fleet.cluster().node((leader + 2) % 3).data_dir()];
+    fill(full[1]);
+    let set = |count: u32| cli.try_run(&["cluster", "set", "audit_retention", &count.to_string()]);
+    let failed = (2_000..2_200)
+        .map(set)
+        .find(|output| !output.as_ref().is_ok_and(|output| output.code == 0));
+    let refusal = failed.ok_or("every write has succeeded")??;
+    assert!(refusal.stderr.contains("outcome: unknown"), "{refusal:?}");
+    let direct = follower.cli().try_run(&["scale", "shop/app=1"])?;
+    assert!(
+        direct.error_code() == Some("disk_full") && !direct.stderr.contains("outcome"),
+        "{direct:?}"
+    );
+
+    full.iter().try_for_each(|disk| fs::remove_file(disk.join("filler")))?;
+    until(Timeout::NORMAL, "nodes that take replicas again", || {
+        let nodes = cli.run(&["node", "list"]).map_err(|e| e.to_string())?.stdout;
+        (!nodes.contains("full")).then_some(()).ok_or(nodes)
+    })?;
+    cli.run(&["scale", "shop/app=3", "--wait=60s"])?;
+    Ok(())
+}
