@@ -210,7 +210,7 @@ codes! {
     RegistryUnreachable = "registry_unreachable", Unavailable, "check the name of the registry; --skip-check stores the credentials without verifying them";
     /// The cluster has no credentials for this registry.
     RegistryLoginNotFound = "registry_login_not_found", NotFound, "run `jaco registry list` to list the stored credentials";
-    /// The node does not have enough free disk space for an image.
+    /// The node does not have enough free disk space for an image, or for the Raft log in its data directory.
     DiskFull = "disk_full", ResourceExhausted, "remove unneeded images with `jaco image prune`, or free space on the disk of the node's container engine";
     // New codes go here, so that the others keep their order.
 }

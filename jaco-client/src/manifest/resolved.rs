@@ -12,8 +12,11 @@ use jaco_api::{
 use super::{LocalResolution, Manifest};
 use crate::{
     Applied, Apply, Client, Committed, Error, Goal, Wait, committed::WAIT_TIMEOUT,
-    deploy::ApplyContext,
+    deploy::ApplyContext, retry::is_transient,
 };
+
+/// Number of attempts to send the files of a manifest.
+const MAX_UPLOAD_ATTEMPTS: u32 = 3;
 
 /// A manifest that has passed the checks of this machine, with everything that a cluster needs to run it.
 #[derive(Clone)]
@@ -92,16 +95,26 @@ impl ResolvedManifest {
                 (d.line, d.column, d.length) = (0, 0, 0);
             }
         };
-        let attempt = || async {
-            if !request.dry_run {
-                send_contents(contents.clone(), client).await?;
-            }
-            client.send_apply(request.clone(), context.clone()).await
-        };
-        let result = match attempt().await {
+        let mut attempts = 1;
+        let result = loop {
+            let sent = if request.dry_run {
+                Ok(())
+            } else {
+                send_contents(contents.clone(), client).await
+            };
+            let is_cut_off =
+                matches!(&sent, Err(error @ Error::Transport { .. }) if is_transient(error));
+            let result = match sent {
+                Ok(()) => client.send_apply(request.clone(), context.clone()).await,
+                Err(error) => Err(error),
+            };
             // A node that has restarted, or another one, does not know that this caller has sent the files.
-            Err(Error::Api(error)) if error.code == ErrorCode::ContentMissing => attempt().await,
-            result => result,
+            let is_missing =
+                result.as_ref().is_err_and(|e| e.code() == Some(ErrorCode::ContentMissing));
+            if !(is_cut_off || is_missing) || attempts == MAX_UPLOAD_ATTEMPTS {
+                break result;
+            }
+            attempts += 1;
         };
         match result {
             Ok(mut applied) => {

@@ -114,3 +114,41 @@ async fn plaintext_and_unknown_authorities_are_refused() {
     assert!(matches!(other, Err(Error::CaMismatch { .. })), "{other:?}");
     remote.node.shutdown().await.unwrap();
 }
+
+#[tokio::test]
+async fn an_apply_continues_when_its_connection_breaks_during_an_upload() {
+    use tokio::{
+        io::AsyncReadExt as _,
+        net::{TcpListener, TcpStream},
+    };
+
+    let remote = RemoteTestNode::start().await;
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, server) = (proxy.local_addr().unwrap(), remote.initialized.api_addr.clone());
+    let forwarding = tokio::spawn(async move {
+        for limit in [1 << 20, u64::MAX] {
+            let (mut client, _) = proxy.accept().await.unwrap();
+            let mut node = TcpStream::connect(&server).await.unwrap();
+            let ((requests, mut to_client), (mut responses, mut to_node)) =
+                (client.split(), node.split());
+            let mut requests = requests.take(limit);
+            tokio::select! {
+                _ = tokio::io::copy(&mut requests, &mut to_node) => {}
+                _ = tokio::io::copy(&mut responses, &mut to_client) => {}
+            }
+        }
+    });
+    let project = tempfile::tempdir().unwrap();
+    let compose = "name: shop\nservices: {web: {image: 'web:1', volumes: ['./data.bin:/data:ro']}}";
+    std::fs::write(project.path().join("compose.yaml"), compose).unwrap();
+    std::fs::write(project.path().join("data.bin"), vec![7; 4 << 20]).unwrap();
+    let trust = Trust::Fingerprint(remote.initialized.ca_fingerprint.clone());
+    let builder =
+        Client::builder().server(address.to_string()).token(remote.initialized.token.clone());
+    let client = builder.trust(trust).connect().await.unwrap();
+    let applied =
+        client.deploy(&jaco_client::Manifest::read(project.path()).unwrap()).await.unwrap();
+    assert_eq!(applied.revision, 1);
+    forwarding.abort();
+    remote.node.shutdown().await.unwrap();
+}

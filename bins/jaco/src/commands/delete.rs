@@ -69,6 +69,16 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
         });
     }
     report_remaining_volumes(&volumes, out);
+    let created =
+        volumes.iter().filter(|volume| args.volumes && volume.origin == VolumeOrigin::Created);
+    for volume in created.filter(|volume| !deleted.volumes.contains(&volume.summary.name)) {
+        if let Some(user) = volume.users.iter().find(|user| user.deployment != args.deployment) {
+            out.warn(&format!(
+                "{} is kept with its data, and now belongs to {}, which uses it",
+                volume.id, user.deployment
+            ));
+        }
+    }
     match args.wait.limit() {
         None => Ok(()),
         Some(limit) => {

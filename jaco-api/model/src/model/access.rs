@@ -119,7 +119,7 @@ impl Default for AccessSettings {
             shared_resources: BTreeSet::new(),
             protected_ports: vec![22..=22],
             protects_cluster_ports: true,
-            node_replica_limit: 250,
+            node_replica_limit: 500,
         }
     }
 }

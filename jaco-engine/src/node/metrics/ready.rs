@@ -105,6 +105,16 @@ mod tests {
     }
 
     #[test]
+    fn a_full_disk_is_named_and_needs_no_restart() {
+        let source = std::io::ErrorKind::StorageFull.into();
+        let full = crate::raft::storage::StorageError::DiskFull { path: "raft/log".into(), source };
+        let result =
+            check_with(|_, raft, _, _| raft.fault = Some(RaftError::Storage(full.into()).into()));
+        let expected = "the disk of the data directory is full: no space is left to write raft/log";
+        assert_eq!(result.unwrap_err().to_string(), expected);
+    }
+
+    #[test]
     fn whatever_is_in_the_way_is_said() {
         let message = |result: Result<(), String>| result.unwrap_err();
         let fault = |raft: &mut RaftStatus| raft.fault = Some(RaftError::AlreadyInitialized.into());

@@ -138,6 +138,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     tags::a_tag_that_moves_during_a_rollout_changes_no_replica,
     teams::ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else,
     teams::port_53_is_published_beside_the_dns_responders,
+    teams::commands_show_nothing_of_other_teams_and_no_control_characters,
     teams::a_full_data_disk_is_reported_and_no_container_can_fill_it,
     cron::a_scheduled_run_starts_once_though_the_leader_dies_within_its_second,
     updates::a_stop_first_update_keeps_its_floor,

@@ -2,8 +2,9 @@
 
 use std::{
     fs,
+    net::UdpSocket,
     path::Path,
-    process::{Child, Stdio},
+    process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
@@ -11,6 +12,7 @@ use jaco_e2e::{Fleet, Outcome, observe};
 use jaco_harness::{Cli, NodeOptions, Timeout, run, until};
 use serde_json::Value;
 
+use super::peers;
 use crate::stacks::{QUIET, many, named, pages, shell};
 
 const ON_NODE_2: &str = "      placement: {constraints: [node.hostname == node2]}\n";
@@ -19,11 +21,14 @@ const ON_NODE_2: &str = "      placement: {constraints: [node.hostname == node2]
 fn connect(fleet: &Fleet, init: &Value, team: &str) -> Outcome<Cli> {
     let limit = format!("{team}-*");
     let issue = ["token", "issue", "--name", team, "--role", "deployer", "--deployments", &limit];
-    let issued = fleet.cli(0).json(&issue)?;
+    Ok(with_token(fleet, init, &fleet.cli(0).json(&issue)?))
+}
+
+fn with_token(fleet: &Fleet, init: &Value, issued: &Value) -> Cli {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let flags =
         ["--token", &text(&issued["token"]), "--ca-fingerprint", &text(&init["ca_fingerprint"])];
-    Ok(fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags))
+    fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags)
 }
 
 /// Processes that end with the scenario.
@@ -85,7 +90,7 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     let (mut open_files, mut slowest) = (0, Duration::ZERO);
     observe(Duration::from_secs(10), || {
         let began = Instant::now();
-        assert_eq!(host.http_get_of("a.example", "http://127.0.0.1/")?.trim(), "page");
+        assert_eq!(host.http_get_of("a.example", "http://127.0.0.1:80/")?.trim(), "page");
         assert_eq!(a.run(&["exec", "a-app/app", "--", "echo", "ok"])?.stdout, "ok\n");
         slowest = slowest.max(began.elapsed());
         let nodes = a.run(&["node", "list"])?.stdout;
@@ -120,47 +125,33 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
 pub(crate) fn port_53_is_published_beside_the_dns_responders(fleet: &mut Fleet) -> Outcome {
     let init = fleet.form()?;
     let (a, b) = (connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
-    // One node has a responder before the port opens, and another one gets its first afterwards.
-    let script = "echo blocked.example 192.0.2.53 >/tmp/zone; echo tcp >/tmp/index.html; httpd -p 53 -h /tmp; \
-                  exec busybox dnsd -c /tmp/zone";
-    let ports = format!("    ports: ['53:53/udp', '53:53/tcp']\n    deploy:\n{ON_NODE_2}");
-    let dns = fleet.stack(&named("b-dns"), &shell(script, &ports))?;
+    // One node has a responder before the port opens, and the others get their first afterwards.
+    let early = fleet.stack(&named("a-early"), &(many(1, "") + ON_NODE_2))?;
+    a.run(&["apply", &early.manifest(), "--wait=60s"])?;
+    peers::load(fleet)?;
+    let dns = fleet.stack(
+        &named("b-dns"),
+        &(peers::many(1, "    ports: ['53:5353/udp', '53:8080/tcp']\n") + ON_NODE_2),
+    )?;
     b.run(&["apply", &dns.manifest(), "--wait=60s"])?;
     let everywhere = fleet.stack(&named("a-app"), &shell(QUIET, "    deploy: {mode: global}\n"))?;
     a.run(&["apply", &everywhere.manifest(), "--wait=30s"])?;
     for round in ["first start", "restart"] {
         for (n, host) in fleet.cluster().rig().hosts().iter().enumerate() {
-            let (address, replica) =
-                (host.address().to_string(), format!("a-app.app.node{}", n + 1));
-            until(
-                Timeout::NORMAL,
-                &format!("both servers on {address} after the {round}"),
-                || {
-                    let ask = |server: &[&str]| {
-                        let answer = a.try_run(
-                            &[
-                                &["exec", &replica, "--", "busybox", "nslookup", "-type=a"][..],
-                                server,
-                            ]
-                            .concat(),
-                        );
-                        answer.map(|answer| answer.stdout).unwrap_or_default()
-                    };
-                    let answers = [
-                        (ask(&["blocked.example", &address]), "192.0.2.53"),
-                        (ask(&["app"]), "10.242."),
-                        (
-                            host.http_get(&format!("http://{address}:53/")).unwrap_or_default(),
-                            "tcp",
-                        ),
-                    ];
-                    answers
-                        .iter()
-                        .all(|(answer, part)| answer.contains(part))
-                        .then_some(())
-                        .ok_or(format!("{answers:?}"))
-                },
-            )?;
+            let (address, replica) = (host.address(), format!("a-app.app.node{}", n + 1));
+            let ask_all = || -> Outcome {
+                let (socket, mut answer) = (UdpSocket::bind("0.0.0.0:0")?, [0; 128]);
+                socket.set_read_timeout(Some(Duration::from_secs(1)))?;
+                socket.send_to(b"question", (address, 53))?;
+                let length = socket.recv(&mut answer)?;
+                assert!(answer[..length].ends_with(b" question"));
+                host.http_get(&format!("http://{address}:53/"))?;
+                let found =
+                    a.run(&["exec", &replica, "--", "busybox", "nslookup", "-type=a", "app."])?;
+                if found.stdout.contains("Name:\tapp") { Ok(()) } else { Err(found.stdout.into()) }
+            };
+            let what = format!("both servers on {address} after the {round}");
+            until(Timeout::NORMAL, &what, || ask_all().map_err(|error| error.to_string()))?;
         }
         if round != "restart" {
             fleet
@@ -170,6 +161,70 @@ pub(crate) fn port_53_is_published_beside_the_dns_responders(fleet: &mut Fleet) 
                 .try_for_each(|node| node.restart().map(drop))?;
         }
     }
+    Ok(())
+}
+
+pub(crate) fn commands_show_nothing_of_other_teams_and_no_control_characters(
+    fleet: &mut Fleet,
+) -> Outcome {
+    let init = fleet.form()?;
+    let (root, a, b) = (fleet.cli(0), connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    let ours = fleet.stack(
+        &named("a-app"),
+        &(many(1, "    ports: ['18080:80']\n    volumes: ['data:/data']\n")
+            + "volumes: {data: {}}\n"),
+    )?;
+    a.run(&["apply", &ours.manifest(), "--wait=60s"])?;
+    let script = format!("busybox printf 'log\\r\\033[2Kforged\\n'; {QUIET}");
+    let theirs = fleet.stack(&named("b-app"), &shell(&script, ""))?;
+    b.run(&["apply", &theirs.manifest(), "--wait=60s"])?;
+    let mut wrong = Vec::new();
+    let mut check = |cli: &Cli, arguments: &[&str], present: &str, absent: &str| -> Outcome {
+        // Commands that follow or listen do not end by themselves.
+        let command = cli.command(arguments);
+        let mut limited = Command::new("timeout");
+        limited.arg("8").arg(command.get_program()).args(command.get_args());
+        limited.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let output = limited.output()?;
+        let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+        if !text.contains(present) || text.contains(absent) || text.contains(['\r', '\u{1b}']) {
+            wrong.push(format!("{arguments:?}: {:?}", text.chars().take(600).collect::<String>()));
+        }
+        Ok(())
+    };
+    check(&b, &["doctor", "--no-repair"], "b-app/default", "a-app")?;
+    check(&b, &["node", "inspect", "node1"], "https", "18080")?;
+    let viewer = root.json(&["token", "issue", "--name", "eye", "--role", "viewer"])?;
+    check(
+        &with_token(fleet, &init, &viewer),
+        &["port-forward", "a-app/app", "0:80"],
+        "permission_denied",
+        "->",
+    )?;
+
+    let path = "/x\nFORGED";
+    b.run(&["exec", "b-app/app", "--", "busybox", "touch", path])?;
+    let scratch = fleet.scratch()?.display().to_string();
+    b.run(&["cp", &format!("b-app.app.1:{path}"), &format!("{scratch}/out")])?;
+    check(&root, &["audit", "-f"], "FORGED", "\nFORGED")?;
+    check(&root, &["logs", "b-app"], "forged", "\nforged")?;
+    theirs.edit("compose.yml", "    image:", "    user: \"x\\nFORGED\\e[2K\"\n    image:")?;
+    check(&b, &["diff", &theirs.manifest()], "FORGED", "\nFORGED")?;
+    check(&b, &["apply", &theirs.manifest(), "--wait=7s"], "FORGED", "\nFORGED")?;
+
+    let large = fleet
+        .stack(&named("b-large"), &shell(QUIET, "    volumes: ['./large.bin:/large:ro']\n"))?;
+    large.put("large.bin", vec![0; 16_383 << 10])?;
+    check(&b, &["apply", &large.manifest()], "large.bin", "16777216")?;
+    let file = large.directory().join("large.bin").display().to_string();
+    check(&root, &["secret", "set", "large", "--from-file", &file], "524288", "524289")?;
+
+    let data = "volumes: {data: {external: true, name: jaco_a-app_data}}\n";
+    let user =
+        fleet.stack(&named("c-app"), &(many(1, "    volumes: ['data:/data:ro']\n") + data))?;
+    root.run(&["apply", &user.manifest(), "--wait=60s"])?;
+    check(&a, &["delete", "a-app", "--volumes"], "now belongs to c-app", "Volumes are removed")?;
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
 }
 
