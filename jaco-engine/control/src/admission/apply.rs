@@ -193,7 +193,6 @@ impl<'a> RequestedManifest<'a> {
             external_networks: &self.storage.external_networks,
         };
         let grant = gate::review(state, who, facts, proposal)?;
-        shared::refuse_taken_catch_all(state, &document)?;
         shared::refuse_unknown_to_members(state, &document)?;
         choice.review(&document)?;
         warnings.extend(grant.warnings);

@@ -1,4 +1,4 @@
-//! Checks a manifest against other deployments: shared networks and routes for every domain.
+//! Checks a manifest against other deployments: shared networks and routes.
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
@@ -57,20 +57,27 @@ pub(super) fn refuse_unknown_to_members(
     Err(ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT))
 }
 
-/// Refuses a route for every domain if another deployment has one.
+/// Refuses a route that another deployment has. Sharing its domain would not help.
 ///
 /// # Errors
 /// `route_conflict`, with the name of the other deployment.
-pub(super) fn refuse_taken_catch_all(
+pub(super) fn refuse_taken_routes(
     state: &State,
     document: &ManifestDocument,
 ) -> Result<(), ApiError> {
-    let mut all = document.routes.iter().filter(|route| route.domain.is_empty());
-    let taken = all.find_map(|route| {
-        let owner = state.route_owner("", &route.path).filter(|o| **o != document.deployment)?;
+    let taken = document.routes.iter().find_map(|route| {
+        let owner =
+            state.route_owner(&route.domain, &route.path).filter(|o| **o != document.deployment)?;
         Some((route, owner))
     });
     let Some((route, owner)) = taken else { return Ok(()) };
+    if !route.domain.is_empty() {
+        let shown = format!("{}{}", route.domain, route.path);
+        let message = format!("route {shown} belongs to deployment {owner}");
+        return Err(ApiError::new(ErrorCode::RouteConflict, message)
+            .with("route", shown)
+            .with("owner", owner));
+    }
     let message = format!(
         "deployment {owner} already serves every domain on ports 80 and 443, so {} cannot",
         route.service

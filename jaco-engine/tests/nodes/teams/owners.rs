@@ -198,6 +198,7 @@ async fn a_dry_run_reports_the_conflicts_of_an_apply() {
         let dry_run = refusal(teams.root.apply(Apply { dry_run: true, ..apply.clone() }).await);
         assert_eq!((dry_run.code, dry_run), (conflict, refusal(teams.root.apply(apply).await)));
     }
+    assert_eq!(code(teams.b.apply(served("b-app", "off", "/")).await), ErrorCode::RouteConflict);
     teams.end().await;
 }
 

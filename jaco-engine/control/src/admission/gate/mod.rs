@@ -27,7 +27,7 @@ use jaco_api::{
 use owners::{Owner, Owners};
 use resources::{Resource, list_resources};
 
-use super::{StorageFacts, covers};
+use super::{StorageFacts, covers, shared::refuse_taken_routes};
 use crate::state::State;
 
 /// The way in which a command puts content into effect.
@@ -97,7 +97,7 @@ fn list_uses(owners: &Owners<'_>, document: &ManifestDocument) -> Vec<Use> {
 /// Checks everything that a proposal uses against the caller, who may change its deployment.
 ///
 /// # Errors
-/// `permission_denied`, `privilege_denied`, `content_missing`, or `node_unreachable` if a volume may be the host's.
+/// `permission_denied`, `privilege_denied`, `route_conflict`, `content_missing`, or `node_unreachable` if a volume may be the host's.
 pub(super) fn review(
     state: &State,
     who: &Principal,
@@ -105,6 +105,9 @@ pub(super) fn review(
     proposal: Proposal<'_>,
 ) -> Result<Grant, ApiError> {
     let Proposal { document, active, effect, .. } = proposal;
+    if matches!(effect, Effect::Activate) {
+        refuse_taken_routes(state, document)?;
+    }
     let mut uses = list_uses(&Owners::new(state, facts), document);
     if let Effect::Grow(services) = effect {
         uses.retain(|found| !found.services.is_disjoint(services));
