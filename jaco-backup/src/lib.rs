@@ -11,8 +11,7 @@ mod staged;
 #[cfg(feature = "testing")]
 pub use archive::testing;
 pub use archive::{
-    ARCHIVE_KEY_ID, BackupArchive, BackupMeta, BackupPart, BackupWriter, FORMAT, check_archive,
-    write_backup,
+    BackupArchive, BackupMeta, BackupPart, BackupWriter, FORMAT, check_archive, write_backup,
 };
 pub use error::BackupError;
 pub use keys::{DataKeys, InvalidRecoveryKey, RecoveryKey, RecoverySecret, SealedKeys};

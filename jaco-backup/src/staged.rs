@@ -7,7 +7,7 @@
 //! | path below `restore/` | content |
 //! |---|---|
 //! | `backup.tar.gz` | the archive |
-//! | `keys.json` | the data keys and the key of the archive, which only the owner can read |
+//! | `keys.json` | the data keys, which only the owner can read |
 //! | `order.json` | the name of the node and the time of the restoration |
 
 use std::{
@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use zeroize::Zeroizing;
 
 use crate::{
-    archive::{ARCHIVE_KEY_ID, BackupArchive},
+    archive::BackupArchive,
     error::BackupError,
     keys::DataKeys,
     output::{directory_of, flush},
@@ -154,9 +154,9 @@ impl StagedRestore {
     /// As [`BackupArchive::open`].
     pub fn archive(&self) -> Result<BackupArchive<File>, BackupError> {
         let path = self.directory.join(ARCHIVE);
-        let mut archive =
+        let archive =
             BackupArchive::open(File::open(&path).map_err(BackupError::file("open", &path))?)?;
-        archive.unlock(&self.read_keys()?)?;
+        archive.unlock(&self.keys()?)?;
         Ok(archive)
     }
 
@@ -165,12 +165,6 @@ impl StagedRestore {
     /// # Errors
     /// [`BackupError::File`].
     pub fn keys(&self) -> Result<DataKeys, BackupError> {
-        let mut keys = self.read_keys()?;
-        keys.remove(&ARCHIVE_KEY_ID);
-        Ok(keys)
-    }
-
-    fn read_keys(&self) -> Result<DataKeys, BackupError> {
         let read: BTreeMap<u32, Vec<u8>> = self.read(KEYS)?;
         let key = |(id, key): (u32, Vec<u8>)| {
             let key = Zeroizing::new(key);

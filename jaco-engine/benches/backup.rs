@@ -67,8 +67,8 @@ fn read(bencher: divan::Bencher<'_, '_>) {
     source.write(&mut file).expect("memory can be written");
     let secret = RecoverySecret::Key(key);
     bencher.bench(|| {
-        let mut archive = BackupArchive::open(Cursor::new(&file)).expect("a complete backup");
-        archive.open_keys(&secret).and_then(|keys| archive.unlock(&keys)).expect("its own key");
+        let archive = BackupArchive::open(Cursor::new(&file)).expect("a complete backup");
+        archive.open_keys(&secret).expect("its own key");
         snapshot::read(archive.snapshot()).expect("a state")
     });
 }

@@ -1,16 +1,15 @@
-//! Encrypts the parts of an archive of format 2 with a key of its own, which only the recovery keys open.
+//! Encrypts the parts of an archive of format 2. The key follows from the data keys, which only the recovery keys open.
 
 use std::io::{self, Read as _, Write as _};
 
 use aws_lc_rs::{aead, hmac};
 use flate2::{Compression, read::DeflateDecoder, write::DeflateEncoder};
 use jaco_model::model::Digest;
-use zeroize::Zeroizing;
 
 use crate::{error::BackupError, keys::DataKeys};
 
-/// The id under which the key of the archive travels among the data keys, whose ids begin with 1.
-pub const ARCHIVE_KEY_ID: u32 = 0;
+/// Random bytes that give each archive its own key. `snapshot.bin` begins with them.
+pub(super) type Salt = [u8; 32];
 
 /// The key of one archive.
 pub(super) struct ArchiveKey(hmac::Key);
@@ -22,17 +21,11 @@ impl std::fmt::Debug for ArchiveKey {
 }
 
 impl ArchiveKey {
-    /// Creates a random key, and adds it to the data keys.
-    pub(super) fn generate(keys: &mut DataKeys) -> Self {
-        let key = Zeroizing::new(rand::random::<[u8; 32]>());
-        let archive_key = Self(hmac::Key::new(hmac::HMAC_SHA256, &key[..]));
-        keys.insert(ARCHIVE_KEY_ID, key);
-        archive_key
-    }
-
-    pub(super) fn find(keys: &DataKeys) -> Result<Self, BackupError> {
-        let key = keys.get(&ARCHIVE_KEY_ID).ok_or(BackupError::Locked)?;
-        Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, &key[..])))
+    /// Derives the key from all data keys, so that a removed node cannot open an archive that has a newer data key.
+    pub(super) fn derive(salt: &Salt, keys: &DataKeys) -> Self {
+        let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, salt));
+        keys.values().for_each(|key| context.update(&key[..]));
+        Self(hmac::Key::new(hmac::HMAC_SHA256, context.sign().as_ref()))
     }
 
     /// Returns the name of a file of a manifest in the archive. Its digest would confirm a guess of the file.

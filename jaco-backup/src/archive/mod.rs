@@ -17,7 +17,6 @@ pub mod testing;
 pub(crate) mod tests;
 mod write;
 
-pub use cipher::ARCHIVE_KEY_ID;
 pub use frame::{FORMAT, check_archive};
 pub use meta::{BackupMeta, BackupPart};
 pub use read::BackupArchive;

@@ -1,6 +1,9 @@
 //! Reads an archive. Nothing of it is trusted before all of it was checked.
 
-use std::io::{self, Read, Seek};
+use std::{
+    io::{self, Read, Seek},
+    sync::OnceLock,
+};
 
 use flate2::read::GzDecoder;
 use jaco_model::model::{BackupRecipient, Digest};
@@ -30,15 +33,15 @@ pub struct BackupArchive<R> {
     source: R,
     bytes: u64,
     unpacked: Unpacked,
-    encryption: Encryption,
+    /// False for format 1, which encrypts only the secrets inside the state.
+    is_encrypted: bool,
+    decrypted: OnceLock<DecryptedState>,
 }
 
 #[derive(Debug)]
-enum Encryption {
-    /// Format 1 encrypts only the secrets inside the state.
-    None,
-    Locked,
-    Unlocked(Box<ArchiveKey>),
+struct DecryptedState {
+    key: ArchiveKey,
+    snapshot: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -58,14 +61,9 @@ impl<R: Read + Seek> BackupArchive<R> {
         source.rewind()?;
         let bytes = frame::check_archive(&mut source)?;
         source.rewind()?;
-        let is_plain = frame::read_format(&mut source)? == frame::PLAIN_FORMAT;
+        let is_encrypted = frame::read_format(&mut source)? != frame::PLAIN_FORMAT;
         let unpacked = unpack(&mut source, |_, _| Ok::<_, BackupError>(()))?;
-        Ok(Self {
-            source,
-            bytes,
-            unpacked,
-            encryption: if is_plain { Encryption::None } else { Encryption::Locked },
-        })
+        Ok(Self { source, bytes, unpacked, is_encrypted, decrypted: OnceLock::new() })
     }
 
     /// Passes each file of a manifest to `store`: its digest, and its bytes as they are encrypted on the disks of the
@@ -77,10 +75,10 @@ impl<R: Read + Seek> BackupArchive<R> {
         &mut self,
         mut store: impl FnMut(&Digest, &[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        let open = |name: &Digest, part: Vec<u8>| match &self.encryption {
-            Encryption::None => store(name, &part),
-            Encryption::Locked => Err(BackupError::Locked.into()),
-            Encryption::Unlocked(key) => {
+        let open = |name: &Digest, part: Vec<u8>| match self.decrypted.get() {
+            None if self.is_encrypted => Err(BackupError::Locked.into()),
+            None => store(name, &part),
+            Some(DecryptedState { key, .. }) => {
                 let part = key.decrypt(&content_name(name), part)?;
                 let short = || BackupError::Unexpected { found: content_name(name) };
                 let (content, sealed) = part.split_first_chunk().ok_or_else(short)?;
@@ -98,22 +96,21 @@ impl<R> BackupArchive<R> {
         &self.unpacked.meta
     }
 
-    /// Returns whether the state and the files are still encrypted. Backups of 0.1.1 are never locked.
+    /// Returns whether the state and the files are unreadable until [`Self::open_keys`]. Backups of 0.1.1 are never locked.
     #[must_use]
     pub fn is_locked(&self) -> bool {
-        matches!(self.encryption, Encryption::Locked)
+        self.is_encrypted && self.decrypted.get().is_none()
     }
 
-    /// Decrypts the state with the keys from [`Self::open_keys`], and makes the files readable.
-    ///
-    /// # Errors
-    /// [`BackupError::Locked`] or [`BackupError::Unexpected`] for the keys of another backup.
-    pub fn unlock(&mut self, keys: &DataKeys) -> Result<(), BackupError> {
+    /// Decrypts the state, and makes the files readable.
+    pub(crate) fn unlock(&self, keys: &DataKeys) -> Result<(), BackupError> {
         if self.is_locked() {
-            let key = ArchiveKey::find(keys)?;
-            let compressed = key.decrypt(SNAPSHOT, self.unpacked.snapshot.clone())?;
-            self.unpacked.snapshot = decompress(&compressed, MAX_SNAPSHOT_BYTES)?;
-            self.encryption = Encryption::Unlocked(Box::new(key));
+            let short = || BackupError::Unexpected { found: format!("another {SNAPSHOT}") };
+            let (salt, encrypted) = self.unpacked.snapshot.split_first_chunk().ok_or_else(short)?;
+            let key = ArchiveKey::derive(salt, keys);
+            let snapshot =
+                decompress(&key.decrypt(SNAPSHOT, encrypted.to_vec())?, MAX_SNAPSHOT_BYTES)?;
+            self.decrypted.get_or_init(|| DecryptedState { key, snapshot });
         }
         Ok(())
     }
@@ -121,7 +118,7 @@ impl<R> BackupArchive<R> {
     /// Returns the state: an encoded `jaco.v1.Snapshot`, unless the archive [is locked](Self::is_locked).
     #[must_use]
     pub fn snapshot(&self) -> &[u8] {
-        &self.unpacked.snapshot
+        self.decrypted.get().map_or(&self.unpacked.snapshot, |decrypted| &decrypted.snapshot)
     }
 
     /// Returns the length of the archive.
@@ -135,12 +132,14 @@ impl<R> BackupArchive<R> {
         self.unpacked.keys.recipients()
     }
 
-    /// Opens the data keys of the cluster, and the key of the archive under [`ARCHIVE_KEY_ID`](super::ARCHIVE_KEY_ID).
+    /// Opens the data keys of the cluster, and unlocks the archive with them.
     ///
     /// # Errors
-    /// [`BackupError::WrongKey`].
+    /// [`BackupError::WrongKey`], or [`BackupError::Unexpected`] if the keys do not decrypt the state.
     pub fn open_keys(&self, secret: &RecoverySecret) -> Result<DataKeys, BackupError> {
-        self.unpacked.keys.open(secret, &self.unpacked.meta.snapshot.sha256)
+        let keys = self.unpacked.keys.open(secret, &self.unpacked.meta.snapshot.sha256)?;
+        self.unlock(&keys)?;
+        Ok(keys)
     }
 }
 

@@ -85,14 +85,8 @@ fn an_encrypted_backup_shows_nothing_until_its_key_unlocks_it() {
         let mut file = Vec::new();
         let read =
             |digest: &Digest| Ok(contents.iter().find(|(own, _)| own == digest).unwrap().1.clone());
-        write_backup(
-            &mut file,
-            &meta,
-            (data_keys.clone(), &[key.recipient()]),
-            snapshot.clone(),
-            read,
-        )
-        .unwrap();
+        write_backup(&mut file, &meta, &data_keys, &[key.recipient()], snapshot.clone(), read)
+            .unwrap();
         file
     };
     let (file, mut unpacked) = (write(), Vec::new());
@@ -103,11 +97,12 @@ fn an_encrypted_backup_shows_nothing_until_its_key_unlocks_it() {
 
     let (mut archive, secret) = (open(&file).unwrap(), RecoverySecret::Key(key.clone()));
     assert!(matches!(archive.read_contents(|_, _| Ok(())), Err(BackupError::Locked)));
-    assert!(matches!(archive.unlock(&data_keys), Err(BackupError::Locked)));
-    let others = open(&write()).unwrap().open_keys(&secret).unwrap();
-    assert!(matches!(archive.unlock(&others), Err(BackupError::Unexpected { .. })));
+    assert_ne!(archive.snapshot()[32..], open(&write()).unwrap().snapshot()[32..]);
+    let mut before_rotation = data_keys.clone();
+    before_rotation.pop_last();
+    assert!(matches!(archive.unlock(&before_rotation), Err(BackupError::Unexpected { .. })));
 
-    archive.unlock(&archive.open_keys(&secret).unwrap()).unwrap();
+    assert_eq!(archive.open_keys(&secret).unwrap(), data_keys);
     let mut read = Vec::new();
     let store = |digest: &Digest, bytes: &[u8]| {
         read.push((*digest, bytes.to_vec()));

@@ -24,16 +24,22 @@ use crate::{
 /// `read_content` returns each of its files as it is stored on the disks of the cluster.
 ///
 /// # Errors
-/// [`BackupError::NoRecipient`], or [`BackupError::Read`] when a file cannot be read or the target cannot be written.
+/// [`BackupError::NoRecipient`], [`BackupError::Unexpected`] without a data key, or [`BackupError::Read`] when a file cannot be
+/// read or the target cannot be written.
 pub fn write_backup(
     target: impl Write,
     meta: &BackupMeta,
-    (mut keys, recipients): (DataKeys, &[BackupRecipient]),
+    keys: &DataKeys,
+    recipients: &[BackupRecipient],
     snapshot: Vec<u8>,
     mut read_content: impl FnMut(&Digest) -> io::Result<Vec<u8>>,
 ) -> Result<u64, BackupError> {
-    let key = ArchiveKey::generate(&mut keys);
-    let encrypted = key.encrypt(SNAPSHOT, compress(&snapshot)?)?;
+    if keys.is_empty() {
+        return Err(BackupError::Unexpected { found: "a cluster without a data key".to_owned() });
+    }
+    let salt = rand::random();
+    let key = ArchiveKey::derive(&salt, keys);
+    let encrypted = [&salt[..], &key.encrypt(SNAPSHOT, compress(&snapshot)?)?].concat();
     drop(snapshot);
     let names: BTreeMap<Digest, &Digest> =
         meta.contents.iter().map(|content| (key.disguise(content), content)).collect();
@@ -47,7 +53,7 @@ pub fn write_backup(
             .collect(),
         ..meta.clone()
     };
-    let keys = SealedKeys::seal(&keys, recipients, &meta.snapshot.sha256)?;
+    let keys = SealedKeys::seal(keys, recipients, &meta.snapshot.sha256)?;
     let mut writer = BackupWriter::begin_in(FORMAT, target, &meta, &keys, &encrypted)?;
     drop(encrypted);
     for (name, content) in &names {

@@ -88,7 +88,7 @@ impl BackupSource {
         };
         let keys = self.keyring.export().into_iter().map(|key| (key.id, key.key)).collect();
         let read = |content: &Digest| self.contents.read_sealed(content);
-        write_backup(target, &meta, (keys, &self.recipients), snapshot, read)
+        write_backup(target, &meta, &keys, &self.recipients, snapshot, read)
     }
 }
 

@@ -35,13 +35,6 @@ async fn back_up(client: &Client, options: &BackupOptions) -> Result<Backup, Err
     Ok(BackupArchive::open(Cursor::new(file)).unwrap())
 }
 
-/// Decrypts a backup, and returns the number of its data keys.
-fn unlock(backup: &mut Backup, secret: &RecoverySecret) -> usize {
-    let keys = backup.open_keys(secret).unwrap();
-    backup.unlock(&keys).unwrap();
-    keys.keys().filter(|id| **id != jaco_backup::ARCHIVE_KEY_ID).count()
-}
-
 fn state_of(backup: &Backup) -> State {
     snapshot::read(backup.snapshot()).unwrap()
 }
@@ -84,7 +77,7 @@ async fn every_node_takes_a_complete_backup_and_records_it() {
         let writer = hosts[(n + 1) % 3].client();
         writer.set_setting("revision_retention", &(n + 5).to_string()).await.unwrap();
         let mut backup = back_up(&host.client(), &BackupOptions::default()).await.unwrap();
-        let keys = unlock(&mut backup, &RecoverySecret::Key(key.clone()));
+        let keys = backup.open_keys(&RecoverySecret::Key(key.clone())).unwrap();
         let state = state_of(&backup);
         assert_eq!(state.settings().entries()["revision_retention"], (n + 5).to_string());
         let meta = backup.meta().clone();
@@ -97,7 +90,7 @@ async fn every_node_takes_a_complete_backup_and_records_it() {
             Ok::<_, BackupError>(())
         };
         backup.read_contents(count).unwrap();
-        assert_eq!((files, keys), (1, 1));
+        assert_eq!((files, keys.len()), (1, 1));
         indexes.push(state.index().to_string());
     }
     let state = hosts[0].node.membership().unwrap().raft.present().await.unwrap();
@@ -120,10 +113,10 @@ async fn a_node_without_a_majority_gives_what_it_has() {
     assert_eq!(code(refused), ErrorCode::RecoveryKeyMissing);
     let key = RecoveryKey::from_passphrase("correct horse battery").unwrap();
     options.recipients = vec![key.recipient()];
-    let mut backup = back_up(&survivor.client(), &options).await.unwrap();
+    let backup = back_up(&survivor.client(), &options).await.unwrap();
     assert!(backup.meta().stale);
     let passphrase = RecoverySecret::Passphrase("correct horse battery".to_owned().into());
-    assert_eq!(unlock(&mut backup, &passphrase), 1);
+    assert_eq!(backup.open_keys(&passphrase).unwrap().len(), 1);
     assert_eq!(state_of(&backup).settings().entries()["revision_retention"], "7");
 }
 
@@ -150,7 +143,7 @@ async fn a_damaged_file_of_a_manifest_is_fetched_from_another_node() {
     *damaged.last_mut().unwrap() ^= 1;
     fs::write(&path, &damaged).unwrap();
     let mut backup = back_up(&hosts[0].client(), &BackupOptions::default()).await.unwrap();
-    unlock(&mut backup, &RecoverySecret::Key(key));
+    backup.open_keys(&RecoverySecret::Key(key)).unwrap();
     assert_eq!(backup.meta().contents.len(), 1);
     let compare = |_: &Digest, sealed: &[u8]| {
         assert!(sealed != damaged, "nobody could open the file");
@@ -184,8 +177,8 @@ async fn the_data_directory_of_a_stopped_node_gives_a_backup_and_stays_as_it_is(
     let mut file = Vec::new();
     source.write(&mut file).unwrap();
     assert!(files(&data) == before, "the directory has changed");
-    let mut backup = BackupArchive::open(Cursor::new(file)).unwrap();
-    assert_eq!(unlock(&mut backup, &RecoverySecret::Key(key)), 1);
+    let backup = BackupArchive::open(Cursor::new(file)).unwrap();
+    assert_eq!(backup.open_keys(&RecoverySecret::Key(key)).unwrap().len(), 1);
     let node = start(dir.path(), &runtime).await;
     assert!(node.status().await.unwrap().initialized);
     node.shutdown().await.unwrap();

@@ -66,8 +66,8 @@ pub async fn run(args: &RestoreArgs, env: &Environment, out: &mut Output) -> Res
     check_version(&backup.meta().version, build::VERSION)?;
     BackupSummary::of(&backup)?.warnings().iter().for_each(|warning| out.warn(warning));
     match &args.name {
-        Some(name) if !args.check => restore(args, name, backup, env, out).await,
-        _ => check(args, backup, env, out),
+        Some(name) if !args.check => restore(args, name, &backup, env, out).await,
+        _ => check(args, &backup, env, out),
     }
 }
 
@@ -86,14 +86,13 @@ fn check_version(found: &str, own: &str) -> Result<(), BackupError> {
 /// Shows what is in the backup. Fails if a key is given that does not open it.
 fn check(
     args: &RestoreArgs,
-    mut backup: BackupArchive<File>,
+    backup: &BackupArchive<File>,
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
     let secret = given_secret(args, env, out)?;
-    let opened =
-        secret.map(|secret| backup.open_keys(&secret).and_then(|keys| backup.unlock(&keys)));
-    let mut summary = BackupSummary::of(&backup)?;
+    let opened = secret.map(|secret| backup.open_keys(&secret).map(drop));
+    let mut summary = BackupSummary::of(backup)?;
     summary.key_opens = opened.as_ref().map(Result::is_ok);
     out.result(&summary, |out| summary.print(out))?;
     if opened.is_none() && backup.is_locked() {
@@ -114,7 +113,7 @@ struct Restored<'a> {
 async fn restore(
     args: &RestoreArgs,
     name: &NodeName,
-    mut backup: BackupArchive<File>,
+    backup: &BackupArchive<File>,
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
@@ -127,11 +126,10 @@ async fn restore(
     check_directory(&data_dir)?;
     let secret = match given_secret(args, env, out)? {
         Some(secret) => secret,
-        None => ask_for_secret(&backup, out)?,
+        None => ask_for_secret(backup, out)?,
     };
     let keys = backup.open_keys(&secret)?;
-    backup.unlock(&keys)?;
-    let (meta, summary) = (backup.meta(), BackupSummary::of(&backup)?);
+    let (meta, summary) = (backup.meta(), BackupSummary::of(backup)?);
     // The clock of a new host may be wrong. A restoration is never older than its backup.
     let order = RestoreOrder { name: name.clone(), at: out.now().max(meta.taken_at) };
     StagedRestore::create(&data_dir, &args.input, &keys, &order)?;
