@@ -74,8 +74,8 @@ pub fn mask(document: &ManifestDocument) -> ManifestDocument {
     document
 }
 
-/// Does the same as [`mask`], and also replaces the values of headers, labels and annotations. Proxies read passwords from
-/// labels. JACO's own labels stay.
+/// Does the same as [`mask`], and also replaces the values of headers, labels, annotations and the options of network
+/// attachments. Proxies read passwords from labels. JACO's own labels stay.
 #[must_use]
 pub fn mask_for_viewers(document: &ManifestDocument) -> ManifestDocument {
     let mut document = mask(document);
@@ -86,7 +86,12 @@ pub fn mask_for_viewers(document: &ManifestDocument) -> ManifestDocument {
                 MountSource::Volume { labels, .. } => Some(labels),
                 _ => None,
             });
-            mounted.chain([&mut schedule.service_labels, &mut spec.labels, &mut spec.annotations])
+            let joined = spec.networks.iter_mut().map(|attachment| &mut attachment.driver_opts);
+            mounted.chain(joined).chain([
+                &mut schedule.service_labels,
+                &mut spec.labels,
+                &mut spec.annotations,
+            ])
         })
         .chain(document.volumes.values_mut().map(|volume| &mut volume.labels))
         .chain(document.networks.values_mut().map(|network| &mut network.labels));

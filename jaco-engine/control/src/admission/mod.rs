@@ -50,7 +50,6 @@ pub use paths::PathsOfNodes;
 pub(crate) use permit::permit_unlimited;
 pub use permit::{permit_change, permit_role};
 pub use rollback_target::revisions_with_images;
-pub(crate) use sealing::open_values;
 pub use setting::set;
 pub use token::{TokenRequest, issue, revoke};
 pub use visible::{VisibleDeployments, permit_read};

@@ -120,7 +120,7 @@ pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut Apply
 ///
 /// # Errors
 /// `internal` if this node's keys cannot decrypt a value.
-pub(crate) fn open_values<'a>(
+pub(super) fn open_values<'a>(
     keyring: &Keyring,
     values: impl Iterator<Item = &'a mut String>,
 ) -> Result<(), ApiError> {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, io::Read as _};
 
 use jaco_backup::RecoveryKey;
-use jaco_client::{BackupOptions, Manifest};
+use jaco_client::{BackupOptions, Manifest, StatusQuery};
 
 use super::*;
 use crate::certs::self_signed;
@@ -224,6 +224,7 @@ async fn viewers_see_neither_options_nor_headers_nor_labels() {
     };
     let values = [
         "annotation",
+        "attachment-option",
         "deploy-label",
         "label",
         "network-label",
@@ -236,5 +237,21 @@ async fn viewers_see_neither_options_nor_headers_nor_labels() {
     let values: BTreeSet<String> = values.map(str::to_owned).into();
     assert_eq!(read(&viewer, false).await.intersection(&values).collect::<Vec<_>>(), [""; 0]);
     assert!(read(&teams.root, true).await.is_superset(&values));
+    teams.end().await;
+}
+
+#[tokio::test]
+async fn the_status_shows_header_values_to_deployers_and_masks_them_for_viewers() {
+    let teams = Teams::start().await;
+    let route = "domain: a.example, tls: off, headers: {request: {set: {X-Key: of-a}}}";
+    teams.a.apply(routed(manifest("a-app", "", ""), route)).await.unwrap();
+    let viewer = teams.connect(&token("eye", Role::Viewer, "")).await;
+    for (client, expected) in [(&teams.a, "of-a"), (&viewer, "•••")] {
+        let view = client.status(&StatusQuery::default()).await.unwrap();
+        let detail = client.deployment(&name("a-app"), None, false).await.unwrap();
+        for status in [view.deployment(&name("a-app")).unwrap(), &detail.status] {
+            assert_eq!(status.routes[0].options.headers.request.set["x-key"], expected);
+        }
+    }
     teams.end().await;
 }

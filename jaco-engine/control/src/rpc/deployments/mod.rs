@@ -15,7 +15,7 @@ use jaco_api::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, transport::gate::caller};
+use super::{Api, routes::headers::HeaderView, transport::gate::caller};
 use crate::{
     admission,
     command::{Command, Outcome, RollbackDeployment},
@@ -132,8 +132,9 @@ impl deploy_server::Deploy for DeployService {
         if message.show_secrets {
             admission::permit_change(&who, &deployment)?;
         }
-        let status =
+        let mut status =
             summary::deployment(&state, &deployment).ok_or_else(|| missing(&deployment))?;
+        HeaderView::new(&who, &membership.keyring).show_status(&mut status);
         let revision = stored_revision(&state, &deployment, message.revision)?;
         let mut document =
             admission::document_of(&state, &membership.keyring, &deployment, &revision)?;

@@ -1,5 +1,6 @@
 //! `jaco.v1.Routes`.
 
+pub(super) mod headers;
 pub(super) mod serving;
 
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use futures::FutureExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        Hidden, Node, NodeRoutes, Principal, ResourceKind, ResourceName, RouteOptions, StoredRoute,
+        Node, NodeRoutes, Principal, ResourceKind, ResourceName, RouteOptions, StoredRoute,
         StoredRoutes,
     },
     pb::{self, route_report, routes_server},
@@ -23,7 +24,7 @@ use super::{
     },
 };
 use crate::{
-    admission::{VisibleDeployments, open_values, permit_change, permit_read},
+    admission::{VisibleDeployments, permit_read},
     state::State,
     summary,
 };
@@ -66,7 +67,7 @@ impl routes_server::Routes for RouteService {
 }
 
 /// Reduces the routes of a domain to what a caller may know. The owner of the domain sees the routes of other deployments too,
-/// but without their options. Only callers that may change a route see the values of its headers.
+/// but without their options.
 fn restrict(
     state: &State,
     membership: &Membership,
@@ -82,14 +83,12 @@ fn restrict(
             permit_read(who, owner)?;
         }
     }
+    let headers = headers::HeaderView::new(who, &membership.keyring);
     for StoredRoute { deployment, route } in &mut stored.routes {
         if !visible.includes(deployment) {
             route.options = RouteOptions::default();
-        } else if permit_change(who, deployment).is_ok() {
-            open_values(&membership.keyring, route.options.headers.values_mut())?;
-        } else {
-            route.options.headers.values_mut().for_each(|value| *value = Hidden.into());
         }
+        headers.show_route(deployment, route);
     }
     Ok(())
 }

@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 use super::{
     Api,
     deployments::port_reports::wait_for_port_reports,
+    routes::headers::HeaderView,
     transport::{
         gate::caller,
         stream::{Answers, Gone, StreamClient, answers},
@@ -67,7 +68,8 @@ impl watch_server::Watch for WatchService {
         scope.check(&state.newest())?;
         let staleness =
             StalenessCheck { raft: membership.raft.status(), lease: membership.lease.subscribe() };
-        let follower = StatusFollower { state, staleness, scope, follow: message.follow };
+        let headers = HeaderView::new(&who, &membership.keyring);
+        let follower = StatusFollower { state, staleness, scope, headers, follow: message.follow };
         Ok(answers(&self.0, |reader| Box::pin(follower.run(reader))))
     }
 
@@ -153,6 +155,7 @@ impl StalenessCheck {
 struct StatusFollower {
     state: StateWatch,
     staleness: StalenessCheck,
+    headers: HeaderView,
     scope: RowSelection,
     follow: bool,
 }
@@ -162,7 +165,9 @@ impl StatusFollower {
         let mut sent = Arc::<State>::default();
         loop {
             let newest = self.state.newest();
-            for batch in Changes::between(&sent, &newest, &self.scope).batches() {
+            for batch in
+                Changes::between(&sent, &newest, &self.scope).with_headers(&self.headers).batches()
+            {
                 reader.send(batch).await?;
             }
             let stale = self.staleness.is_stale();

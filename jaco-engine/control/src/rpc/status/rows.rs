@@ -5,12 +5,16 @@ use std::{collections::BTreeSet, sync::Arc};
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{CertificateSummary, DeploymentName, Node, Principal, ReplicaId, ServiceName},
+    model::{
+        CertificateSummary, DeploymentName, DeploymentStatus, Node, Principal, ReplicaId,
+        ServiceName,
+    },
     pb,
 };
 
 use crate::{
     admission::{VisibleDeployments, permit_read},
+    rpc::routes::headers::HeaderView,
     state::State,
     summary,
 };
@@ -89,7 +93,7 @@ fn non_empty(text: &str) -> Option<&str> {
 /// New and changed rows, and the names of removed ones.
 #[derive(Debug, Default)]
 pub(crate) struct Changes {
-    deployments: Vec<pb::DeploymentStatus>,
+    deployments: Vec<DeploymentStatus>,
     replicas: Vec<pb::ReplicaStatus>,
     removed_deployments: Vec<String>,
     removed_replicas: Vec<String>,
@@ -108,7 +112,7 @@ impl Changes {
                 None if before.is_some() => {
                     changes.removed_deployments.push(deployment.to_string());
                 }
-                Some(row) if before.as_ref() != Some(&row) => changes.deployments.push(row.into()),
+                Some(row) if before.as_ref() != Some(&row) => changes.deployments.push(row),
                 _ => {}
             }
             changes.compare_replicas(old, new, &deployment, scope);
@@ -158,10 +162,18 @@ impl Changes {
         self.removed_replicas.extend(gone);
     }
 
+    /// Replaces the stored header values of routes with what a caller may see.
+    pub(super) fn with_headers(mut self, view: &HeaderView) -> Self {
+        self.deployments.iter_mut().for_each(|status| view.show_status(status));
+        self
+    }
+
     /// Splits the changes into messages of bounded size; none when nothing differs.
     pub(crate) fn batches(self) -> impl Iterator<Item = pb::StatusBatch> {
         let mut all = Vec::new();
-        chunks(self.deployments, &mut all, |b, rows| b.deployments = rows);
+        chunks(self.deployments, &mut all, |b, rows| {
+            b.deployments = rows.into_iter().map(Into::into).collect()
+        });
         chunks(self.replicas, &mut all, |b, rows| b.replicas = rows);
         chunks(self.removed_deployments, &mut all, |b, rows| b.removed_deployments = rows);
         chunks(self.removed_replicas, &mut all, |b, rows| b.removed_replicas = rows);

@@ -1,0 +1,36 @@
+//! Shows the header values of routes, which may be keys, only to callers that may change the route.
+
+use jaco_api::model::{DeploymentName, DeploymentStatus, Hidden, Principal, RouteSpec};
+
+use crate::{admission::permit_change, seal::Keyring};
+
+/// Replaces stored header values with what one caller may see.
+#[derive(Debug, Clone)]
+pub(in crate::rpc) struct HeaderView {
+    who: Principal,
+    keyring: Keyring,
+}
+
+impl HeaderView {
+    pub(in crate::rpc) fn new(who: &Principal, keyring: &Keyring) -> Self {
+        Self { who: who.clone(), keyring: keyring.clone() }
+    }
+
+    /// Decrypts or masks the values of one route. A value that this node cannot decrypt yet is masked too.
+    pub(in crate::rpc) fn show_route(
+        &self,
+        deployment: &DeploymentName,
+        route: &mut RouteSpec<Hidden>,
+    ) {
+        for value in route.options.headers.values_mut() {
+            let permitted = permit_change(&self.who, deployment).ok();
+            let plain = permitted.and_then(|()| self.keyring.open_text(value).ok());
+            *value = plain.unwrap_or_else(|| Hidden.into());
+        }
+    }
+
+    /// Decrypts or masks the values of all routes of a deployment.
+    pub(in crate::rpc) fn show_status(&self, status: &mut DeploymentStatus) {
+        status.routes.iter_mut().for_each(|route| self.show_route(&status.name, route));
+    }
+}
