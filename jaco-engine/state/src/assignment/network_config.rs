@@ -119,7 +119,7 @@ fn merge_shared_networks(
 /// Returns the specification of a network from the revision in force, or else from the newest revision that has it.
 fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
     let in_force = state.revision_in_force(&id.deployment);
-    let kept = state.revisions(&id.deployment);
+    let kept = state.revisions(&id.deployment).rev();
     in_force.into_iter().chain(kept).find_map(|revision| revision.networks.get(&id.network))
 }
 

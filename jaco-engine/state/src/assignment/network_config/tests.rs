@@ -5,13 +5,18 @@ use std::{
 
 use jaco_model::model::{
     Attachment, ContainerSpec, Digest, FileContent, MeshFacts, MeshKey, MeshKind, NamedFile,
-    NetworkName, NodeCondition, NodeId, NodeNetworkConfig, Observation, ReplicaState,
+    NetworkId, NetworkName, NetworkSpec, NodeCondition, NodeId, NodeNetworkConfig, Observation,
+    ReplicaState,
 };
 
 use super::node_network_config;
 use crate::{
     assignment::Documents,
-    testing::world::{World, name, seen, service},
+    command::Command,
+    testing::{
+        builders::{Scenario, Stack},
+        world::{World, name, seen, service},
+    },
 };
 
 /// Returns the same container document for every digest.
@@ -155,4 +160,18 @@ fn nodes_of_the_former_cluster_get_no_tunnels_and_keep_their_blocks() {
         config.networks.values().map(|network| network.blocks.clone()).collect()
     };
     assert_eq!(blocks(&restored), blocks(&before));
+}
+
+#[test]
+fn a_dropped_network_does_not_regain_the_host_access_of_an_earlier_revision() {
+    let (mut scenario, network) = (Scenario::new(), NetworkName::default_network());
+    let labels = [(NetworkSpec::HOST_ACCESS_LABEL.to_owned(), "true".to_owned())].into();
+    let open = NetworkSpec { labels, ..NetworkSpec::default() };
+    for spec in [Some(open), Some(NetworkSpec::default()), None] {
+        let mut apply = Stack::new("shop").service("web", "web:1", 1).command();
+        apply.networks = spec.map(|spec| (network.clone(), spec)).into_iter().collect();
+        scenario.run(Command::ApplyDeployment(Box::new(apply)));
+    }
+    let id = NetworkId { deployment: name("shop"), network };
+    assert!(!super::describe(&scenario.state, &id).host_access);
 }
