@@ -82,8 +82,8 @@ impl ResolvedManifest {
         self.send(client).await
     }
 
-    /// Sends the files and the documents. The cluster checks them again. Only its further warnings and problems are added. Those of the
-    /// compose file have no position, because the cluster gets another text than that of the file.
+    /// Sends the files and the documents, and adds the warnings and problems that only the cluster finds. They have no position
+    /// in the compose file, because the cluster receives the resolved document.
     async fn send(self, client: &Client) -> Result<Applied, Error> {
         let Self { request, context, mut warnings, contents, .. } = self;
         let is_new = |d: &Diagnostic| {

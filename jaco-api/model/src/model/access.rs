@@ -52,7 +52,7 @@ impl ResourceKind {
 pub struct ResourceName {
     /// Its kind.
     pub kind: ResourceKind,
-    /// Its name among those of its kind.
+    /// Its name, which is unique within its kind.
     pub name: String,
 }
 
@@ -98,7 +98,7 @@ impl FromStr for ResourceName {
     }
 }
 
-/// Settings of the cluster for access to resources. The state contains only those that were changed, because members before
+/// Settings of the cluster for access to resources. The state contains only the changed settings, because members before
 /// 0.1.2 do not know them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -109,7 +109,7 @@ pub struct AccessSettings {
     pub protected_ports: Vec<RangeInclusive<u16>>,
     /// True if the ports of the nodes' APIs, raft and mesh are protected too.
     pub protects_cluster_ports: bool,
-    /// The number of replicas from which on a node takes only those of small deployments.
+    /// The number of replicas at which a node stops accepting replicas of large deployments.
     pub node_replica_limit: u32,
 }
 

@@ -62,7 +62,7 @@ features! {
         VolumeRemoval,
     }
     (0, 1, 2) => {
-        /// The cluster has settings for access to resources, and records the owners of those that deployments share.
+        /// The cluster has settings for access to resources, and records the owners of shared resources.
         AccessRules,
         /// An automatic rollback leaves services that write data at their new version.
         DataPreservingRollbacks,

@@ -57,19 +57,20 @@ impl Teams {
         self.root.set_setting("shared_resources", resources).await.unwrap();
     }
 
-    async fn set_secret(&self, value: &str, deployments: &str) -> Result<Vec<String>, Error> {
-        let file = SetFile {
-            kind: FileKind::Secret,
-            name: "db_password".parse().unwrap(),
-            content: value.into(),
-            deployments: split(deployments),
-        };
-        Ok(self.root.set_file(&file).await?.file.deployments)
-    }
-
     async fn end(self) {
         self.cluster.node.shutdown().await.unwrap();
     }
+}
+
+/// Sets the secret `db_password`, and returns its limit.
+async fn set_secret(client: &Client, value: &str, deployments: &str) -> Result<Vec<String>, Error> {
+    let file = SetFile {
+        kind: FileKind::Secret,
+        name: "db_password".parse().unwrap(),
+        content: value.into(),
+        deployments: split(deployments),
+    };
+    Ok(client.set_file(&file).await?.file.deployments)
 }
 
 fn split(list: &str) -> Vec<String> {

@@ -66,6 +66,14 @@ async fn a_volume_that_was_given_read_only_does_not_become_writable() {
     teams.b.apply(reader()).await.unwrap();
     let writer = manifest("b-app", MOUNT, theirs);
     assert_eq!(code(teams.b.apply(writer).await), ErrorCode::PermissionDenied);
+    let (digest, file) = archive("of B");
+    teams.b.put_content(digest, file).await.unwrap();
+    let label = format!("jaco.io/content-of.jaco_a-app_data={digest}");
+    let filler = format!("volumes: ['data:/data:ro'], deploy: {{labels: ['{label}']}}");
+    assert_eq!(
+        code(teams.b.apply(manifest("b-app", &filler, theirs)).await),
+        ErrorCode::PermissionDenied
+    );
 
     let volumes = teams.a.volume_details(false).await.unwrap();
     let users: Vec<&str> = volumes[0].users.iter().map(|user| user.deployment.as_str()).collect();
@@ -160,6 +168,24 @@ async fn an_imported_certificate_that_nobody_uses_must_be_shared_first() {
     assert!(error.details["hint"].contains("'certificate:*.shop.example'"), "{error:?}");
     teams.share("certificate:*.shop.example").await;
     teams.b.apply(pay()).await.unwrap();
+    teams.end().await;
+}
+
+#[tokio::test]
+async fn automatic_tls_does_not_lead_to_the_certificate_of_another_deployment() {
+    let teams = Teams::start().await;
+    let route = |deployment, route| routed(manifest(deployment, "", ""), route);
+    for domain in ["*.shop.example", "b.example"] {
+        teams.root.import_cert(&self_signed(domain)).await.unwrap();
+    }
+    teams
+        .root
+        .apply(route("a-app", "domain: pay.shop.example, tls: '*.shop.example'"))
+        .await
+        .unwrap();
+    let error = refusal(teams.b.apply(route("b-app", "domain: '*.shop.example', tls: auto")).await);
+    assert_eq!(error.message, "team-b may not use certificate *.shop.example of deployment a-app");
+    teams.b.apply(route("b-app", "domain: b.example, tls: auto")).await.unwrap();
     teams.end().await;
 }
 

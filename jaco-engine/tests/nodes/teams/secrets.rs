@@ -9,10 +9,10 @@ fn with_secret(deployment: &str) -> Apply {
 #[tokio::test]
 async fn a_new_value_keeps_the_limit_until_it_is_lifted() {
     let teams = Teams::start().await;
-    teams.set_secret("one", "a-*").await.unwrap();
-    assert_eq!(teams.set_secret("two", "").await.unwrap(), ["a-*"]);
+    set_secret(&teams.root, "one", "a-*").await.unwrap();
+    assert_eq!(set_secret(&teams.root, "two", "").await.unwrap(), ["a-*"]);
     assert_eq!(code(teams.b.apply(with_secret("b-app")).await), ErrorCode::PermissionDenied);
-    assert_eq!(teams.set_secret("two", "*").await.unwrap(), [""; 0]);
+    assert_eq!(set_secret(&teams.root, "two", "*").await.unwrap(), [""; 0]);
     teams.b.apply(with_secret("b-app")).await.unwrap();
     teams.end().await;
 }
@@ -20,13 +20,13 @@ async fn a_new_value_keeps_the_limit_until_it_is_lifted() {
 #[tokio::test]
 async fn a_limit_that_excludes_a_user_is_refused_until_that_user_is_stopped() {
     let teams = Teams::start().await;
-    teams.set_secret("one", "").await.unwrap();
+    set_secret(&teams.root, "one", "").await.unwrap();
     deploy(&teams.b, with_secret("b-app")).await;
-    let error = refusal(teams.set_secret("two", "a-*").await);
+    let error = refusal(set_secret(&teams.root, "two", "a-*").await);
     assert_eq!(error.code, ErrorCode::Conflict);
     assert!(error.message.contains("b-app") && error.details["hint"].contains("jaco stop b-app"));
     teams.root.stop(&name("b-app")).await.unwrap();
-    teams.set_secret("two", "a-*").await.unwrap();
+    set_secret(&teams.root, "two", "a-*").await.unwrap();
     assert_eq!(code(teams.b.start(&name("b-app")).await), ErrorCode::PermissionDenied);
     teams.end().await;
 }

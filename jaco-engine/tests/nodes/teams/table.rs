@@ -45,7 +45,8 @@ const MOUNT: &str = "volumes: ['data:/data']";
 const EXPORT: &str = "volumes: {data: {driver_opts: {type: nfs, o: addr=nas, device: ':/orders'}}}";
 const SENT_FILE: &str =
     "volumes: [{type: bind, source: 'content:FILE', target: /a, read_only: true}]";
-const SECRET: &str = "secrets: [db_password]";
+/// Every manifest uses the secret `db_password`. For this one, the limit of the secret excludes team B.
+const SECRET: &str = "labels: [excluded]";
 const PORT: &str = "ports: ['18080:80']";
 
 const REFERENCES: [Reference; 17] = [
@@ -133,7 +134,7 @@ const REFERENCES: [Reference; 17] = [
     },
     Reference {
         title: "Secret that is limited to other deployments",
-        manifest: [SECRET, "secrets: {db_password: {external: true}}", ""],
+        manifest: [SECRET, "", ""],
         allowed: "-------",
         is_kept: false,
         ..OF_DEPLOYMENT
@@ -148,7 +149,7 @@ const REFERENCES: [Reference; 17] = [
     },
 ];
 
-/// The commands that put content into effect. For the last three, the deployment already runs with the reference.
+/// The commands that put content into effect. For the last four, the deployment already runs with the reference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Command {
     DryRun,
@@ -158,10 +159,12 @@ enum Command {
     ApplyAgain,
     Scale,
     Restart,
+    /// Sets a new value of a secret that the deployment uses.
+    SetSecret,
 }
 
 impl Command {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::DryRun,
         Self::Apply,
         Self::Rollback,
@@ -169,6 +172,7 @@ impl Command {
         Self::ApplyAgain,
         Self::Scale,
         Self::Restart,
+        Self::SetSecret,
     ];
 }
 
@@ -177,7 +181,12 @@ impl Reference {
         let file = archive("of A").0.to_string();
         let [service, rest, route] =
             self.manifest.map(|text| text.replace("NAME", deployment).replace("FILE", &file));
-        let apply = manifest(deployment, &format!("deploy: {{replicas: 0}}, {service}"), &rest);
+        let service = format!("deploy: {{replicas: 0}}, secrets: [db_password], {service}");
+        let apply = manifest(
+            deployment,
+            &service,
+            &format!("secrets: {{db_password: {{external: true}}}}\n{rest}"),
+        );
         if route.is_empty() { apply } else { routed(apply, &route) }
     }
 
@@ -185,7 +194,7 @@ impl Reference {
     /// a deployment keeps its ports while it is stopped.
     fn is_possible(&self, command: Command) -> bool {
         match self.manifest[0] {
-            SECRET => command <= Command::Start,
+            SECRET => command <= Command::Start || command == Command::SetSecret,
             PORT => command <= Command::Rollback,
             _ => true,
         }
@@ -194,6 +203,14 @@ impl Reference {
     fn expect(&self, command: Command, caller: usize, is_shared: bool) -> Option<ErrorCode> {
         let is_allowed = match command {
             _ if CALLERS[caller].1 == Role::Viewer => return Some(ErrorCode::PermissionDenied),
+            Command::SetSecret => {
+                return match CALLERS[caller] {
+                    (_, Role::Admin, "", _) => {
+                        (self.manifest[0] == SECRET).then_some(ErrorCode::Conflict)
+                    }
+                    _ => Some(ErrorCode::PermissionDenied),
+                };
+            }
             Command::Restart => true,
             Command::ApplyAgain | Command::Scale => self.is_kept,
             // A dry run sends no files, and a deployment owns the files of its revisions.
@@ -232,11 +249,9 @@ async fn try_command(
     let (root, apply, deployment) =
         (&teams.root, reference.to_manifest(deployment), name(deployment));
     let plain = manifest(deployment.as_str(), "deploy: {replicas: 0}", "");
-    let is_secret = reference.manifest[0] == SECRET;
+    let limit = if reference.manifest[0] == SECRET { "a-*" } else { "*" };
     let rival = (reference.manifest[0] == PORT).then(|| reference.to_manifest("a-port"));
-    if is_secret {
-        teams.set_secret("value", "*").await.unwrap();
-    }
+    set_secret(root, "value", "*").await.unwrap();
     if command > Command::Apply {
         root.apply(apply.clone()).await.unwrap();
     }
@@ -245,8 +260,8 @@ async fn try_command(
         Command::Start => drop(root.stop(&deployment).await.unwrap()),
         _ => {}
     }
-    if is_secret {
-        teams.set_secret("value", "a-*").await.unwrap();
+    if command != Command::SetSecret {
+        set_secret(root, "value", limit).await.unwrap();
     }
     if let Some(rival) = &rival {
         root.apply(rival.clone()).await.unwrap();
@@ -259,6 +274,7 @@ async fn try_command(
         Command::Start => client.start(&deployment).await.err(),
         Command::Scale => client.scale(&deployment, &one).await.err(),
         Command::Restart => client.restart(&deployment, &[]).await.err(),
+        Command::SetSecret => set_secret(client, "next", limit).await.err(),
     };
     for deleted in rival.map(|_| name("a-port")).into_iter().chain([deployment]) {
         if root.delete(&deleted, true).await.is_ok() {

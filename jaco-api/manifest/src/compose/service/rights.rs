@@ -30,7 +30,7 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "cap_add",
-        "Capabilities to add, with or without `CAP_`. Those that reach beyond the container require `allow-privileged`.",
+        "Capabilities to add, with or without `CAP_`. A capability that reaches beyond the container requires `allow-privileged`.",
         |s, n, r| {
             s.spec.cap_add = host::capabilities(n, r);
             s.privileged_at.push(host::dangerous(n));

@@ -118,7 +118,7 @@ pub struct VolumeDetails {
     pub origin: VolumeOrigin,
     /// Its state.
     pub state: VolumeState,
-    /// The services that mount it. For an external volume, only those of deployments that the caller may see.
+    /// The services that mount it. For an external volume, only services of deployments that the caller may see.
     pub users: Vec<VolumeUser>,
     /// The disk space that it takes; absent if it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]

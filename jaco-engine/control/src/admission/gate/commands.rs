@@ -1,5 +1,5 @@
-//! Leads every command of a caller through the gate. The match names all commands, so that a new one does not compile before
-//! somebody has decided whether it puts content into effect.
+//! Leads every command of a caller through the gate. The match names all commands, so that a new one does not compile until
+//! it says whether it puts content into effect.
 
 use std::collections::BTreeSet;
 
@@ -39,9 +39,10 @@ pub(crate) fn permit_command(
             let is_stopped = state
                 .deployment(&change.deployment)
                 .is_some_and(|d| d.phase == DeploymentPhase::Stopped);
-            match is_stopped && !change.stopped {
-                true => stored(&change.deployment, None, Effect::Activate),
-                false => Ok(()),
+            if is_stopped && !change.stopped {
+                stored(&change.deployment, None, Effect::Activate)
+            } else {
+                Ok(())
             }
         }
         Command::ScaleDeployment(scale) => {

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// Returns a finding for each resource of an active revision that a valid token of its deployment could not begin to use.
-/// Leaves out those of which the caller sees neither the user nor the owner.
+/// Leaves a resource out if the caller sees neither its user nor its owner.
 pub(crate) fn list_exceptions(
     state: &State,
     keyring: &Keyring,

@@ -83,7 +83,7 @@ impl Use {
     }
 }
 
-/// Lists the resources of a manifest that belong to somebody.
+/// Lists the resources of a manifest that have an owner.
 fn list_uses(owners: &Owners<'_>, document: &ManifestDocument) -> Vec<Use> {
     let resources = list_resources(owners.state, document).into_iter();
     let uses = resources.map(|(resource, services)| Use {

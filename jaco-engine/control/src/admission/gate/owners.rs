@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_api::model::{
     DeploymentName, FILE_VOLUME_PREFIX, ManifestDocument, Node, NodeStatus, ResourceKind,
-    ResourceName, path_below,
+    ResourceName, RouteSpec, TlsMode, path_below,
 };
 
 use super::resources::Resource;
@@ -55,7 +55,7 @@ impl<'a> Owners<'a> {
                 self.find_for_volume(name, own, specs.any(|s| s.external && s.engine_name == *name))
             }
             Resource::Share(address) => self.find_for_share(address, own),
-            Resource::Claim(name) => self.find_for_claim(name),
+            Resource::Claim(name) => self.find_for_claim(name, document),
             Resource::Image(name) => by_name(name.split_once('.')).unwrap_or(Owner::Nobody),
             Resource::ImageId(_) => Owner::Host,
             Resource::SentFile(digest) => match &self.facts.sent_files {
@@ -146,12 +146,15 @@ impl<'a> Owners<'a> {
         prefer_other(oldest.into_iter(), own).unwrap_or(Owner::Nobody)
     }
 
-    fn find_for_claim(&self, name: &ResourceName) -> Owner {
+    fn find_for_claim(&self, name: &ResourceName, document: &ManifestDocument) -> Owner {
+        let is_named = |route: &RouteSpec<_>| matches!(&route.tls, TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name));
         // A new domain takes requests from the routes of its wildcard.
         let users = self.users.get(name).or_else(|| self.users.get(&wildcard_of(name)?));
         match (users, name.kind) {
             (Some(users), _) => Owner::Deployment(users.owner.clone()),
-            (None, ResourceKind::Certificate) => Owner::Administrators,
+            (None, ResourceKind::Certificate) if document.routes.iter().any(is_named) => {
+                Owner::Administrators
+            }
             (None, _) => Owner::Nobody,
         }
     }

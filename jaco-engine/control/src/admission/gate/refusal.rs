@@ -13,7 +13,7 @@ use crate::{admission::permit::role_name, state::State};
 /// Maximum number of resources that a message lists.
 const MAX_LISTED: usize = 20;
 
-/// Returns the error for uses that a caller may not begin. Reports those of one kind, the most fundamental first.
+/// Returns the error for uses that a caller may not begin. Reports only the most fundamental kind.
 pub(super) fn explain(
     state: &State,
     who: &Principal,
@@ -101,7 +101,7 @@ pub(super) fn describe(Use { resource, owner, .. }: &Use) -> String {
     }
 }
 
-/// Returns the command that shares these resources in addition to those that are shared.
+/// Returns the command that adds these resources to the shared resources.
 pub(super) fn build_share_command(state: &State, uses: &[&Use]) -> Option<String> {
     let names = uses.iter().filter_map(|found| found.resource.to_name());
     let added: BTreeSet<ResourceName> =

@@ -1,6 +1,6 @@
 //! Lists everything outside its own containers that a manifest refers to.
 //!
-//! The patterns here name every field, so that a new one does not compile before somebody has decided whether it is a reference.
+//! The patterns here name every field, so that a new one does not compile until it is classified.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -96,7 +96,9 @@ pub(super) fn list_resources(
         add(claim(ResourceKind::Domain, domain), service);
         match tls {
             TlsMode::Imported(name) => add(claim(ResourceKind::Certificate, name), service),
-            TlsMode::Auto | TlsMode::Off => {}
+            // A certificate that was imported for the domain takes the place of an issued one.
+            TlsMode::Auto => add(claim(ResourceKind::Certificate, domain), service),
+            TlsMode::Off => {}
         }
     }
     for right in manifest::host_rights(document, &state.settings().bind_allowlist) {
@@ -124,7 +126,11 @@ fn list_in_schedule(schedule: &ServiceSchedule) -> impl Iterator<Item = Resource
     } = schedule;
     let ports = ports.iter().filter_map(|port| port.published).map(Resource::Port);
     let files = files.iter().cloned().map(Resource::File);
-    ports.chain(files).chain(schedule.contents().map(Resource::SentFile))
+    // A node delivers files to a volume even if the container mounts it read-only.
+    let filled = schedule
+        .volume_contents()
+        .map(|(name, _)| Resource::Volume { name: name.to_owned(), writes: true });
+    ports.chain(files).chain(filled).chain(schedule.contents().map(Resource::SentFile))
 }
 
 fn list_in_container(container: &ContainerSpec) -> Vec<Resource> {

@@ -64,8 +64,8 @@ impl contents_server::Contents for ContentService {
     }
 }
 
-/// Lists the contents that a caller may name: those of its deployments, and those that it has sent to this node. Knowing a
-/// digest is not enough, because viewers see digests, and those of small files can be guessed.
+/// Lists the contents that a caller may name: its deployments' contents, and its uploads to this node. Knowing a digest is not
+/// enough, because viewers see digests, and a small file's digest can be guessed.
 pub(in crate::rpc) fn list_known(api: &Api, state: &State, who: &Principal) -> BTreeSet<Digest> {
     let own = state.deployments().filter(|d| covers(&who.deployments, d.name.as_str()));
     let services = own.flat_map(|d| state.revisions(&d.name)).flat_map(|r| r.services.values());
