@@ -93,7 +93,10 @@ impl Folding<'_> {
                 opened
             });
             if let Some((files, scope)) = opened {
-                let more = self.model(&files, &scope, report);
+                let mut more = self.model(&files, &scope, report);
+                if let Some(first) = files.first() {
+                    paths::add_build_contexts(&mut more, first.index);
+                }
                 self.remember_variables(&more, &scope);
                 self.import(&mut model, more, report);
             }

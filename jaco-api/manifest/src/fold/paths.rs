@@ -90,6 +90,19 @@ impl Folding<'_> {
     }
 }
 
+/// Adds the default `context` to each `build` that lacks one: the project directory of `file`.
+pub(super) fn add_build_contexts(model: &mut YamlNode, file: u16) {
+    each(model, "services", |service| {
+        if let Some(build) = service.get_mut("build")
+            && build.get("context").is_none()
+            && let Value::Map(attributes) = &mut build.value
+        {
+            let value = YamlNode::text(Mark { file, ..Mark::default() }, ".");
+            attributes.push(MappingEntry { key: "context".to_owned(), mark: build.mark, value });
+        }
+    });
+}
+
 fn each(model: &mut YamlNode, key: &str, mut f: impl FnMut(&mut YamlNode)) {
     if let Some(Value::Map(entries)) = model.get_mut(key).map(|n| &mut n.value) {
         entries.iter_mut().for_each(|MappingEntry { value, .. }| f(value));
