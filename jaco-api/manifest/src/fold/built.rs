@@ -1,5 +1,7 @@
 //! Gives services the images that the client has built for them.
 
+use std::collections::BTreeSet;
+
 use crate::{
     ResolveOptions,
     yaml::{MappingEntry, Value, YamlNode},
@@ -13,6 +15,7 @@ const REPLACED: [&str; 4] = ["image", "build", "pull_policy", "pull_refresh_afte
 /// Replaces everything that says from where these services get their images. They come from the nodes, never from a
 /// registry, which may have another image with the same name.
 pub(super) fn set_images(model: &mut YamlNode, options: &ResolveOptions) {
+    remove_build_secrets(model, options);
     let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) else {
         return;
     };
@@ -29,6 +32,28 @@ pub(super) fn set_images(model: &mut YamlNode, options: &ResolveOptions) {
         };
         attributes.extend([entry("image", image), entry("pull_policy", "never")]);
     }
+}
+
+/// Removes the secrets that only the builds of these images use. The cluster does not need them, and a machine that
+/// keeps an earlier build may not have them.
+fn remove_build_secrets(model: &mut YamlNode, options: &ResolveOptions) {
+    let Some(Value::Map(services)) = model.get("services").map(|n| &n.value) else { return };
+    let built = services.iter().filter(|service| options.images.contains_key(&service.key));
+    let builds = built.filter_map(|service| service.value.get("build"));
+    let mut unused: BTreeSet<_> = builds.flat_map(list_secrets).collect();
+    for name in services.iter().flat_map(|service| list_secrets(&service.value)) {
+        unused.remove(&name);
+    }
+    if let Some(Value::Map(secrets)) = model.get_mut("secrets").map(|n| &mut n.value) {
+        secrets.retain(|secret| !unused.contains(&secret.key));
+    }
+}
+
+/// Lists the secrets that a service or a build uses.
+fn list_secrets(user: &YamlNode) -> Vec<String> {
+    let Some(Value::List(items)) = user.get("secrets").map(|n| &n.value) else { return Vec::new() };
+    let names = items.iter().filter_map(|item| item.get("source").unwrap_or(item).as_text());
+    names.map(str::to_owned).collect()
 }
 
 /// Returns true if a service cannot run before its image is built.
