@@ -130,7 +130,7 @@ impl Builder {
         self
     }
 
-    /// Adds a remote node, `host:port`. When one is unreachable, the client tries the next one.
+    /// Adds a remote node, `host:port`. When one is unreachable or slow to connect, the client tries the next one.
     pub fn server(mut self, address: impl Into<String>) -> Self {
         self.servers.push(address.into());
         self

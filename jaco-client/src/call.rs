@@ -108,7 +108,6 @@ impl Client {
         F: FnOnce(Channel, Request<Req>) -> Fut,
         Fut: Future<Output = Result<Response<Resp>, Status>>,
     {
-        self.ensure_connected().await?;
         let channel = self.inner.channel().await?;
         Ok(self.open(send(channel, self.authorized(message)).await?))
     }

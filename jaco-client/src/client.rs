@@ -9,14 +9,18 @@ use std::{
     time::Duration,
 };
 
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use secrecy::{ExposeSecret as _, SecretString};
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::timeout};
 use tonic::{
     metadata::{Ascii, MetadataValue},
     transport::Channel,
 };
 
 use crate::{Builder, Error, Notice, builder::NoticeHook, endpoint::ServerEndpoint};
+
+/// Time that a server has to accept a connection before the next server is tried as well.
+const NEXT_SERVER_DELAY: Duration = Duration::from_millis(250);
 
 /// A client of a cluster. Clones are cheap and share connections.
 ///
@@ -59,6 +63,21 @@ struct ServerChannel {
     channel: Mutex<Option<Channel>>,
     /// True once there was a connection to it.
     reached: AtomicBool,
+}
+
+impl ServerChannel {
+    /// Returns the connection to this server. Connects if there is none.
+    async fn connect(&self) -> Result<Channel, Error> {
+        let mut slot = self.channel.lock().await;
+        if let Some(channel) = &*slot {
+            return Ok(channel.clone());
+        }
+        let channel = self.endpoint.dial().await?;
+        tracing::debug!(server = %self.endpoint, "connected");
+        self.reached.store(true, Ordering::Relaxed);
+        *slot = Some(channel.clone());
+        Ok(channel)
+    }
 }
 
 impl fmt::Debug for Client {
@@ -169,17 +188,7 @@ impl Client {
 
     /// Connects to the first server that answers, without making a call.
     pub(crate) async fn ensure_connected(&self) -> Result<(), Error> {
-        let mut tried = 0;
-        loop {
-            match self.inner.channel().await {
-                Ok(_) => return Ok(()),
-                Err(e) if e.is_unreachable() => {
-                    tried += 1;
-                    self.inner.switch_server(e, tried)?;
-                }
-                Err(e) => return Err(e),
-            }
-        }
+        self.inner.channel().await.map(drop)
     }
 }
 
@@ -188,18 +197,47 @@ impl ClientState {
         &self.servers[self.current.load(Ordering::Relaxed) % self.servers.len()]
     }
 
-    /// Returns the connection to the current server. Connects if there is none.
+    /// Returns the connection to the current server, or else to the first other server that accepts one. Attempts
+    /// overlap, so a dead host costs only [`NEXT_SERVER_DELAY`].
     pub(crate) async fn channel(&self) -> Result<Channel, Error> {
-        let server = self.server();
-        let mut slot = server.channel.lock().await;
-        if let Some(channel) = &*slot {
-            return Ok(channel.clone());
+        if let [only] = self.servers.as_slice() {
+            return only.connect().await;
         }
-        let channel = server.endpoint.dial().await?;
-        tracing::debug!(server = %server.endpoint, "connected");
-        server.reached.store(true, Ordering::Relaxed);
-        *slot = Some(channel.clone());
-        Ok(channel)
+        let (count, first) = (self.servers.len(), self.current.load(Ordering::Relaxed));
+        let mut untried = first..first + count;
+        let (mut attempts, mut refusal) = (FuturesUnordered::new(), None);
+        loop {
+            if let Some(index) = untried.next() {
+                attempts.push(async move { (index, self.servers[index % count].connect().await) });
+            }
+            let Ok(Some((index, result))) = timeout(NEXT_SERVER_DELAY, attempts.next()).await
+            else {
+                continue;
+            };
+            let error = match result {
+                Ok(channel) => {
+                    self.current.store(index, Ordering::Relaxed);
+                    return Ok(channel);
+                }
+                Err(error) => error,
+            };
+            if untried.is_empty() && attempts.is_empty() {
+                return Err(match refusal {
+                    Some(refusal) => refusal,
+                    None if error.is_unreachable() => {
+                        Error::NoServer { count, last: Box::new(error) }
+                    }
+                    None => error,
+                });
+            }
+            // A wrong CA explains more than a dead host, but another server may still belong to the cluster.
+            if error.is_unreachable() {
+                let unreachable = self.servers[index % count].endpoint.to_string();
+                self.notify(Notice::NextServer { unreachable });
+            } else {
+                refusal.get_or_insert(error);
+            }
+        }
     }
 
     /// Switches to the next server after `error`. Returns the error once `tried` servers include all of them.

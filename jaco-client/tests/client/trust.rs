@@ -1,6 +1,6 @@
 //! The client trusts the nodes of the pinned cluster and no other server.
 
-use std::{net::SocketAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use jaco_client::{
     Client, Error, ErrorCode, Trust,
@@ -171,6 +171,20 @@ async fn the_next_server_is_tried_when_one_is_unreachable() {
     client.cluster_status().await.unwrap();
     let error = builder(vec![nobody.to_string(); 2]).connect().await.unwrap_err();
     assert!(matches!(error, Error::NoServer { count: 2, .. }), "{error:?}");
+}
+
+#[tokio::test]
+async fn silent_and_foreign_servers_do_not_delay_the_next_one() {
+    let (fake, foreign, ca) = (FakeCluster::default(), FakeCluster::default(), Ca::new("cluster"));
+    let (_listener, silent) = listen().await;
+    let other = serve(&foreign, Ca::new("other").server(NODE)).await;
+    let servers = [silent, other, serve(&fake, ca.server(NODE)).await];
+    let builder = Client::builder().servers(servers.map(|addr| addr.to_string()));
+    let builder = builder.token("ab".repeat(32)).trust(Trust::Fingerprint(ca.fingerprint()));
+    // The attempt to reach the silent server lasts 5 s.
+    let client = builder.timeout(Duration::from_secs(4)).lazy().await.unwrap();
+    client.cluster_status().await.unwrap();
+    assert!(foreign.calls().is_empty());
 }
 
 #[tokio::test]
