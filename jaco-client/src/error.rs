@@ -115,7 +115,7 @@ pub enum Error {
     #[error(transparent)]
     Manifest(#[from] ManifestError),
     /// A deployment or service cannot reach the goal of a wait.
-    #[error("{what} did not become {goal}{}", format_reasons(reasons))]
+    #[error("{}{}", describe_missed_goal(what, *goal, None), format_reasons(reasons))]
     NotReached {
         /// The deployment or service.
         what: String,
@@ -125,7 +125,7 @@ pub enum Error {
         reasons: Vec<String>,
     },
     /// A deployment or service has not reached the goal of a wait in time. The cluster continues with the change.
-    #[error("{what} was not {goal} within {}{}", Span::from(*after), format_reasons(reasons))]
+    #[error("{}{}", describe_missed_goal(what, *goal, Some(*after)), format_reasons(reasons))]
     NotInTime {
         /// The deployment or service.
         what: String,
@@ -171,6 +171,20 @@ pub enum Error {
 /// Formats reasons as the end of a sentence.
 fn format_reasons(reasons: &[String]) -> String {
     if reasons.is_empty() { String::new() } else { format!(": {}", reasons.join("; ")) }
+}
+
+/// Says that a wait has failed, or has exceeded its time limit. The command line uses the same words.
+#[doc(hidden)]
+#[must_use]
+pub fn describe_missed_goal(what: &str, goal: Goal, limit: Option<Duration>) -> String {
+    match (goal, limit.map(Span::from)) {
+        (Goal::Rollout, None) => format!("the rollout of {what} failed"),
+        (Goal::Rollout, Some(limit)) => {
+            format!("the rollout of {what} did not complete within {limit}")
+        }
+        (_, None) => format!("{what} did not become {goal}"),
+        (_, Some(limit)) => format!("{what} was not {goal} within {limit}"),
+    }
 }
 
 impl Error {

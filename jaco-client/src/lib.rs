@@ -58,7 +58,7 @@ pub use cluster::{Initialized, Joined};
 pub use committed::Committed;
 pub use deploy::{Applied, Apply, Changed, Deleted, Fetched, RevisionSummary, RolledBack};
 pub use deployment::DeploymentHandle;
-pub use error::{Error, InvalidEndpoint};
+pub use error::{Error, InvalidEndpoint, describe_missed_goal};
 pub use exec::{Deaf, Exec, ExecEvent, ExecInput, ExecOutput, ReplicaPlace, ReplicaTarget};
 pub use files::{FileSet, SetFile};
 pub use forward::Forwarded;
@@ -74,7 +74,7 @@ pub use images::registries::{NewRegistryLogin, RegistryLoginSet};
 #[doc(hidden)]
 pub use local_file::write_private;
 pub use logs::{LogBatch, LogGap, LogLine, LogQuery};
-pub use manifest::{Manifest, ManifestError, ManifestOptions, ResolvedManifest};
+pub use manifest::{Manifest, ManifestError, ManifestOptions, NameConflict, ResolvedManifest};
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
 pub use status_view::StatusView;
 pub use token::{IssueToken, IssuedToken};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    FileProblem, Files, ManifestFile, Source,
+    FileProblem, Files, ManifestFile, ResolveOptions, Source,
     dotenv::{self, Entries, OuterVariables},
     fold::{DEFAULT_ENV_FILE, paths},
     jaco,
@@ -46,8 +46,27 @@ pub fn find_compose_files(
     files: &dyn Files,
     shell: &BTreeMap<String, String>,
 ) -> ComposeFiles {
+    find_compose_files_with(
+        jaco,
+        files,
+        &ResolveOptions { shell: shell.clone(), ..ResolveOptions::default() },
+    )
+}
+
+/// Does the same as [`find_compose_files`], with the variables of these options.
+#[must_use]
+pub fn find_compose_files_with(
+    jaco: &Source,
+    files: &dyn Files,
+    options: &ResolveOptions,
+) -> ComposeFiles {
+    let shell = &options.explicit_variables();
     let beside = ManifestDirectory { shown: paths::parent(&jaco.name), files };
-    let (variables, env_file) = beside.variables(jaco, shell);
+    let (variables, env_file) = if options.variable_files.is_empty() {
+        beside.variables(jaco, shell)
+    } else {
+        (Entries::new(), None)
+    };
     let lookup = |name: &str| {
         let value = variables.get(name).map(|value| (value, true));
         value.or_else(|| Some((shell.get(name)?, false))).filter(|(value, _)| !value.is_empty())

@@ -47,13 +47,16 @@ pub use compat::*;
 pub use diff::{diff, mask, mask_for_viewers, mask_passwords};
 pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
-pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files};
+pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files, find_compose_files_with};
 pub use jaco_model::{
     diagnostic::{Diagnostic, Severity},
     model::is_time_zone,
 };
-pub use naming::{ComposeProject, compose_project, default_jaco, deployment_name, is_compose};
-pub use normalize::normalize;
+pub use naming::{
+    ComposeProject, compose_project, default_jaco, deployment_name, is_compose, read_deployment,
+    rename_deployment,
+};
+pub use normalize::{normalize, read_variable};
 pub use options::ResolveOptions;
 pub use privilege::{HostRight, host_rights, name_rights, privileges};
 pub use render::render;

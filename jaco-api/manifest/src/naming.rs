@@ -1,4 +1,4 @@
-//! Derives the name of a deployment if there is no jaco.yaml.
+//! Reads and replaces the name of a deployment, and derives it if there is no jaco.yaml.
 
 use super::{
     FileProblem, Files, ManifestFile, ResolveOptions, Source,
@@ -37,6 +37,23 @@ pub struct ComposeProject {
     pub name: String,
     /// True if the name comes only from the directory of the compose file.
     pub is_named_after_directory: bool,
+    /// True if the name comes from the variable `COMPOSE_PROJECT_NAME`.
+    pub is_named_by_variable: bool,
+}
+
+/// Returns the `deployment` of a jaco.yaml, if it is valid.
+#[must_use]
+pub fn read_deployment(jaco: &Source) -> Option<DeploymentName> {
+    read(jaco)?.get("deployment")?.as_text()?.parse().ok()
+}
+
+/// Returns a jaco.yaml with another `deployment`, or `None` if the file has no name that can be replaced.
+#[must_use]
+pub fn rename_deployment(jaco: &Source, name: &DeploymentName) -> Option<Source> {
+    let (mark, text) = (read(jaco)?.get("deployment")?.mark, without_bom(&jaco.text));
+    let (before, after) = (text.get(..mark.start as usize)?, text.get(mark.end as usize..)?);
+    let renamed = Source { name: jaco.name.clone(), text: format!("{before}\"{name}\"{after}") };
+    (read_deployment(&renamed).as_ref() == Some(name)).then_some(renamed)
 }
 
 /// Returns a default jaco.yaml. The deployment gets the name of the [Compose project](compose_project).
@@ -57,6 +74,7 @@ pub fn compose_project(
     let directory = files.directory(ManifestFile::Compose).unwrap_or_default();
     let nothing = Entries::new();
     let beside = match files.read(&paths::resolve(&directory, DEFAULT_ENV_FILE)) {
+        Ok(_) if !options.variable_files.is_empty() => nothing,
         Ok(text) => {
             dotenv::read(&text, OuterVariables { above: &options.shell, below: &nothing })
                 .unwrap_or_default()
@@ -66,7 +84,7 @@ pub fn compose_project(
         Err(FileProblem::NotFound | FileProblem::NotText | FileProblem::Unreadable(_)) => nothing,
     };
     let mut variables = beside;
-    variables.extend(options.shell.clone());
+    variables.extend(options.explicit_variables());
     let named = |source: &Source| {
         let root = read(source)?;
         let text = root.get("name").and_then(YamlNode::as_text)?;
@@ -77,10 +95,11 @@ pub fn compose_project(
         variables.get("COMPOSE_PROJECT_NAME").filter(|name| !name.is_empty()).cloned();
     let by_file = || options.overrides.iter().rev().chain([compose]).find_map(named);
     let by_directory = || directory.rsplit('/').next().unwrap_or_default().to_owned();
+    let is_named_by_variable = by_variable.is_some();
     let given = by_variable.or_else(by_file);
     let is_named_after_directory = given.is_none();
     let name = deployment_name(&given.unwrap_or_else(by_directory));
-    ComposeProject { name, is_named_after_directory }
+    ComposeProject { name, is_named_after_directory, is_named_by_variable }
 }
 
 fn read(source: &Source) -> Option<YamlNode> {
@@ -121,6 +140,19 @@ mod tests {
         ] {
             assert_eq!(deployment_name(project), name, "{project}");
         }
+    }
+
+    #[test]
+    fn renaming_changes_only_the_deployment() {
+        let rename = |text: &str| {
+            let jaco = Source { name: String::new(), text: text.to_owned() };
+            rename_deployment(&jaco, &"test".parse().unwrap()).map(|renamed| renamed.text)
+        };
+        for name in ["shop", "'shop'", "\"shop\""] {
+            let renamed = rename(&format!("\u{feff}# café\ndeployment: {name} # shop\nroutes: []"));
+            assert_eq!(renamed.unwrap(), "# café\ndeployment: \"test\" # shop\nroutes: []");
+        }
+        assert_eq!(rename("routes: []"), None);
     }
 
     #[test]

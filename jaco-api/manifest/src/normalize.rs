@@ -9,7 +9,9 @@ use serde_json::{Map, Value as Json};
 
 use self::values::{boolean, pairs, plain, text_or_null, truth};
 use super::{
-    Diagnostic, Files, ResolveOptions, Severity, Source, fold, jaco,
+    Diagnostic, Files, ResolveOptions, Severity, Source, fold,
+    interpolate::Variables as _,
+    jaco,
     report::ProblemList,
     without_bom,
     yaml::{self, Value, YamlNode},
@@ -50,6 +52,22 @@ pub fn normalize(
         Some(document) if found.iter().all(|d| d.severity == Severity::Warning) => Ok(document),
         _ => Err(found),
     }
+}
+
+/// Returns the value of one of the project's variables, or `None` if it is not set or its file is invalid.
+#[must_use]
+pub fn read_variable(
+    jaco: &Source,
+    files: &dyn Files,
+    options: &ResolveOptions,
+    name: &str,
+) -> Option<String> {
+    let text = without_bom(&jaco.text);
+    let (mut jaco_report, mut report) =
+        (ProblemList::new(&jaco.name, text), ProblemList::new("", ""));
+    let draft = jaco::decode(&yaml::read(text, &mut jaco_report)?, &mut jaco_report);
+    let variables = fold::project_variables(&draft, options, files, &mut jaco_report, &mut report)?;
+    variables.value(name).map(str::to_owned)
 }
 
 /// Doubles every `$`, because a program that reads the document replaces variables.

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::Source;
+use super::{
+    Source,
+    dotenv::{self, Entries, OuterVariables},
+};
 use jaco_model::model::{BindAllowlist, NodeName, VolumeDetails};
 
 /// Options for [`resolve_with`](super::resolve_with): further files, the variables of the shell, and the cluster.
@@ -23,6 +26,9 @@ pub struct ResolveOptions {
     /// A file of variables with precedence over the `.env` next to the compose file; see
     /// [`ComposeFiles::env_file`](super::ComposeFiles::env_file).
     pub env_file: Option<Source>,
+    /// Files of variables that replace `.env` and the file that `environment` in `jaco.yaml` names, like Compose's
+    /// `--env-file`. Later files override earlier ones, and the shell overrides them all.
+    pub variable_files: Vec<Source>,
     /// The setting `bind_allowlist` of the cluster.
     pub bind_allowlist: BindAllowlist,
     /// The name of this machine, if it is a node of the cluster. Then its directories are mounted, not sent.
@@ -37,6 +43,22 @@ pub struct ResolveOptions {
     pub volumes: Vec<VolumeDetails>,
 }
 
+impl ResolveOptions {
+    /// Returns the variables that the caller has specified: those of the shell and of `variable_files`. Skips invalid files,
+    /// which resolving the manifest reports.
+    #[must_use]
+    pub fn explicit_variables(&self) -> BTreeMap<String, String> {
+        let mut variables = Entries::new();
+        for file in &self.variable_files {
+            let outer = OuterVariables { above: &self.shell, below: &variables };
+            let content = dotenv::read(&file.text, outer).unwrap_or_default();
+            variables.extend(content.entries);
+        }
+        variables.extend(self.shell.clone());
+        variables
+    }
+}
+
 // Variables may be secret, so only their number is shown.
 impl fmt::Debug for ResolveOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,6 +66,7 @@ impl fmt::Debug for ResolveOptions {
             .field("overrides", &self.overrides)
             .field("shell", &format_args!("{} variables", self.shell.len()))
             .field("env_file", &self.env_file)
+            .field("variable_files", &self.variable_files)
             .field("bind_allowlist", &self.bind_allowlist)
             .field("node", &self.node)
             .field("images", &self.images)

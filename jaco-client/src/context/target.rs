@@ -88,26 +88,40 @@ impl DialTarget {
     /// [`Error::TokenMissing`] when a node is named without a token, [`Error::CaFile`] when a named CA certificate cannot be
     /// read, [`Error::Context`] when a context does not exist or has no servers.
     pub fn resolve(options: &DialOptions, env: &Environment) -> Result<Self, Error> {
+        Ok(Self::resolve_with_context(options, env)?.0)
+    }
+
+    /// Does the same as [`Self::resolve`], and also returns the name of the saved context, if one is used.
+    ///
+    /// # Errors
+    /// As [`Self::resolve`].
+    pub fn resolve_with_context(
+        options: &DialOptions,
+        env: &Environment,
+    ) -> Result<(Self, Option<String>), Error> {
         if !options.servers.is_empty() {
-            return remote(options.servers.clone(), None, options, env);
+            return Ok((remote(options.servers.clone(), None, options, env)?, None));
         }
         if let Some(socket) = &options.socket {
-            return Ok(Self::Socket(socket.clone()));
+            return Ok((Self::Socket(socket.clone()), None));
         }
         if let Some(name) = &options.context {
-            return resolve_saved(Contexts::load(env)?, name, options, env);
+            return Ok((
+                resolve_saved(Contexts::load(env)?, name, options, env)?,
+                Some(name.clone()),
+            ));
         }
         if let Some(servers) = env.filled("JACO_SERVER") {
             let servers = servers.split(',').map(|s| s.trim().to_owned()).collect();
-            return remote(servers, None, options, env);
+            return Ok((remote(servers, None, options, env)?, None));
         }
         if let Some(socket) = env.filled("JACO_SOCKET") {
-            return Ok(Self::Socket(socket.into()));
+            return Ok((Self::Socket(socket.into()), None));
         }
         let contexts = Contexts::load_if_there(env)?;
         match env.filled("JACO_CONTEXT").or_else(|| contexts.current.clone()) {
-            Some(name) => resolve_saved(contexts, &name, options, env),
-            None => Ok(Self::Socket(env.daemon().unix_socket.clone())),
+            Some(name) => Ok((resolve_saved(contexts, &name, options, env)?, Some(name))),
+            None => Ok((Self::Socket(env.daemon().unix_socket.clone()), None)),
         }
     }
 }

@@ -30,6 +30,9 @@ pub enum ManifestError {
     /// The manifest has these problems. [`Diagnostic`] has the position, and a hint for many.
     #[error("the manifest is invalid{}", format_problems(.0))]
     Invalid(Vec<Diagnostic>),
+    /// The name in `jaco.yaml` is written in a form that cannot be replaced.
+    #[error("cannot rename the deployment: write `deployment: <name>` on one line in jaco.yaml")]
+    NotRenamed,
 }
 
 impl ManifestError {
@@ -37,7 +40,7 @@ impl ManifestError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::File { .. } | Self::NoCompose { .. } => ErrorCode::ParseFailed,
+            Self::File { .. } | Self::NoCompose { .. } | Self::NotRenamed => ErrorCode::ParseFailed,
             Self::Invalid(problems) => match problems.as_slice() {
                 [only] => only.code,
                 _ => ErrorCode::ValidationFailed,

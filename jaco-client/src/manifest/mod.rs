@@ -2,6 +2,7 @@
 
 mod error;
 mod local_files;
+mod naming;
 mod options;
 mod pack;
 mod resolved;
@@ -10,12 +11,15 @@ use std::{collections::BTreeMap, fmt, path::Path};
 
 use bytes::Bytes;
 use jaco_api::{
-    manifest::{ResolveOptions, Resolved, Source, compose_project, normalize, resolve_with},
+    manifest::{ResolveOptions, Resolved, Source, normalize, read_variable, resolve_with},
     model::{BindAllowlist, Digest, Hazard, NodeName, VolumeDetails},
 };
 
 use self::local_files::{Directories, LocalFiles};
-pub use self::{error::ManifestError, options::ManifestOptions, resolved::ResolvedManifest};
+pub use self::{
+    error::ManifestError, naming::NameConflict, options::ManifestOptions,
+    resolved::ResolvedManifest,
+};
 use crate::deploy::ApplyContext;
 
 /// A `jaco.yaml` and its compose files, read but not yet checked. [`Client::deploy`](crate::Client::deploy) applies it.
@@ -128,6 +132,12 @@ impl Manifest {
         self.directories.compose.as_deref().map(Path::new)
     }
 
+    /// Returns the value that a variable has in the compose files: from the shell, `.env` or another file of variables.
+    #[must_use]
+    pub fn variable(&self, name: &str) -> Option<String> {
+        read_variable(&self.jaco, &LocalFiles::new(&self.directories), &self.options, name)
+    }
+
     /// Checks the manifest without a cluster, like `jaco validate`. `allowed` are the host paths that everyone may mount.
     ///
     /// # Errors
@@ -167,8 +177,7 @@ impl Manifest {
 
     /// Returns the facts that are sent beside the documents.
     fn apply_context(&self) -> ApplyContext {
-        let files = LocalFiles::new(&self.directories);
-        let project = compose_project(&self.compose, &files, &self.options);
+        let project = self.compose_project();
         ApplyContext {
             allowed: self.allowed.clone(),
             compose_project: project.name,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use jaco_api::manifest::{
-    ComposeFiles, ResolveOptions, Source, default_jaco, find_compose_files, is_compose,
+    ComposeFiles, ResolveOptions, Source, default_jaco, find_compose_files_with, is_compose,
 };
 
 use super::{
@@ -42,6 +42,7 @@ const COMPOSE_FILE: &str = "compose.yaml";
 #[must_use]
 pub struct ManifestOptions {
     compose: Vec<PathBuf>,
+    env_files: Vec<PathBuf>,
     resolve: ResolveOptions,
     on_compose_files: Arc<dyn Fn(&ComposeFiles) + Send + Sync>,
 }
@@ -57,13 +58,25 @@ impl ManifestOptions {
     pub(super) fn from_process() -> Self {
         let mut resolve = ResolveOptions::default();
         resolve.shell = Environment::from_process().vars().clone();
-        Self { compose: Vec::new(), resolve, on_compose_files: Arc::new(|_: &ComposeFiles| ()) }
+        Self {
+            compose: Vec::new(),
+            env_files: Vec::new(),
+            resolve,
+            on_compose_files: Arc::new(|_: &ComposeFiles| ()),
+        }
     }
 
     /// Adds a compose file, which overrides those before it. By default, the compose files are found as Docker Compose
     /// finds them. Relative paths have the working directory as base.
     pub fn compose_file(mut self, path: impl Into<PathBuf>) -> Self {
         self.compose.push(path.into());
+        self
+    }
+
+    /// Adds a file of variables, like `--env-file`. Such files replace `.env` and the `environment` of `jaco.yaml`. Later
+    /// files override earlier ones, and the shell overrides them all.
+    pub fn env_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.env_files.push(path.into());
         self
     }
 
@@ -96,6 +109,7 @@ impl ManifestOptions {
     pub fn read(self, path: impl AsRef<Path>) -> Result<Manifest, ManifestError> {
         let (path, mut options, mut paths) = (path.as_ref(), self.resolve, self.compose);
         set_working_directory(&mut options);
+        options.variable_files = read_sources(&self.env_files)?;
         let jaco_path = if path.is_dir() {
             // Messages name `jaco.yaml` instead of `./jaco.yaml`.
             if path == Path::new(".") { JACO_FILE.into() } else { path.join(JACO_FILE) }
@@ -116,7 +130,7 @@ impl ManifestOptions {
         let beside = absolute(&jaco_path);
         let mut directories = Directories { jaco: beside.clone(), compose: beside };
         if paths.is_empty() {
-            let found = find_compose_files(&jaco, &LocalFiles::new(&directories), &options.shell);
+            let found = find_compose_files_with(&jaco, &LocalFiles::new(&directories), &options);
             (self.on_compose_files)(&found);
             paths = found.paths.iter().map(PathBuf::from).collect();
             options.env_file = found.env_file;
@@ -141,10 +155,11 @@ impl ManifestOptions {
     /// # Errors
     /// When one of these files cannot be read.
     pub fn read_text(
-        self,
+        mut self,
         jaco: impl Into<String>,
         compose: impl Into<String>,
     ) -> Result<Manifest, ManifestError> {
+        self.resolve.variable_files = read_sources(&self.env_files)?;
         let overrides = read_sources(&self.compose)?;
         Ok(self.with_texts(jaco.into(), compose.into(), overrides))
     }

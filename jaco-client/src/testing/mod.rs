@@ -57,6 +57,8 @@ pub struct Tables {
     pub history: BTreeMap<DeploymentName, Vec<pb::RevisionSummary>>,
     /// Manifests by deployment, as JSON.
     pub documents: BTreeMap<DeploymentName, String>,
+    /// Manifests of specific revisions, which take precedence over `documents`.
+    pub revision_documents: BTreeMap<(DeploymentName, u64), String>,
     /// Differences that an apply returns.
     pub differences: Vec<pb::Difference>,
     /// Warnings that an apply, a rollback and a scale return. An apply fails with `confirmation_required` if they describe

@@ -164,7 +164,13 @@ impl deploy_server::Deploy for FakeCluster {
                     }
                     1
                 }
-                _ => next_revision(t, &name)?.revision,
+                _ => {
+                    let state = &mut deployment(t, &name)?.state;
+                    if *state == jaco_api::model::DeploymentState::Stopped {
+                        *state = jaco_api::model::DeploymentState::Active;
+                    }
+                    next_revision(t, &name)?.revision
+                }
             };
             t.compose = request.compose;
             Ok(ApplyResponse { revision, ..response })
@@ -250,9 +256,11 @@ impl deploy_server::Deploy for FakeCluster {
         let request = r.get_ref().clone();
         self.answer(&r, format!("get {} {}", request.deployment, request.revision), |t| {
             let status = deployment(t, &request.deployment)?.clone();
+            let revision = if request.revision == 0 { status.revision } else { request.revision };
+            let document = t.revision_documents.get(&(status.name.clone(), revision));
             Ok(GetDeploymentResponse {
-                revision: if request.revision == 0 { status.revision } else { request.revision },
-                document: t.documents.get(&status.name).cloned().unwrap_or_default(),
+                revision,
+                document: document.or(t.documents.get(&status.name)).cloned().unwrap_or_default(),
                 status: Some(status.into()),
             })
         })

@@ -1,4 +1,4 @@
-//! Reads the variables of a project: from a file that jaco.yaml names, or from `.env` and the shell.
+//! Reads the variables of a project: from the shell, and from the caller's files, the file that jaco.yaml names or `.env`.
 
 use super::{Folding, known::ProjectVariables, paths};
 use crate::{
@@ -19,6 +19,15 @@ pub(crate) fn project_variables(
     jaco_report: &mut ProblemList<'_>,
     report: &mut ProblemList<'_>,
 ) -> Option<ProjectVariables> {
+    if let Some(last) = options.variable_files.last() {
+        let shell =
+            ProjectVariables::from_shell(&options.shell, jaco.deployment.as_ref(), &last.name);
+        let mut entries = Entries::new();
+        for file in &options.variable_files {
+            entries.extend(read_env_file(&file.name, &file.text, &shell, &entries, report)?);
+        }
+        return Some(shell.with(&entries));
+    }
     match &jaco.environment {
         Some((path, mark)) => read_named_file(jaco, path, *mark, options, files, jaco_report),
         None => read_default_file(jaco, options, files, report),
@@ -71,12 +80,15 @@ fn read_default_file(
     let project = jaco.deployment.as_ref();
     let mut known = ProjectVariables::from_shell(&options.shell, project, DEFAULT_ENV_FILE);
     if let Some(file) = &options.env_file {
-        known = known.with(&read_env_file(&file.name, &file.text, &known, report)?);
+        known =
+            known.with(&read_env_file(&file.name, &file.text, &known, &Entries::new(), report)?);
     }
     let directory = files.directory(ManifestFile::Compose).unwrap_or_default();
     let shown = paths::join(paths::parent(report.file()), DEFAULT_ENV_FILE);
     match files.read(&paths::resolve(&directory, DEFAULT_ENV_FILE)) {
-        Ok(text) => Some(known.with(&read_env_file(&shown, &text, &known, report)?)),
+        Ok(text) => {
+            Some(known.with(&read_env_file(&shown, &text, &known, &Entries::new(), report)?))
+        }
         Err(FileProblem::NotFound) => Some(known),
         Err(problem) => {
             report.error(Mark::default(), format!("the file `{}` {problem}", cut(&shown)));
@@ -89,10 +101,11 @@ fn read_env_file(
     name: &str,
     text: &str,
     known: &ProjectVariables,
+    earlier: &Entries,
     report: &mut ProblemList<'_>,
 ) -> Option<Entries> {
     let file = report.add_file(name.to_owned(), String::new());
-    match dotenv::read(text, OuterVariables { above: known, below: &Entries::new() }) {
+    match dotenv::read(text, OuterVariables { above: known, below: earlier }) {
         Ok(mut content) => {
             // The shell has precedence everywhere, so such a reference has the same value as in the compose file.
             content.warnings.retain(|warning| warning.reason != WarningReason::ShellWins);

@@ -147,7 +147,7 @@ impl Folding<'_> {
         });
         let hint = "every apply delivers changed files until a container has written there";
         filled.report(report, hint, |paths| {
-            format!("copies in volumes replace {paths}: containers may write there")
+            format!("containers get a copy of {paths}: what they write there stays in the cluster")
         });
         kept.report(report, "use a named volume instead of a path", |paths| {
             format!("{paths} stays on this node, and so do the services that write there")
