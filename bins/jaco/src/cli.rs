@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
-use crate::commands;
+use crate::{commands, project::ProjectArgs};
 
 /// Run Docker Compose applications on a cluster of Linux hosts.
 #[derive(Debug, Parser)]
@@ -33,10 +33,19 @@ pub enum Format {
     /// Human-readable table.
     #[default]
     Table,
+    /// Table that is not fitted to the terminal.
+    Wide,
     /// JSON (one document per line when streaming).
     Json,
     /// YAML (a sequence of documents when streaming).
     Yaml,
+}
+
+impl Format {
+    /// Returns `Table` for `Wide`, which differs only in its layout.
+    pub(crate) fn without_width(self) -> Self {
+        if self == Self::Wide { Self::Table } else { self }
+    }
 }
 
 /// When to use colours.
@@ -150,6 +159,9 @@ pub struct GlobalArgs {
     /// Context to use (see `jaco context list`) [env: JACO_CONTEXT].
     #[arg(long, global = true, value_name = "NAME", help_heading = "Connection options", conflicts_with_all = ["server", "socket"])]
     pub context: Option<String>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub project: ProjectArgs,
 }
 
 /// All commands.
@@ -163,6 +175,18 @@ pub enum Command {
     Node(commands::node::Command),
     /// Create or update a deployment from a compose file and an optional jaco.yaml.
     Apply(commands::apply::ApplyArgs),
+    /// Deploy the project, wait until it runs, and follow its logs.
+    Up(commands::up::UpArgs),
+    /// Stop the project and remove its containers, keeping volumes and history.
+    Down(commands::down::DownArgs),
+    /// List the project's replicas.
+    Ps(commands::ps::PsArgs),
+    /// Check the registries for new images of the project.
+    Pull(commands::pull::PullArgs),
+    /// Show CPU, memory and network usage of the project's replicas.
+    Stats(commands::stats::StatsArgs),
+    /// List deployments.
+    Ls,
     /// Preview the changes that `jaco apply` would make.
     Diff(commands::diff::DiffArgs),
     /// Validate a compose file and jaco.yaml without connecting to a cluster.
@@ -198,15 +222,15 @@ pub enum Command {
     Scale(commands::scale::ScaleArgs),
     /// Recreate the containers of a deployment or service in a rolling restart.
     Restart(commands::restart::RestartArgs),
-    /// Stop all replicas of a deployment, keeping its volumes and history.
+    /// Stop a deployment or service, keeping its volumes and history.
     Stop(commands::stop::StopArgs),
-    /// Start a stopped deployment.
+    /// Start a stopped deployment or service.
     Start(commands::start::StartArgs),
     /// Manage secrets, which compose files reference with `external: true`.
     #[command(subcommand)]
     Secret(commands::file::Command),
     /// Manage configs, which compose files reference with `external: true`.
-    #[command(subcommand)]
+    #[command(subcommand, after_help = "For `docker compose config`, use `jaco validate --print`.")]
     Config(commands::file::Command),
     /// Manage credentials for private image registries.
     #[command(subcommand)]

@@ -89,18 +89,23 @@ pub(crate) async fn platform() -> Result<String, Error> {
     Ok(String::from_utf8_lossy(&platform).trim().to_owned())
 }
 
-/// Builds an image, and shows what the program prints. `dockerfile` is its standard input.
+/// Builds an image, and shows what the program prints. `dockerfile` is its standard input, and `secrets` are added to its
+/// environment.
 ///
 /// # Errors
 /// [`Error::Docker`] when the image cannot be built.
 pub(crate) async fn build(
     arguments: &[String],
     dockerfile: Option<&str>,
+    secrets: &[(String, String)],
     directory: Option<&Path>,
 ) -> Result<(), Error> {
     let failed = |message: String| failed(&["build"], message);
     let mut command = tokio::process::Command::new(PROGRAM);
-    command.arg("build").args(arguments).kill_on_drop(true);
+    // Only `buildx build` uses the selected builder, and without `--load`, most builders keep the image to themselves.
+    let build: &[&str] =
+        if uses_buildx().await { &["buildx", "build", "--load"] } else { &["build"] };
+    command.args(build).args(arguments).envs(secrets.iter().cloned()).kill_on_drop(true);
     // Attestations contain times, with which every build would be a new image.
     command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
     // Standard output belongs to the result of the command.
@@ -115,6 +120,13 @@ pub(crate) async fn build(
     }
     let status = builder.wait().await.map_err(|error| failed(error.to_string()))?;
     if status.success() { Ok(()) } else { Err(failed(status.to_string())) }
+}
+
+/// Returns whether buildx is installed and BuildKit is not switched off.
+async fn uses_buildx() -> bool {
+    let is_off =
+        std::env::var("DOCKER_BUILDKIT").is_ok_and(|value| value == "0" || value == "false");
+    !is_off && run(&["buildx", "version"]).await.is_ok()
 }
 
 /// Starts to save an image by its id.

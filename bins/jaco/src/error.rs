@@ -8,7 +8,7 @@ use jaco_api::{
     model::{InvalidName, NodeName, Span},
 };
 pub use jaco_client::FileError;
-use jaco_client::{Goal, ManifestError, NodeGoal, context::ContextError};
+use jaco_client::{Goal, ManifestError, NodeGoal, context::ContextError, describe_missed_goal};
 
 use crate::{
     client_hint::client_hint,
@@ -42,6 +42,22 @@ pub enum Error {
     /// Neither file has this attribute.
     #[error(transparent)]
     UnknownField(#[from] jaco_api::manifest::UnknownField),
+    /// The command line is incomplete or ambiguous.
+    #[error("{message}")]
+    Usage {
+        /// The problem.
+        message: String,
+        /// The command or option to use instead.
+        hint: String,
+    },
+    /// The command would not do what the user asked for, so nothing was changed.
+    #[error("{message}")]
+    Refused {
+        /// The problem.
+        message: String,
+        /// The command or option to use instead.
+        hint: String,
+    },
     /// A name is invalid.
     #[error(transparent)]
     Name(#[from] InvalidName),
@@ -92,7 +108,7 @@ pub enum Error {
     #[error("invalid context name {0:?}: use letters, digits, '-', '_' and '.'")]
     ContextName(String),
     /// A deployment or service cannot reach the goal of a wait.
-    #[error("{what} did not become {goal}")]
+    #[error("{}", describe_missed_goal(what, *goal, None))]
     NotReached {
         /// The deployment or service.
         what: String,
@@ -102,7 +118,7 @@ pub enum Error {
         reasons: Vec<String>,
     },
     /// A deployment or service has not reached the goal of a wait in time.
-    #[error("{what} was not {goal} within {}", Span::from(*after))]
+    #[error("{}", describe_missed_goal(what, *goal, Some(*after)))]
     NotInTime {
         /// The deployment or service.
         what: String,
@@ -112,6 +128,8 @@ pub enum Error {
         after: Duration,
         /// The reasons.
         reasons: Vec<String>,
+        /// True if the command has changed the deployment before it waited.
+        follows_change: bool,
     },
     /// The command in the container has ended with this exit code. Its own output tells the reason.
     #[error("the command exited with code {0}")]
@@ -126,7 +144,9 @@ pub enum Error {
     #[error("the terminal cannot be used: {0}")]
     Terminal(io::Error),
     /// A copy must be between a container and this machine.
-    #[error("one side of a copy must be <replica>:<path>, and the other a local path or -")]
+    #[error(
+        "one side of a copy must be <service>:<path> or <replica>:<path>, and the other a local path or -"
+    )]
     CopySides,
     /// A file cannot be copied as requested.
     #[error("{path}: {problem}", path = path.display())]
@@ -326,6 +346,14 @@ fn audit_types() -> String {
 }
 
 impl Error {
+    pub(crate) fn usage(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::Usage { message: message.into(), hint: hint.into() }
+    }
+
+    pub(crate) fn refused(message: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self::Refused { message: message.into(), hint: hint.into() }
+    }
+
     /// Returns the stable error code, if there is one.
     #[must_use]
     pub fn code(&self) -> Option<&'static str> {
@@ -354,6 +382,7 @@ impl Error {
                 | Self::ValueNotTaken
                 | Self::StdinUsedTwice
                 | Self::Build { .. }
+                | Self::Refused { .. }
                 | Self::AuditType { .. } => ErrorCode::ValidationFailed,
                 Self::NodeNotInTime { goal: NodeGoal::Empty | NodeGoal::Gone, .. } => {
                     ErrorCode::DrainTimeout
@@ -374,7 +403,7 @@ impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Differences => 3,
-            Self::CopySides => 2,
+            Self::CopySides | Self::Usage { .. } => 2,
             Self::Exited(code) => u8::try_from(code & 0xff).unwrap_or(1).max(1),
             Self::Client(jaco_client::Error::Api(e)) if e.code == ErrorCode::ExecFailed => {
                 e.details.get("exit_code").and_then(|code| code.parse().ok()).unwrap_or(126)
@@ -400,11 +429,12 @@ impl Error {
             Self::UnknownField(e) => {
                 e.hint.as_deref().or(Some("for all keys, see docs/manifests/keys.md (packages install it under /usr/share/doc/jaco)"))
             }
+            Self::Usage { hint, .. } | Self::Refused { hint, .. } => Some(hint),
             Self::TokenMissing => Some("pass --token or set JACO_TOKEN"),
             Self::CaMissing { .. } => {
                 Some("copy it from a node (/var/lib/jaco/node/ca.crt), or pass --ca-fingerprint")
             }
-            Self::NoCompose { .. } => Some("name it with --compose"),
+            Self::NoCompose { .. } => Some("run the command in the project's directory, or name the file with -f"),
             Self::NoTerminal => Some("leave out -t when the input is a pipe"),
             Self::Context(ContextError::Unknown { .. }) => {
                 Some("`jaco context list` shows the contexts")
@@ -424,7 +454,7 @@ impl Error {
                 Some("check that `docker image list` works on this machine and lists the image")
             }
             Self::SelfUpgrade { hint, .. } => hint.as_deref(),
-            Self::NotReached { .. } => Some("`jaco status` and `jaco events` show more"),
+            Self::NotReached { .. } | Self::NotInTime { follows_change: false, .. } => Some("`jaco status` and `jaco events` show more"),
             Self::NotInTime { .. } => {
                 Some("the change was applied and continues; `jaco status` shows its progress")
             }

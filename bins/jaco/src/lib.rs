@@ -17,8 +17,9 @@ pub mod dial;
 mod docker;
 mod docker_config;
 pub mod error;
-mod manifest;
+mod help;
 pub mod output;
+pub mod project;
 pub mod resources;
 mod shown_warnings;
 mod systemd;
@@ -31,7 +32,7 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 
 use crate::{
     cli::{Cli, Command},
-    dial::{DialTarget, Environment},
+    dial::{DialTarget, Environment, KnownNodes},
     error::Error,
     output::Output,
 };
@@ -46,12 +47,12 @@ pub fn main() -> ExitCode {
         Ok(true) => return ExitCode::SUCCESS,
         Err(e) => return usage(&e),
     }
-    let cli = match Cli::command()
+    let cli = match help::build_parser()
         .try_get_matches()
         .and_then(|matches| Cli::from_arg_matches(&matches))
     {
         Ok(cli) => cli,
-        Err(e) => return usage(&e),
+        Err(e) => return usage(&help::suggest_alternative(&e).unwrap_or(e)),
     };
     let mut out = Output::of_process(&cli.global, &env);
     output::log::start(&cli.global, &env);
@@ -82,7 +83,7 @@ fn usage(error: &clap::Error) -> ExitCode {
 pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Error> {
     let Cli { global, command } = cli;
     match command {
-        Command::Validate(args) => commands::validate::run(&args, out),
+        Command::Validate(args) => commands::validate::run(&args, &global.project, out),
         Command::Context(command) => commands::context::run(command, &global, env, out),
         Command::Completion(args) => commands::completion::run(&args, out),
         Command::Man(args) => commands::man::run(&args, out),
@@ -94,7 +95,7 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
         Command::Restore(args) => commands::restore::run(&args, env, out).await,
         Command::SelfUpgrade(args) => commands::self_upgrade::run(args, &global, env, out).await,
         other => {
-            let mut target = dial::resolve(&global, env)?;
+            let (mut target, context) = dial::resolve_with_context(&global, env)?;
             if let DialTarget::Socket(socket) = &mut target
                 && *socket == env.daemon().unix_socket
             {
@@ -108,7 +109,13 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
                     systemd::start(socket, out).await;
                 }
             }
-            let client = dial::connect(target, &global, &other, out).await?;
+            let cluster = dial::describe(&target, context.as_deref());
+            if matches!(target, DialTarget::Remote { .. }) && changes_cluster(&other) {
+                out.say(&format!("Using {cluster}."));
+            }
+            out.cluster = Some(cluster);
+            let known = context.and_then(|name| KnownNodes::load(&name, &target, env));
+            let client = dial::connect(target, known, &global, &other, out).await?;
             commands::run(other, &global, &client, out).await
         }
     }
@@ -122,4 +129,20 @@ fn makes_member(command: &Command) -> bool {
         command,
         Command::Cluster(cluster::Command::Init(_)) | Command::Node(node::Command::Join(_))
     )
+}
+
+/// Returns whether a command changes something other than a deployment. Changes of deployments name the cluster themselves.
+fn changes_cluster(command: &Command) -> bool {
+    use commands::{cert, cluster, file, image, node, registry, token, volume};
+    match command {
+        Command::Cluster(c) => !matches!(c, cluster::Command::Status | cluster::Command::Get(_)),
+        Command::Node(c) => !matches!(c, node::Command::List | node::Command::Inspect(_)),
+        Command::Volume(c) => !matches!(c, volume::Command::List | volume::Command::Inspect { .. }),
+        Command::Secret(c) | Command::Config(c) => !matches!(c, file::Command::List),
+        Command::Registry(c) => !matches!(c, registry::Command::List),
+        Command::Image(c) => !matches!(c, image::Command::List),
+        Command::Cert(c) => !matches!(c, cert::Command::List),
+        Command::Token(c) => !matches!(c, token::Command::List),
+        _ => false,
+    }
 }

@@ -85,7 +85,7 @@ fn digest(warning: &Diagnostic) -> Digest {
 
 /// Returns whether a path, or its nearest existing parent, belongs to this user. With `sudo -E`, root must not create
 /// directories in another user's home.
-fn is_own(path: &Path) -> bool {
+pub(crate) fn is_own(path: &Path) -> bool {
     let nearest = path.ancestors().find_map(|ancestor| fs::metadata(ancestor).ok());
     nearest.is_some_and(|metadata| metadata.uid() == rustix::process::geteuid().as_raw())
 }

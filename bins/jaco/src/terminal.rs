@@ -3,7 +3,11 @@
 use std::io::{self, IsTerminal as _};
 
 use jaco_api::model::TerminalSize;
-use rustix::termios::{self, LocalModes, OptionalActions, Termios};
+use rustix::{
+    event::{PollFd, PollFlags, Timespec, poll},
+    fs::{FileType, fstat},
+    termios::{self, LocalModes, OptionalActions, Termios},
+};
 
 /// Another mode of the terminal on standard input. Restores the old mode when dropped.
 pub(crate) struct TerminalMode {
@@ -46,4 +50,18 @@ pub(crate) fn size() -> Option<TerminalSize> {
     let size = termios::tcgetwinsize(io::stdout()).or_else(|_| termios::tcgetwinsize(io::stdin()));
     let size = size.ok().filter(|size| size.ws_row > 0 && size.ws_col > 0)?;
     Some(TerminalSize { rows: size.ws_row, columns: size.ws_col })
+}
+
+/// Returns whether standard input is a file with content, or a pipe that has not been closed empty.
+pub(crate) fn has_redirected_input() -> bool {
+    fstat(io::stdin()).is_ok_and(|stat| match FileType::from_raw_mode(stat.st_mode) {
+        FileType::Fifo => {
+            let stdin = io::stdin();
+            let mut pipe = [PollFd::new(&stdin, PollFlags::IN)];
+            poll(&mut pipe, Some(&Timespec::default())).is_ok()
+                && pipe[0].revents() != PollFlags::HUP
+        }
+        FileType::RegularFile => stat.st_size > 0,
+        _ => false,
+    })
 }

@@ -103,7 +103,7 @@ pub async fn wait_for_replicas(
             Err(Error::NotReached { what, goal, reasons })
         }
         Err(jaco_client::Error::NotInTime { what, goal, after, reasons }) => {
-            Err(Error::NotInTime { what, goal, after, reasons })
+            Err(Error::NotInTime { what, goal, after, reasons, follows_change: true })
         }
         Err(error) => Err(error.into()),
     }
@@ -148,5 +148,22 @@ pub fn report(
             out.line(&format!("Nothing to change (revision {})", changed.revision))
         }
     })?;
-    out.flush()
+    out.flush()?;
+    if changed.changed {
+        announce(deployment, out);
+    }
+    Ok(())
+}
+
+/// Says which deployment on which cluster has changed, if the cluster is known.
+pub(crate) fn announce(deployment: &DeploymentName, out: &Output) {
+    if out.cluster.is_some() {
+        out.say(&format!("Changed {}.", out.locate(deployment)));
+    }
+}
+
+/// Lists services with their deployment, or names the deployment if there are none.
+pub(crate) fn name_services(deployment: &DeploymentName, services: &[ServiceName]) -> String {
+    let names: Vec<_> = services.iter().map(|service| format!("{deployment}/{service}")).collect();
+    if names.is_empty() { deployment.to_string() } else { names.join(", ") }
 }

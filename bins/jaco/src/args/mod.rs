@@ -3,6 +3,7 @@
 pub mod change;
 pub mod complete;
 pub(crate) mod hazards;
+pub mod images;
 pub mod secret;
 pub mod target;
 pub mod time;

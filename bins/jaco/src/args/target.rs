@@ -26,6 +26,12 @@ impl FromStr for Target {
     }
 }
 
+impl From<DeploymentName> for Target {
+    fn from(deployment: DeploymentName) -> Self {
+        Self { deployment, service: None }
+    }
+}
+
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.service {
@@ -67,6 +73,12 @@ impl Source {
     }
 }
 
+impl From<DeploymentName> for Source {
+    fn from(deployment: DeploymentName) -> Self {
+        Self::Of(deployment.into())
+    }
+}
+
 impl FromStr for Source {
     type Err = InvalidName;
     fn from_str(s: &str) -> Result<Self, InvalidName> {
@@ -97,8 +109,10 @@ pub enum InvalidContainer {
     /// An invalid name.
     #[error(transparent)]
     Name(#[from] InvalidName),
-    /// A deployment, which has several containers.
-    #[error("{0:?} is a deployment: name a service of it ({0}/<service>) or a replica")]
+    /// A single name, outside a project.
+    #[error(
+        "{0:?} is incomplete: write <deployment>/{0} for a service, or {0}/<service> for a deployment"
+    )]
     Deployment(String),
 }
 

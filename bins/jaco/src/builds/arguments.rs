@@ -43,13 +43,19 @@ pub(super) struct ImageBuild {
     pub(super) arguments: Vec<String>,
     /// A Dockerfile that is part of the compose file.
     pub(super) dockerfile: Option<String>,
+    /// The variables from which the builder reads secrets.
+    pub(super) secret_variables: Vec<String>,
 }
 
-/// Returns the images to build for a compose file in long form.
-pub(super) fn builds(mut document: Json) -> Result<Vec<ImageBuild>, Error> {
+/// Returns the images to build for the selected services of a compose file in long form.
+pub(super) fn builds(
+    mut document: Json,
+    is_selected: impl Fn(&str) -> bool,
+) -> Result<Vec<ImageBuild>, Error> {
     unescape(&mut document);
     let services = document["services"].as_object().into_iter().flatten();
-    let with_build = services.filter(|(_, service)| service["build"].is_object());
+    let with_build =
+        services.filter(|(name, service)| service["build"].is_object() && is_selected(name));
     with_build.map(|(name, service)| build(&document, name, service)).collect()
 }
 
@@ -81,8 +87,10 @@ fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild
     }
     let is_true = |(attribute, _): &(&str, &str)| build[*attribute] == true;
     arguments.extend(FLAGS.into_iter().filter(is_true).map(|(_, flag)| flag.to_owned()));
+    let mut secret_variables = Vec::new();
     for used in build["secrets"].as_array().into_iter().flatten() {
-        arguments.push(format!("--secret={}", secret(document, used).map_err(failed)?));
+        let secret = secret(document, used, &mut secret_variables).map_err(failed)?;
+        arguments.push(format!("--secret={secret}"));
     }
     let context = text(&build["context"]).unwrap_or_else(|| ".".to_owned());
     let dockerfile = text(&build["dockerfile_inline"]);
@@ -95,16 +103,23 @@ fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild
         (None, file) => format!("--file={file}"),
     });
     arguments.push(context);
-    let project = document["name"].as_str().unwrap_or_default();
-    let named = text(&attributes["image"]).filter(|image| !image.contains('@'));
     Ok(ImageBuild {
         service: service.to_owned(),
-        name: named.unwrap_or_else(|| format!("{project}-{service}").to_lowercase()),
+        name: local_name(document, service),
         platform: text(&attributes["platform"]),
         platforms: values(&build["platforms"]),
         arguments,
         dockerfile,
+        secret_variables,
     })
+}
+
+/// Returns the name that Docker Compose gives the image that it builds for a service.
+pub(super) fn local_name(document: &Json, service: &str) -> String {
+    let project = document["name"].as_str().unwrap_or_default();
+    let named =
+        document["services"][service]["image"].as_str().filter(|image| !image.contains('@'));
+    named.map_or_else(|| format!("{project}-{service}").to_lowercase(), str::to_owned)
 }
 
 /// Returns true if a context is a directory, not a repository or archive elsewhere.
@@ -135,14 +150,18 @@ fn values(value: &Json) -> Vec<String> {
     }
 }
 
-/// Returns the value of `--secret`, whose parts are separated by commas. Fails with the problem.
-fn secret(document: &Json, used: &Json) -> Result<String, String> {
+/// Returns the value of `--secret`, whose parts are separated by commas, and adds its variable to `variables`.
+/// Fails with the problem.
+fn secret(document: &Json, used: &Json, variables: &mut Vec<String>) -> Result<String, String> {
     let source = used.as_str().or_else(|| used["source"].as_str()).unwrap_or_default();
     let id = used["target"].as_str().unwrap_or(source);
     let declared = &document["secrets"][source];
     let value = match (declared["file"].as_str(), declared["environment"].as_str()) {
         (Some(file), _) => format!("src={file}"),
-        (None, Some(variable)) => format!("env={variable}"),
+        (None, Some(variable)) => {
+            variables.push(variable.to_owned());
+            format!("env={variable}")
+        }
         (None, None) => {
             return Err(format!("the secret `{source}` has neither `file` nor `environment`"));
         }
@@ -184,7 +203,7 @@ mod tests {
     /// Returns the builds of a compose file.
     fn read(compose: &str) -> Result<Vec<ImageBuild>, Error> {
         let (jaco, compose) = manifest(compose);
-        builds(normalize(&jaco, &compose, &(), &ResolveOptions::default()).unwrap())
+        builds(normalize(&jaco, &compose, &(), &ResolveOptions::default()).unwrap(), |_| true)
     }
 
     #[test]
@@ -277,7 +296,8 @@ secrets:
         options.shell.insert("VERSION".to_owned(), "9.5".to_owned());
         for (build, expected) in cases {
             let (jaco, compose) = manifest(&format!("services:\n  web:\n    build: {build}\n"));
-            let found = builds(normalize(&jaco, &compose, &Project, &options).unwrap()).unwrap();
+            let found =
+                builds(normalize(&jaco, &compose, &Project, &options).unwrap(), |_| true).unwrap();
             let [web] = &found[..] else { panic!("{build}: {found:#?}") };
             assert_eq!(web.arguments, expected, "{build}");
             let mut options = options.clone();

@@ -1,51 +1,101 @@
-//! Builds the images of a manifest on this machine and sends them to the cluster, for `jaco apply --build`.
+//! Provides the images of services with `build`: builds them on this machine and sends them to the cluster, or keeps
+//! the deployment's current builds.
 
 mod arguments;
+mod plan;
 mod platform;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{DeploymentName, ImageName, parse_engine_digest, runs_on};
+use jaco_api::model::{ImageName, StoredImage, parse_engine_digest, runs_on};
 use jaco_client::{Client, Manifest};
+use serde_json::Value as Json;
 
+pub(crate) use self::plan::{BuildOptions, BuildStage, list_image_users};
 use self::{
     arguments::{ImageBuild, builds},
+    plan::{BuildPlan, list_buildable, plan, repository},
     platform::choose_platform,
 };
-use crate::{commands::image::push, docker, error::Error, output::Output};
+use crate::{
+    commands::image::push, docker, error::Error, output::Output, project::find_deployment,
+};
 
-/// Builds the image of every service with `build`, sends it to the cluster, and lets the service use it.
+/// Stands for an image that has not been built yet.
+pub(crate) const UNBUILT: &str = "unbuilt";
+
+/// Sets the image of every service that is built or keeps its build, and of the services that share these images.
 ///
 /// # Errors
 /// All problems of the manifest, before anything is built. Then the first failure.
-pub(crate) async fn build_images(
+pub(crate) async fn provide_images(
     manifest: &mut Manifest,
+    options: &BuildOptions,
     client: &Client,
     out: &Output,
 ) -> Result<(), Error> {
-    let builds = builds(manifest.normalize()?)?;
-    let unbuilt = builds.iter().map(|build| (build.service.clone(), "unbuilt".to_owned()));
-    manifest.set_images(unbuilt.collect());
-    let deployment = client.resolve(manifest).await?.deployment().clone();
-    if builds.is_empty() {
-        out.say("No service has `build`.");
+    let document = match manifest.normalize() {
+        Ok(document) => document,
+        Err(error) if options.rebuilds => return Err(error.into()),
+        // Resolving the manifest reports these problems together with all others.
+        Err(_) => return Ok(()),
+    };
+    if list_buildable(&document).next().is_none() {
+        if options.rebuilds {
+            out.say("No service has `build`.");
+        }
         return Ok(());
     }
-    let (platforms, own) = (platforms(client).await?, docker::platform().await?);
-    let directory = manifest.compose_directory().map(Path::to_owned);
-    let chosen = builds.iter().map(|build| choose_platform(build, &platforms));
-    let chosen = chosen.collect::<Result<Vec<_>, _>>()?;
-    let mut images = BTreeMap::new();
-    for (build, platform) in builds.iter().zip(chosen) {
-        let foreign = platform.filter(|platform| !runs_on(platform, &own));
-        let image = build_image(&deployment, build, foreign, directory.as_deref(), client, out);
-        images.insert(build.service.clone(), image.await?.to_string());
+    let deployment = manifest.deployment()?;
+    let current = if options.rebuilds && options.services.is_empty() {
+        None
+    } else {
+        // A node that lags behind would report the previous build.
+        find_deployment(&deployment, true, client).await?
+    };
+    let BuildPlan { built, kept: mut images } = plan(&document, current.as_ref(), options);
+    for (service, image) in &images {
+        let name = document["services"][service]["image"].as_str();
+        let pull =
+            name.map(|name| format!(", and `--pull always` uses {name}")).unwrap_or_default();
+        out.say(&format!("Keeping image {image}; `--build` rebuilds it{pull}."));
     }
-    manifest.set_images(images);
+    let builds = builds(document.clone(), |service| built.contains(service))?;
+    images.extend(built.into_iter().map(|service| (service, UNBUILT.to_owned())));
+    manifest.set_images(share(&document, &images));
+    if builds.is_empty() || options.stage == BuildStage::Skip {
+        return Ok(());
+    }
+    client.resolve(manifest).await?;
+    let (platforms, own) = (platforms(client).await?, docker::platform().await?);
+    let prepare = |build| Ok((choose_platform(build, &platforms)?, read_secrets(build, manifest)?));
+    let prepared = builds.iter().map(prepare).collect::<Result<Vec<_>, Error>>()?;
+    for (build, (platform, secrets)) in builds.iter().zip(prepared) {
+        out.say(&format!("Building {deployment}/{}", build.service));
+        let foreign = platform.filter(|platform| !runs_on(platform, &own));
+        let image = build_image(build, foreign, &secrets, manifest, out).await?;
+        // Each content has its own name, so a rollback restores the previous image.
+        let tag = parse_engine_digest(&image.id).map_or_else(|| image.id.clone(), |id| id.short());
+        let name: ImageName =
+            format!("{}:{tag}", repository(&deployment, &build.service)).parse()?;
+        if options.stage == BuildStage::Push {
+            out.say(&push::describe(&push::send(&name, &image, None, client, out).await?));
+        }
+        images.insert(build.service.clone(), name.to_string());
+    }
+    manifest.set_images(share(&document, &images));
     Ok(())
+}
+
+/// Returns the images by service, including the services that only name one of them.
+fn share(document: &Json, images: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut all = images.clone();
+    for (builder, image) in images {
+        all.extend(
+            list_image_users(document, builder).into_iter().map(|user| (user, image.clone())),
+        );
+    }
+    all
 }
 
 /// Returns the platforms of the nodes.
@@ -54,31 +104,33 @@ async fn platforms(client: &Client) -> Result<BTreeSet<String>, Error> {
     Ok(platforms.filter(|platform| !platform.is_empty()).collect())
 }
 
-/// Builds and sends one image. Returns its name in the cluster, which is another one for each content: a rollback then
-/// restores the former image.
+/// Returns the names and values of the variables that contain a build's secrets.
+fn read_secrets(build: &ImageBuild, manifest: &Manifest) -> Result<Vec<(String, String)>, Error> {
+    let read = |name: &String| match manifest.variable(name) {
+        Some(value) => Ok((name.clone(), value)),
+        None => Err(Error::Build {
+            service: build.service.clone(),
+            problem: format!(
+                "a build secret needs the variable `{name}`: set it in `.env` or in the shell"
+            ),
+        }),
+    };
+    build.secret_variables.iter().map(read).collect()
+}
+
+/// Builds one image in the engine of this machine.
 async fn build_image(
-    deployment: &DeploymentName,
     build: &ImageBuild,
     platform: Option<&str>,
-    directory: Option<&Path>,
-    client: &Client,
+    secrets: &[(String, String)],
+    manifest: &Manifest,
     out: &Output,
-) -> Result<ImageName, Error> {
-    let ImageBuild { service, name, arguments, dockerfile, .. } = build;
-    out.say(&format!("Building {deployment}/{service}"));
+) -> Result<StoredImage, Error> {
+    let ImageBuild { name, arguments, dockerfile, .. } = build;
     let mut all = vec![format!("--tag={name}")];
     all.extend(platform.map(|platform| format!("--platform={platform}")));
     all.extend(out.quiet.then(|| "--quiet".to_owned()));
     all.extend_from_slice(arguments);
-    docker::build(&all, dockerfile.as_deref(), directory).await?;
-    let image = docker::image(name, None).await?;
-    let version = match parse_engine_digest(&image.id) {
-        Some(digest) => digest.short(),
-        None => image.id.clone(),
-    };
-    let repository = format!("{deployment}.{service}").to_lowercase();
-    let name: ImageName = format!("{repository}:{version}").parse()?;
-    let pushed = push::send(&name, &image, None, client, out).await?;
-    out.say(&push::describe(&pushed));
-    Ok(name)
+    docker::build(&all, dockerfile.as_deref(), secrets, manifest.compose_directory()).await?;
+    docker::image(name, None).await
 }

@@ -48,6 +48,7 @@ mod tests {
             platforms: listed.iter().map(ToString::to_string).collect(),
             arguments: Vec::new(),
             dockerfile: None,
+            secret_variables: Vec::new(),
         };
         let nodes = nodes.iter().map(ToString::to_string).collect();
         let chosen = choose_platform(&build, &nodes).map_err(|error| error.to_string())?;

@@ -1,20 +1,21 @@
 //! Implements `jaco apply`: reads the files, sends the manifest and, with `--wait`, waits until it runs.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
-use clap::{Args, ValueHint};
-use jaco_client::{Applied, Client, Diagnostic, Goal, Hazard, ResolvedManifest};
+use clap::Args;
+use jaco_client::{Applied, Client, Diagnostic, Goal, Hazard, Manifest, ResolvedManifest};
 
 use super::diff;
 use crate::{
     args::{
         change::{self, WaitFlag},
         hazards,
+        images::ImageArgs,
     },
-    builds::build_images,
+    builds::provide_images,
     error::Error,
-    manifest,
     output::Output,
+    project::{ManifestArgs, ProjectArgs},
     shown_warnings::ShownWarnings,
 };
 
@@ -26,17 +27,23 @@ use crate::{
 - volume-recreated: changing driver_opts requires a new, empty volume
 - project-replaced: the deployment named after this directory has none of these services")]
 pub struct ApplyArgs {
-    /// Project directory, jaco.yaml or compose file. Without a jaco.yaml, the deployment is named
-    /// after the directory.
-    #[arg(value_name = "PATH", default_value = ".", value_hint = ValueHint::AnyPath)]
-    pub manifest: PathBuf,
-    /// Compose file to use instead of Docker Compose's default files. Repeat to merge several
-    /// files; later files override earlier ones.
-    #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath)]
-    pub compose: Vec<PathBuf>,
-    /// Build images locally for services with a `build` section, and push them to the cluster.
-    #[arg(long, conflicts_with = "dry_run")]
-    pub build: bool,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub manifest: ManifestArgs,
+    /// Accepted out of Compose habit: an apply never attaches to the logs.
+    #[arg(short, long, hide = true)]
+    pub detach: bool,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub options: ApplyOptions,
+}
+
+/// The options that `jaco apply` and `jaco up` share.
+#[derive(Debug, Args)]
+pub struct ApplyOptions {
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub images: ImageArgs,
     /// Accept a hazard that puts data at risk (repeatable or comma-separated). Without this option,
     /// jaco asks for confirmation when run in a terminal.
     #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
@@ -57,11 +64,25 @@ pub struct ApplyArgs {
 /// # Errors
 /// All problems of the manifest at once; `confirmation_required` for a hazard that is not allowed; with
 /// `--wait`, the reasons why the deployment does not run.
-pub async fn run(args: &ApplyArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let mut manifest = manifest::read(&args.manifest, &args.compose, out)?;
-    if args.build {
-        build_images(&mut manifest, client, out).await?;
-    }
+pub async fn run(
+    args: &ApplyArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let (mut manifest, options) = (args.manifest.read(project, out)?, &args.options);
+    provide_images(&mut manifest, &options.images.to_options(options.dry_run), client, out).await?;
+    apply(manifest, options, options.wait.limit(), client, out).await
+}
+
+/// Applies or previews a manifest whose images are set. With a `limit`, waits until it runs.
+pub(super) async fn apply(
+    mut manifest: Manifest,
+    args: &ApplyOptions,
+    limit: Option<Duration>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
     for hazard in &args.allow {
         manifest.allow(*hazard);
     }
@@ -72,20 +93,20 @@ pub async fn run(args: &ApplyArgs, client: &Client, out: &mut Output) -> Result<
     let applied = deploy(client.resolve(&manifest).await?, client, out).await?;
     out.result(&applied, |out| out.line(&format!("Applied revision: {}", applied.revision)))?;
     out.flush()?;
-    let name = &applied.deployment;
+    let name = out.locate(&applied.deployment);
     out.say(&match (applied.changed, applied.revision) {
         (false, _) => {
-            format!("Nothing changed: this is the current revision of deployment {name}.")
+            format!("Nothing changed: this is the current revision of {name}.")
         }
-        (true, 1) => format!("Created deployment {name}."),
-        (true, _) => format!("Changed deployment {name}."),
+        (true, 1) => format!("Created {name}."),
+        (true, _) => format!("Changed {name}."),
     });
     for difference in &applied.differences {
         if let Some(effect) = &difference.effect {
             out.say(&format!("{}: {effect}", difference.subject));
         }
     }
-    match args.wait.limit() {
+    match limit {
         None => Ok(()),
         Some(limit) => {
             let revision = Some(applied.revision);

@@ -84,7 +84,8 @@ fn payload(event: &AuditEvent) -> String {
 }
 
 fn table(events: &[AuditEvent]) -> Table {
-    let mut table = Table::new(&["TIME", "TYPE", "IDENTITY", "NODE", "PAYLOAD"]);
+    let mut table =
+        Table::new(&["TIME", "TYPE", "IDENTITY", "NODE", "PAYLOAD"]).with_optional(&["NODE"]);
     for event in events {
         table.row([
             event.at.to_string().into(),

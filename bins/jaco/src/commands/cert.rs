@@ -24,6 +24,7 @@ const MAX_PEM_BYTES: u64 = 1 << 20;
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List each domain's certificate, or the reason it is missing.
+    #[command(visible_alias = "ls")]
     List,
     /// Import a certificate and its private key for a domain.
     Import(ImportArgs),
@@ -34,6 +35,7 @@ pub enum Command {
         domain: String,
     },
     /// Remove a certificate that is not used by any route.
+    #[command(visible_alias = "rm")]
     Remove {
         /// Domain of the certificate.
         #[arg(add = complete::certs())]

@@ -26,8 +26,10 @@ pub enum Command {
         name: String,
     },
     /// List contexts (tokens are not shown).
+    #[command(visible_alias = "ls")]
     List,
     /// Remove a context.
+    #[command(visible_alias = "rm")]
     Remove {
         /// Name of the context.
         name: String,
@@ -136,6 +138,20 @@ fn add(
         return Err(Error::ContextName(args.name));
     }
     let token = flags.token.clone().or_else(|| env.var("JACO_TOKEN"));
+    // The saved token goes only to servers that the saved CA verifies.
+    if token.is_none()
+        && flags.ca_cert.is_none()
+        && flags.ca_fingerprint.is_none()
+        && !flags.server.is_empty()
+        && let Some(saved) = all.contexts.get_mut(&args.name)
+        && (saved.ca_cert.is_some() || saved.ca_fingerprint.is_some())
+    {
+        saved.servers.clone_from(&flags.server);
+        if args.use_it {
+            all.current = Some(args.name.clone());
+        }
+        return store(&all, &args.name, env, out, "Updated context");
+    }
     let (Some(token), false) = (token, flags.server.is_empty()) else {
         return Err(Error::IncompleteContext);
     };
@@ -177,7 +193,7 @@ fn rows(all: &Contexts) -> Vec<ContextRow<'_>> {
 fn list(all: &Contexts, out: &mut Output) -> Result<(), Error> {
     let rows = rows(all);
     out.result(&rows, |out| {
-        let mut table = Table::new(&["NAME", "CURRENT", "SERVERS", "CA"]);
+        let mut table = Table::new(&["NAME", "CURRENT", "SERVERS", "CA"]).with_optional(&["CA"]);
         for row in &rows {
             let ca = row
                 .ca_cert

@@ -4,6 +4,8 @@
 //! destination. `<directory>/.` copies the contents of the directory. `-` is a tar archive on standard
 //! input or output.
 
+mod service;
+
 use std::{
     io,
     path::{Path, PathBuf},
@@ -24,6 +26,7 @@ use crate::{
     args::complete,
     error::Error,
     output::{Output, style},
+    project::ProjectArgs,
 };
 
 /// Maximum number of chunks between the thread that packs or unpacks an archive and the connection.
@@ -32,10 +35,10 @@ const MAX_QUEUED_CHUNKS: usize = 8;
 /// The arguments of `jaco cp`.
 #[derive(Debug, Args)]
 pub struct CpArgs {
-    /// REPLICA:PATH, a local path, or `-` to read a tar archive from standard input.
+    /// SERVICE:PATH, REPLICA:PATH, a local path, or `-` to read a tar archive from standard input.
     #[arg(value_name = "SOURCE", add = complete::copy_paths())]
     pub source: String,
-    /// REPLICA:PATH, a local path, or `-` to write a tar archive to standard output.
+    /// SERVICE:PATH, REPLICA:PATH, a local path, or `-` to write a tar archive to standard output.
     #[arg(value_name = "DESTINATION", add = complete::copy_paths())]
     pub destination: String,
     /// Follow a symbolic link in SOURCE instead of copying the link.
@@ -74,8 +77,25 @@ impl Side {
 ///
 /// # Errors
 /// `path_not_found`, `replica_not_found`, or a problem with a local path.
-pub async fn run(args: &CpArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    match (Side::parse(&args.source), Side::parse(&args.destination)) {
+pub async fn run(
+    args: &CpArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    for sides in service::list_copies(args, project, client, out).await? {
+        copy(sides, args, client, out).await?;
+    }
+    Ok(())
+}
+
+async fn copy(
+    sides: (Side, Side),
+    args: &CpArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    match sides {
         (Side::Container(replica, path), Side::Local(to)) => {
             let from = RemoteSource::find(client, replica, &path, args.follow_link).await?;
             let outcome = fetch(client, &from, &to, out).await?;

@@ -1,17 +1,16 @@
 //! Implements `jaco diff`, which shows what apply would change. With `--detailed-exitcode`, exits with 3 on
 //! changes.
 
-use std::path::PathBuf;
-
-use clap::{Args, ValueHint};
+use clap::Args;
 use jaco_api::model::{Change, Difference};
 use jaco_client::{Applied, Client, Hazard, Manifest};
 
 use crate::{
-    args::hazards::format_option,
+    args::{hazards::format_option, images::ImageArgs},
+    builds::provide_images,
     error::Error,
-    manifest,
     output::{Output, Printable, style},
+    project::{ManifestArgs, ProjectArgs},
 };
 
 /// The arguments of `jaco diff`.
@@ -20,14 +19,12 @@ use crate::{
     after_help = "Exit codes: 0 success, 1 error, 3 changes found (with --detailed-exitcode)."
 )]
 pub struct DiffArgs {
-    /// Project directory, jaco.yaml or compose file. Without a jaco.yaml, the deployment is named
-    /// after the directory.
-    #[arg(value_name = "PATH", default_value = ".", value_hint = ValueHint::AnyPath)]
-    pub manifest: PathBuf,
-    /// Compose file to use instead of Docker Compose's default files. Repeat to merge several
-    /// files; later files override earlier ones.
-    #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath)]
-    pub compose: Vec<PathBuf>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub manifest: ManifestArgs,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub images: ImageArgs,
     /// Show secret values.
     #[arg(long)]
     pub show_secrets: bool,
@@ -40,8 +37,14 @@ pub struct DiffArgs {
 ///
 /// # Errors
 /// All problems of the manifest at once; [`Error::Differences`] with `--detailed-exitcode`.
-pub async fn run(args: &DiffArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let manifest = manifest::read(&args.manifest, &args.compose, out)?;
+pub async fn run(
+    args: &DiffArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let mut manifest = args.manifest.read(project, out)?;
+    provide_images(&mut manifest, &args.images.to_options(true), client, out).await?;
     let applied = preview(&manifest, args.show_secrets, &[], client, out).await?;
     if args.detailed_exitcode && !applied.differences.is_empty() {
         return Err(Error::Differences);

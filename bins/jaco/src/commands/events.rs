@@ -2,7 +2,7 @@
 
 use clap::Args;
 use futures::{TryStreamExt as _, future::ready};
-use jaco_api::model::ReplicaEvent;
+use jaco_api::model::{ReplicaEvent, ReplicaState};
 use jaco_client::{Client, EventQuery};
 
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
         style::upper,
         table::{Field, Table},
     },
+    project::ProjectArgs,
 };
 
 /// The arguments of `jaco events`.
@@ -20,7 +21,7 @@ use crate::{
 pub struct EventsArgs {
     /// Filter by deployment, service or replica, including replicas that no longer exist.
     #[arg(value_name = "DEPLOYMENT[/SERVICE]|REPLICA", add = complete::targets())]
-    pub source: Option<Source>,
+    pub source: Option<String>,
     /// Stream new events as they occur.
     #[arg(short, long)]
     pub follow: bool,
@@ -30,10 +31,15 @@ pub struct EventsArgs {
 ///
 /// # Errors
 /// When no node answers.
-pub async fn run(args: &EventsArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let deployment = args.source.as_ref().map(|source| source.deployment().clone());
+pub async fn run(
+    args: &EventsArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let source: Option<Source> = project.resolve_filter(args.source.as_deref(), client).await?;
+    let deployment = source.as_ref().map(|source| source.deployment().clone());
     let query = EventQuery { deployment, follow: args.follow };
-    let source = args.source.clone();
     let mut events = client.events(&query).await?.try_filter(move |event| {
         ready(source.as_ref().is_none_or(|source| source.includes(&event.replica)))
     });
@@ -59,7 +65,15 @@ pub async fn run(args: &EventsArgs, client: &Client, out: &mut Output) -> Result
 }
 
 fn format_reason(event: &ReplicaEvent) -> String {
-    match (&event.reason, event.exit_code) {
+    // In other states, the code belongs to an earlier exit.
+    let has_exited = matches!(
+        event.state,
+        ReplicaState::Completed
+            | ReplicaState::Failed
+            | ReplicaState::Degraded
+            | ReplicaState::Stopped
+    );
+    match (&event.reason, event.exit_code.filter(|_| has_exited)) {
         (Some(reason), _) => reason.to_string(),
         (None, Some(code)) => format!("exit code {code}"),
         (None, None) => String::new(),
@@ -67,7 +81,8 @@ fn format_reason(event: &ReplicaEvent) -> String {
 }
 
 fn table(events: &[ReplicaEvent]) -> Table {
-    let mut table = Table::new(&["TIME", "REPLICA", "NODE", "GENERATION", "STATE", "REASON"]);
+    let mut table = Table::new(&["TIME", "REPLICA", "NODE", "GENERATION", "STATE", "REASON"])
+        .with_optional(&["GENERATION", "NODE"]);
     for event in events {
         table.row([
             event.at.to_string().into(),

@@ -19,6 +19,7 @@ use crate::{
     args::{complete, target::Container},
     error::Error,
     output::Output,
+    project::ProjectArgs,
     terminal::{TerminalMode, size},
 };
 
@@ -34,13 +35,16 @@ const DEFAULT_TERMINAL_SIZE: TerminalSize = TerminalSize { rows: 24, columns: 80
 pub struct ExecArgs {
     /// Replica to run the command in. For a service, the healthiest replica is used.
     #[arg(value_name = "REPLICA|DEPLOYMENT/SERVICE", add = complete::containers())]
-    pub container: Container,
+    pub container: String,
     /// Pass standard input to the command.
     #[arg(short, long)]
     pub interactive: bool,
     /// Allocate a pseudo-terminal.
     #[arg(short, long)]
     pub tty: bool,
+    /// Pass standard input without a pseudo-terminal, like `docker compose exec -T`.
+    #[arg(short = 'T', long, alias = "no-TTY", conflicts_with = "tty")]
+    pub no_tty: bool,
     /// Set an environment variable. If VALUE is omitted, the local value is used.
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     pub env: Vec<String>,
@@ -59,7 +63,14 @@ pub struct ExecArgs {
 ///
 /// # Errors
 /// `replica_not_found`, `replica_not_running`, `exec_failed`; [`Error::Exited`] when the exit code is not 0.
-pub async fn run(args: &ExecArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    args: &ExecArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let container: Container = project.resolve(&args.container, client).await?;
+    let interactive = args.interactive || args.no_tty;
     let terminal = args.tty.then(|| size().unwrap_or(DEFAULT_TERMINAL_SIZE));
     let command = ExecCommand {
         command: args.command.clone(),
@@ -68,9 +79,9 @@ pub async fn run(args: &ExecArgs, client: &Client, out: &mut Output) -> Result<(
         working_dir: args.workdir.clone(),
         privileged: false,
         terminal,
-        stdin: args.interactive,
+        stdin: interactive,
     };
-    let exec = client.exec(&args.container.target(), &command).await?;
+    let exec = client.exec(&container.target(), &command).await?;
     let raw = match (args.tty, args.interactive) {
         (true, true) => {
             Some(TerminalMode::raw().map_err(Error::Terminal)?.ok_or(Error::NoTerminal)?)
@@ -79,17 +90,28 @@ pub async fn run(args: &ExecArgs, client: &Client, out: &mut Output) -> Result<(
     };
     let typing = async {
         // If the command no longer accepts input, it has ended, and its output tells how.
-        let _ = forward_input(args.interactive, tokio::io::stdin(), &exec.input).await;
+        let _ = forward_input(interactive, tokio::io::stdin(), &exec.input).await;
         std::future::pending::<()>().await;
     };
+    let mut is_silent = true;
     let ended = tokio::select! {
-        ended = print_output(exec.output, out) => ended,
+        ended = print_output(exec.output, &mut is_silent, out) => ended,
         end = forward_signals(args.tty, &exec.input) => end,
         () = typing => Err(Error::ConnectionLost),
     };
     drop(raw);
+    // By now, a caller that has no input has closed its pipe.
+    if !interactive && (out.has_redirected_input)() {
+        out.warn("standard input was not passed to the command; add -i to pass it");
+    }
     match ended? {
-        0 => Ok(()),
+        0 => {
+            // A shell or database client without input ends like this.
+            if is_silent && !interactive && out.can_ask() {
+                out.hint("the command ended without output; for an interactive session, add -it");
+            }
+            Ok(())
+        }
         code => Err(Error::Exited(code)),
     }
 }
@@ -158,13 +180,18 @@ async fn forward_signals(tty: bool, to: &ExecInput) -> Result<i32, Error> {
 }
 
 /// Prints the output of the command and returns its exit code.
-async fn print_output(mut output: ExecOutput, out: &mut Output) -> Result<i32, Error> {
+async fn print_output(
+    mut output: ExecOutput,
+    is_silent: &mut bool,
+    out: &mut Output,
+) -> Result<i32, Error> {
     while let Some(event) = output.next().await {
         match event? {
             ExecEvent::Stdout(bytes) => out.bytes(&bytes)?,
             ExecEvent::Stderr(bytes) => out.error_bytes(&bytes),
             ExecEvent::Exited(code) => return Ok(code),
         }
+        *is_silent = false;
     }
     Err(Error::ConnectionLost)
 }

@@ -21,8 +21,10 @@ pub enum Command {
     /// Create or update a secret or config; services that use it get a rolling update.
     Set(SetArgs),
     /// List secrets or configs (contents are not shown).
+    #[command(visible_alias = "ls")]
     List,
     /// Delete a secret or config that is not used by any deployment.
+    #[command(visible_alias = "rm")]
     Delete {
         /// Name of the secret or config.
         name: FileName,
@@ -119,7 +121,8 @@ async fn list(kind: FileKind, client: &Client, out: &mut Output) -> Result<(), E
     let files = client.files(kind).await?;
     out.result(&files, |out| {
         let mut table =
-            Table::new(&["NAME", "VERSION", "BYTES", "DEPLOYMENTS", "USED BY", "UPDATED"]);
+            Table::new(&["NAME", "VERSION", "BYTES", "DEPLOYMENTS", "USED BY", "UPDATED"])
+                .with_optional(&["BYTES", "VERSION"]);
         for file in &files {
             table.row([
                 file.name.as_str().into(),

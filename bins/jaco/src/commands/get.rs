@@ -1,7 +1,7 @@
 //! Implements `jaco get …`, which lists resources of one kind or shows one in detail.
 
 use clap::{Args, Subcommand};
-use jaco_api::model::{DeploymentName, ReplicaId, ReplicaStatus};
+use jaco_api::model::{DeploymentName, ReplicaId, ReplicaStatus, ServiceName};
 use jaco_client::{Client, StatusQuery};
 
 use super::history;
@@ -9,6 +9,7 @@ use crate::{
     args::complete,
     error::Error,
     output::{Output, style::upper},
+    project::ProjectArgs,
     resources::{
         certs, networks, ports, replicas, routes,
         runs::{self, RunsArgs},
@@ -77,11 +78,16 @@ pub struct DeploymentArgs {
 ///
 /// # Errors
 /// `…_not_found`.
-pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    command: Command,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
     match command {
         Command::Deployments => deployments(client, out).await,
         Command::Deployment(args) => deployment(&args, client, out).await,
-        Command::Replicas { deployment } => replicas(deployment, client, out).await,
+        Command::Replicas { deployment } => replicas(deployment, &[], client, out).await,
         Command::Replica { id } => replica(&id, client, out).await,
         Command::Routes => routes::all(client, out).await,
         Command::Route { domain } => routes::one(&domain, client, out).await,
@@ -90,7 +96,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Ports => ports::run(client, out).await,
         Command::Schedules(args) => runs::schedules(&args, client, out).await,
         Command::Runs(args) => runs::runs(&args, client, out).await,
-        Command::Revisions(args) => history::run(&args, client, out).await,
+        Command::Revisions(args) => history::run(&args, project, client, out).await,
         Command::Certs => certs::run(client, out).await,
     }
 }
@@ -118,19 +124,24 @@ async fn deployment(args: &DeploymentArgs, client: &Client, out: &mut Output) ->
     })
 }
 
-async fn replicas(
+/// Prints the replicas of these services, or of all services if there are none.
+pub(super) async fn replicas(
     deployment: Option<DeploymentName>,
+    services: &[ServiceName],
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
     let query = StatusQuery { deployment, ..StatusQuery::default() };
     let view = client.status(&query).await?;
-    let all: Vec<_> = view.replicas().collect();
+    let all: Vec<_> = view
+        .replicas()
+        .filter(|r| services.is_empty() || services.contains(&r.id.service))
+        .collect();
     out.result(&all, |out| {
-        let table = replicas::replica_table(view.replicas(), out.now()).render(out);
+        let table = replicas::replica_table(all.iter().copied(), out.now()).render(out);
         out.text(&table)?;
         out.flush()?;
-        replicas::explain_missing_volumes(view.replicas(), out);
+        replicas::explain_missing_volumes(all.iter().copied(), out);
         Ok(())
     })
 }

@@ -1,30 +1,40 @@
 //! Implements `jaco logs`, which prints `[replica@node] line`, merged over all nodes, with a colour for each replica.
 
+use std::num::ParseIntError;
+
 use clap::Args;
 use futures::TryStreamExt as _;
+use jaco_api::model::ServiceName;
 use jaco_client::{Client, LogGap, LogLine, LogQuery};
 use regex::Regex;
 
 use crate::{
-    args::{complete, target::Source, time::point},
+    args::{complete, time::point},
     error::Error,
     output::{Output, Printable, style},
+    project::{ProjectArgs, check_services},
 };
 
+/// The value of `--tail all`.
+const ALL_LINES: u32 = u32::MAX;
+
 /// The arguments of `jaco logs`.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct LogsArgs {
-    /// Deployment, service or replica to show logs for.
-    #[arg(value_name = "DEPLOYMENT[/SERVICE]|REPLICA", add = complete::targets())]
-    pub source: Source,
+    /// Deployment, services or replica to show logs for (default: the project).
+    #[arg(value_name = "DEPLOYMENT[/SERVICE]|SERVICE|REPLICA", add = complete::targets())]
+    pub sources: Vec<String>,
     /// Follow log output.
     #[arg(short, long)]
     pub follow: bool,
     /// Show logs since a relative time (such as 5m), a date or an RFC 3339 timestamp.
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// Number of lines to show from the end of each replica's log.
-    #[arg(long, value_name = "LINES")]
+    /// Show logs before a relative time, a date or an RFC 3339 timestamp.
+    #[arg(long, value_name = "TIME", conflicts_with = "follow")]
+    pub until: Option<String>,
+    /// Number of lines to read from the end of each replica's log, or `all`.
+    #[arg(short = 'n', long, value_name = "LINES", value_parser = parse_tail)]
     pub tail: Option<u32>,
     /// Show timestamps.
     #[arg(short, long)]
@@ -38,16 +48,32 @@ pub struct LogsArgs {
 ///
 /// # Errors
 /// `deployment_not_found`, `service_not_found`, `replica_not_found`.
-pub async fn run(args: &LogsArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    args: &LogsArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
     let grep = args.grep.as_deref().map(Regex::new).transpose()?;
-    let mut batches = client.logs(&query(args, out)?).await?;
+    let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
+    let (since, until) = (time(&args.since)?, time(&args.until)?);
+    let (query, services) = select(&args.sources, project, client).await?;
+    let is_selected = |service: &ServiceName| services.is_empty() || services.contains(service);
+    let tail = args.tail.filter(|lines| *lines != ALL_LINES);
+    let mut batches = client.logs(&LogQuery { follow: args.follow, since, tail, ..query }).await?;
     while let Some(batch) = batches.try_next().await? {
         for LogGap { replica, node, message } in batch.gaps {
+            if replica.as_ref().is_some_and(|replica| !is_selected(&replica.service)) {
+                continue;
+            }
             let missing = replica.map_or_else(|| node.to_string(), |r| format!("{r}@{node}"));
             out.warn(&format!("cannot read the logs of {missing}: {message}"));
         }
         for line in batch.lines {
-            if grep.as_ref().is_none_or(|re| re.is_match(&line.text)) {
+            if is_selected(&line.replica.service)
+                && until.is_none_or(|until| line.at < until)
+                && grep.as_ref().is_none_or(|re| re.is_match(&line.text))
+            {
                 out.buffered_item(&line, |out| print(&line, args.timestamps, out))?;
             }
         }
@@ -56,17 +82,30 @@ pub async fn run(args: &LogsArgs, client: &Client, out: &mut Output) -> Result<(
     Ok(())
 }
 
-fn query(args: &LogsArgs, out: &Output) -> Result<LogQuery, Error> {
-    let since = args.since.as_deref().map(|t| point(t, out.now())).transpose()?;
-    let base = LogQuery { follow: args.follow, since, tail: args.tail, ..LogQuery::default() };
-    Ok(match &args.source {
-        Source::Of(target) => LogQuery {
-            deployment: Some(target.deployment.clone()),
-            service: target.service.clone(),
-            ..base
-        },
-        Source::Replica(id) => LogQuery { replica: Some(id.clone()), ..base },
-    })
+fn parse_tail(text: &str) -> Result<u32, ParseIntError> {
+    if text == "all" { Ok(ALL_LINES) } else { text.parse() }
+}
+
+/// Returns the query for these names, and the services to filter its lines by. Several services are read as their whole
+/// deployment, so that the cluster merges their lines in order.
+async fn select(
+    names: &[String],
+    project: &ProjectArgs,
+    client: &Client,
+) -> Result<(LogQuery, Vec<ServiceName>), Error> {
+    if let [name] = names
+        && let Ok(replica) = name.parse()
+    {
+        return Ok((LogQuery { replica: Some(replica), ..LogQuery::default() }, Vec::new()));
+    }
+    let (deployment, mut services) = project.resolve_services(names, client).await?;
+    let service = if services.len() > 1 {
+        check_services(&deployment, &services, client).await?;
+        None
+    } else {
+        services.pop()
+    };
+    Ok((LogQuery { deployment: Some(deployment), service, ..LogQuery::default() }, services))
 }
 
 fn print(line: &LogLine, timestamps: bool, out: &mut Output) -> Result<(), Error> {

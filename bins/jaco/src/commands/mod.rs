@@ -11,6 +11,7 @@ pub mod cp;
 pub mod delete;
 pub mod diff;
 pub mod doctor;
+pub mod down;
 pub mod events;
 pub mod exec;
 pub mod file;
@@ -22,6 +23,8 @@ pub mod man;
 pub mod markdown;
 pub mod node;
 pub mod port_forward;
+pub mod ps;
+pub mod pull;
 pub mod registry;
 pub mod restart;
 pub mod restore;
@@ -29,10 +32,12 @@ pub mod rollback;
 pub mod scale;
 pub mod self_upgrade;
 pub mod start;
+pub mod stats;
 pub mod status;
 pub mod stop;
 pub mod token;
 pub mod top;
+pub mod up;
 pub mod validate;
 pub mod version;
 pub mod volume;
@@ -57,28 +62,35 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
+    let project = &global.project;
     match command {
         Command::Cluster(command) => cluster::run(command, client, out).await,
         Command::Node(command) => node::run(command, global, client, out).await,
-        Command::Apply(args) => apply::run(&args, client, out).await,
-        Command::Diff(args) => diff::run(&args, client, out).await,
-        Command::Status(args) => status::run(&args, client, out).await,
-        Command::Get(command) => get::run(command, client, out).await,
-        Command::Logs(args) => logs::run(&args, client, out).await,
-        Command::Top(args) => top::run(&args, client, out).await,
+        Command::Apply(args) => apply::run(&args, project, client, out).await,
+        Command::Up(args) => up::run(&args, project, client, out).await,
+        Command::Down(args) => down::run(&args, project, client, out).await,
+        Command::Ps(args) => ps::run(&args, project, client, out).await,
+        Command::Pull(args) => pull::run(&args, project, client, out).await,
+        Command::Stats(args) => stats::run(&args, project, client, out).await,
+        Command::Ls => get::run(get::Command::Deployments, project, client, out).await,
+        Command::Diff(args) => diff::run(&args, project, client, out).await,
+        Command::Status(args) => status::run(&args, project, client, out).await,
+        Command::Get(command) => get::run(command, project, client, out).await,
+        Command::Logs(args) => logs::run(&args, project, client, out).await,
+        Command::Top(args) => top::run(&args, project, client, out).await,
         Command::Doctor(args) => doctor::run(&args, client, out).await,
-        Command::Exec(args) => exec::run(&args, client, out).await,
-        Command::Cp(args) => cp::run(&args, client, out).await,
-        Command::PortForward(args) => port_forward::run(&args, client, out).await,
-        Command::Events(args) => events::run(&args, client, out).await,
-        Command::Wait(args) => wait::run(&args, global.timeout, client, out).await,
-        Command::History(args) => history::run(&args, client, out).await,
-        Command::Rollback(args) => rollback::run(&args, client, out).await,
+        Command::Exec(args) => exec::run(&args, project, client, out).await,
+        Command::Cp(args) => cp::run(&args, project, client, out).await,
+        Command::PortForward(args) => port_forward::run(&args, project, client, out).await,
+        Command::Events(args) => events::run(&args, project, client, out).await,
+        Command::Wait(args) => wait::run(&args, project, global.timeout, client, out).await,
+        Command::History(args) => history::run(&args, project, client, out).await,
+        Command::Rollback(args) => rollback::run(&args, project, client, out).await,
         Command::Delete(args) => delete::run(&args, client, out).await,
-        Command::Scale(args) => scale::run(&args, client, out).await,
-        Command::Restart(args) => restart::run(&args, client, out).await,
-        Command::Stop(args) => stop::run(&args, client, out).await,
-        Command::Start(args) => start::run(&args, client, out).await,
+        Command::Scale(args) => scale::run(&args, project, client, out).await,
+        Command::Restart(args) => restart::run(&args, project, client, out).await,
+        Command::Stop(args) => stop::run(&args, project, client, out).await,
+        Command::Start(args) => start::run(&args, project, client, out).await,
         Command::Token(command) => token::run(command, client, out).await,
         Command::Secret(command) => file::run(FileKind::Secret, command, client, out).await,
         Command::Config(command) => file::run(FileKind::Config, command, client, out).await,

@@ -19,6 +19,7 @@ use crate::{
     args::{complete, target::Container},
     error::Error,
     output::{Output, StderrWriter},
+    project::ProjectArgs,
 };
 
 /// Delay after a connection could not be accepted.
@@ -29,7 +30,7 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 pub struct PortForwardArgs {
     /// Service or replica to forward to. For a service, connections go to its running replicas.
     #[arg(value_name = "DEPLOYMENT/SERVICE|REPLICA", add = complete::containers())]
-    pub container: Container,
+    pub container: String,
     /// Container ports to forward. Use LOCAL:REMOTE to listen on a different local port, or
     /// 0:REMOTE to pick a free port.
     #[arg(required = true, value_name = "[LOCAL:]REMOTE")]
@@ -77,8 +78,14 @@ struct ForwardedPortReport {
 ///
 /// # Errors
 /// `deployment_not_found`, `service_not_found`, `replica_not_found`, or when an address is already in use.
-pub async fn run(args: &PortForwardArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let target = args.container.target();
+pub async fn run(
+    args: &PortForwardArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let container: Container = project.resolve(&args.container, client).await?;
+    let target = container.target();
     check_target(client, &target).await?;
     // No container has port 0, so this only asks whether the caller may forward at all.
     if let Err(error) = client.forward(&target, 0).await
@@ -93,7 +100,7 @@ pub async fn run(args: &PortForwardArgs, client: &Client, out: &mut Output) -> R
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         let local = listener.local_addr().map_err(failed)?;
         let shown =
-            ForwardedPortReport { local, target: args.container.to_string(), port: ports.remote };
+            ForwardedPortReport { local, target: container.to_string(), port: ports.remote };
         out.item(&shown, |out| {
             out.line(&format!("{local} -> {} port {}", shown.target, shown.port))
         })?;

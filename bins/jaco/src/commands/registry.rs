@@ -18,11 +18,13 @@ pub enum Command {
     /// Log in to a registry so that all nodes can pull private images from it.
     Login(LoginArgs),
     /// Remove the stored credentials for a registry.
+    #[command(visible_alias = "rm")]
     Logout {
         /// Registry to log out of, including the path if you logged in with a path.
         registry: RegistryPath,
     },
     /// List stored registry credentials (passwords are not shown).
+    #[command(visible_alias = "ls")]
     List,
 }
 

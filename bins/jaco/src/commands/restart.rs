@@ -7,18 +7,18 @@ use crate::{
     args::{
         change::{self, WaitFlag},
         complete,
-        target::Target,
     },
     error::Error,
     output::Output,
+    project::ProjectArgs,
 };
 
 /// The arguments of `jaco restart`.
 #[derive(Debug, Args)]
 pub struct RestartArgs {
-    /// Deployment or service to restart.
-    #[arg(value_name = "DEPLOYMENT[/SERVICE]", add = complete::targets())]
-    pub target: Target,
+    /// Deployment or services to restart (default: the project).
+    #[arg(value_name = "DEPLOYMENT[/SERVICE]|SERVICE", add = complete::targets())]
+    pub names: Vec<String>,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -28,17 +28,22 @@ pub struct RestartArgs {
 ///
 /// # Errors
 /// `deployment_not_found`, `service_not_found`.
-pub async fn run(args: &RestartArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let Target { deployment, service } = &args.target;
-    let services: Vec<_> = service.iter().cloned().collect();
-    let changed = client.restart(deployment, &services).await?;
-    change::report(deployment, changed, &format!("Restarting {}", args.target), out)?;
+pub async fn run(
+    args: &RestartArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let (deployment, services) = project.resolve_services(&args.names, client).await?;
+    let changed = client.restart(&deployment, &services).await?;
+    let done = format!("Restarting {}", change::name_services(&deployment, &services));
+    change::report(&deployment, changed, &done, out)?;
     match args.wait.limit() {
         None => Ok(()),
         Some(timeout) => {
             let goal = Wait {
-                deployment: deployment.clone(),
-                service: service.clone(),
+                deployment,
+                service: services.first().cloned().filter(|_| services.len() == 1),
                 goal: Goal::Running,
                 revision: Some(changed.revision),
                 timeout,

@@ -11,14 +11,15 @@ use crate::{
     },
     error::Error,
     output::Output,
+    project::ProjectArgs,
 };
 
 /// The arguments of `jaco rollback`.
 #[derive(Debug, Args)]
 pub struct RollbackArgs {
-    /// Deployment to roll back.
+    /// Deployment to roll back (default: the project).
     #[arg(add = complete::deployments())]
-    pub deployment: DeploymentName,
+    pub deployment: Option<DeploymentName>,
     /// Revision to roll back to (default: the most recent earlier revision that ran and differs
     /// from the current revision).
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -35,9 +36,14 @@ pub struct RollbackArgs {
 ///
 /// # Errors
 /// `no_previous_revision`, `confirmation_required`.
-pub async fn run(args: &RollbackArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let (done, warnings) =
-        client.rollback_with_warnings(&args.deployment, args.to, &args.allow).await?;
+pub async fn run(
+    args: &RollbackArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let deployment = project.deployment(args.deployment.as_ref(), client).await?;
+    let (done, warnings) = client.rollback_with_warnings(&deployment, args.to, &args.allow).await?;
     out.data_warnings(&warnings);
     out.result(&done, |out| {
         out.line(&format!(
@@ -46,11 +52,12 @@ pub async fn run(args: &RollbackArgs, client: &Client, out: &mut Output) -> Resu
         ))
     })?;
     out.flush()?;
+    change::announce(&deployment, out);
     match args.wait.limit() {
         None => Ok(()),
         Some(limit) => {
             let revision = Some(done.revision);
-            let goal = change::build_wait(&args.deployment, Goal::Running, revision, limit);
+            let goal = change::build_wait(&deployment, Goal::Running, revision, limit);
             change::wait(&goal, client, out).await
         }
     }

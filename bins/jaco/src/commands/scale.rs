@@ -14,13 +14,14 @@ use crate::{
     },
     error::Error,
     output::Output,
+    project::ProjectArgs,
 };
 
 /// The arguments of `jaco scale`.
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
     /// Services and their new replica counts. All services must belong to the same deployment.
-    #[arg(required = true, value_name = "DEPLOYMENT/SERVICE=N", add = complete::targets())]
+    #[arg(required = true, value_name = "[DEPLOYMENT/]SERVICE=N", add = complete::targets())]
     pub to: Vec<String>,
     #[command(flatten)]
     #[allow(missing_docs)]
@@ -31,23 +32,43 @@ pub struct ScaleArgs {
 ///
 /// # Errors
 /// `deployment_not_found`, `service_not_found`.
-pub async fn run(args: &ScaleArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let (deployment, replicas) = parse(&args.to)?;
-    let (changed, warnings) = client.scale_with_warnings(&deployment, &replicas).await?;
-    out.data_warnings(&warnings);
-    let sizes: Vec<_> = replicas.iter().map(|(s, n)| format!("{s} to {n}")).collect();
-    let done = format!("Scaled {deployment}: {}", sizes.join(", "));
-    change::report(&deployment, changed, &done, out)?;
-    match args.wait.limit() {
-        None => Ok(()),
-        Some(limit) => {
-            let revision = Some(changed.revision);
-            let mut goal = change::build_wait(&deployment, Goal::Running, revision, limit);
-            // A wait is for one service or for the whole deployment.
-            goal.service = replicas.keys().next().cloned().filter(|_| args.to.len() == 1);
-            change::wait_for_replicas(&goal, &replicas, client, out).await
+pub async fn run(
+    args: &ScaleArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let mut qualified = args.to.clone();
+    if args.to.iter().any(|arg| !arg.contains('/'))
+        && let Some(deployment) = project.find_name(client).await?
+    {
+        for arg in qualified.iter_mut().filter(|arg| !arg.contains('/')) {
+            *arg = format!("{deployment}/{arg}");
         }
     }
+    let (deployment, replicas) = parse(&qualified)?;
+    let sizes: Vec<_> = replicas.iter().map(|(s, n)| format!("{s} to {n}")).collect();
+    let done = format!("Scaled {deployment}: {}", sizes.join(", "));
+    scale(&deployment, &replicas, &done, &args.wait, client, out).await
+}
+
+/// Sets the replica counts, prints `done`, and waits if requested.
+pub(super) async fn scale(
+    deployment: &DeploymentName,
+    replicas: &BTreeMap<ServiceName, u32>,
+    done: &str,
+    wait: &WaitFlag,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let (changed, warnings) = client.scale_with_warnings(deployment, replicas).await?;
+    out.data_warnings(&warnings);
+    change::report(deployment, changed, done, out)?;
+    let Some(limit) = wait.limit() else { return Ok(()) };
+    let mut goal = change::build_wait(deployment, Goal::Running, Some(changed.revision), limit);
+    // A wait is for one service or for the whole deployment.
+    goal.service = replicas.keys().next().cloned().filter(|_| replicas.len() == 1);
+    change::wait_for_replicas(&goal, replicas, client, out).await
 }
 
 fn parse(args: &[String]) -> Result<(DeploymentName, BTreeMap<ServiceName, u32>), Error> {

@@ -14,6 +14,7 @@ use crate::{
     args::{complete, target::Target},
     error::Error,
     output::{Output, table::Table},
+    project::ProjectArgs,
     resources::{
         certs, replicas,
         routes::{self, RouteRow},
@@ -26,7 +27,7 @@ use crate::{
 pub struct StatusArgs {
     /// Filter by deployment or service.
     #[arg(value_name = "DEPLOYMENT[/SERVICE]", add = complete::targets())]
-    pub target: Option<Target>,
+    pub target: Option<String>,
     /// Watch for changes.
     #[arg(short, long)]
     pub watch: bool,
@@ -50,28 +51,35 @@ struct Snapshot<'a> {
 ///
 /// # Errors
 /// `deployment_not_found`, `service_not_found`.
-pub async fn run(args: &StatusArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    args: &StatusArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let target: Option<Target> = project.resolve_filter(args.target.as_deref(), client).await?;
+    let target = target.as_ref();
     let query = StatusQuery {
-        deployment: args.target.as_ref().map(|t| t.deployment.clone()),
-        service: args.target.as_ref().and_then(|t| t.service.clone()),
+        deployment: target.map(|t| t.deployment.clone()),
+        service: target.and_then(|t| t.service.clone()),
         consistent: args.consistent,
     };
     if !args.watch {
         let view = client.status(&query).await?;
-        known(args, &view)?;
-        return out.result(&snapshot(&view), |out| print(args, &view, out));
+        known(target, &view)?;
+        return out.result(&snapshot(&view), |out| print(target, &view, out));
     }
     client
         .follow(&query, |view| {
-            let drawn = draw(args, view, out);
+            let drawn = draw(target, view, out);
             if drawn.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(drawn) }
         })
         .await?
 }
 
 /// Checks that the named deployment and service exist.
-fn known(args: &StatusArgs, view: &StatusView) -> Result<(), Error> {
-    let Some(target) = &args.target else { return Ok(()) };
+fn known(target: Option<&Target>, view: &StatusView) -> Result<(), Error> {
+    let Some(target) = target else { return Ok(()) };
     let missing =
         |code, what: String| Err(jaco_client::Error::Api(ApiError::new(code, what)).into());
     let Some(deployment) = view.deployment(&target.deployment) else {
@@ -101,7 +109,7 @@ fn snapshot(view: &StatusView) -> Snapshot<'_> {
 }
 
 /// Prints one snapshot while watching: in place on a terminal, otherwise after the previous one.
-fn draw(args: &StatusArgs, view: &StatusView, out: &mut Output) -> Result<(), Error> {
+fn draw(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<(), Error> {
     let in_place = out.terminal.is_some();
     out.item(&snapshot(view), |out| {
         if in_place {
@@ -110,23 +118,23 @@ fn draw(args: &StatusArgs, view: &StatusView, out: &mut Output) -> Result<(), Er
         if view.is_stale() {
             out.line("(no contact with the leader: this status may be outdated)")?;
         }
-        print(args, view, out)?;
+        print(target, view, out)?;
         if in_place { Ok(()) } else { out.line("") }
     })
 }
 
-fn print(args: &StatusArgs, view: &StatusView, out: &mut Output) -> Result<(), Error> {
-    let service = args.target.as_ref().and_then(|t| t.service.as_ref());
+fn print(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<(), Error> {
+    let service = target.and_then(|t| t.service.as_ref());
     let now = out.now();
     let mut sections = vec![("Deployments", replicas::deployment_table(view.deployments(), now))];
-    if args.target.is_some() {
+    if target.is_some() {
         let services = view
             .deployments()
             .flat_map(|d| &d.services)
             .filter(|s| service.is_none_or(|name| s.name == *name));
         sections.push(("Services", replicas::service_table(services)));
     }
-    if args.target.is_some() {
+    if target.is_some() {
         let runs = runs::rows(view.deployments(), service);
         sections.push(("Runs", runs::table(&runs, now)));
     }

@@ -23,11 +23,13 @@ pub enum Command {
     /// Create a token and print it (it is shown only once).
     Issue(IssueArgs),
     /// Revoke an identity's token.
+    #[command(visible_alias = "rm")]
     Revoke {
         /// Identity whose token to revoke.
         identity: Identity,
     },
     /// List tokens (their secrets are not shown).
+    #[command(visible_alias = "ls")]
     List,
 }
 
@@ -126,7 +128,8 @@ fn table(tokens: &[OperatorToken], now: Timestamp) -> Table {
         "STATUS",
         "ISSUED",
         "EXPIRES",
-    ]);
+    ])
+    .with_optional(&["ISSUED"]);
     for token in tokens {
         let status = match (token.revoked_at, token.expires_at) {
             (Some(_), _) => "REVOKED",

@@ -8,6 +8,10 @@ use jaco_client::{Client, NodeTop, ReplicaTop, Top};
 use tokio::time::Instant;
 
 use crate::{
+    args::{
+        complete,
+        target::{Source, Target},
+    },
     cli::duration,
     error::Error,
     output::{
@@ -15,6 +19,7 @@ use crate::{
         style::bytes,
         table::{Field, Table},
     },
+    project::{ProjectArgs, check_services},
 };
 
 /// Maximum time for which `--watch` continues while no node answers.
@@ -32,9 +37,9 @@ pub enum TopSection {
 /// The arguments of `jaco top`.
 #[derive(Debug, Args)]
 pub struct TopArgs {
-    /// Section to show (default: both).
-    #[arg(value_enum)]
-    pub what: Option<TopSection>,
+    /// Show only `nodes`, only `replicas`, or only the replicas of a deployment or service.
+    #[arg(value_name = "FILTER", add = complete::targets())]
+    pub what: Option<String>,
     /// Refresh continuously.
     #[arg(short, long)]
     pub watch: bool,
@@ -43,13 +48,45 @@ pub struct TopArgs {
     pub interval: Duration,
 }
 
+/// The measurements to show, and how often.
+pub(super) struct TopView {
+    pub(super) what: Option<TopSection>,
+    pub(super) filter: Option<Target>,
+    pub(super) watch: bool,
+    pub(super) interval: Duration,
+}
+
 /// Measures and prints the usage.
 ///
 /// # Errors
 /// When no node answers. If only some nodes do not answer, their rows say so.
-pub async fn run(args: &TopArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    args: &TopArgs,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let section = args.what.as_deref().and_then(|what| TopSection::from_str(what, false).ok());
+    let filter =
+        project.resolve_filter(args.what.as_deref().filter(|_| section.is_none()), client).await?;
+    let what = section.or(filter.is_some().then_some(TopSection::Replicas));
+    show(&TopView { what, filter, watch: args.watch, interval: args.interval }, client, out).await
+}
+
+async fn measure(view: &TopView, client: &Client) -> Result<Top, jaco_client::Error> {
+    let mut top = client.top(view.interval).await?;
+    if let Some(source) = view.filter.clone().map(Source::Of) {
+        top.replicas.retain(|row| source.includes(&row.replica));
+    }
+    Ok(top)
+}
+
+pub(super) async fn show(args: &TopView, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if let Some(Target { deployment, service }) = &args.filter {
+        check_services(deployment, service.as_slice(), client).await?;
+    }
     if !args.watch {
-        let top = client.top(args.interval).await?;
+        let top = measure(args, client).await?;
         return match args.what {
             None => out.result(&top, |out| print(args, &top, out)),
             Some(TopSection::Nodes) => out.result(&top.nodes, |out| print(args, &top, out)),
@@ -59,7 +96,7 @@ pub async fn run(args: &TopArgs, client: &Client, out: &mut Output) -> Result<()
     let mut answered = Instant::now();
     loop {
         let next = Instant::now() + args.interval;
-        let top = match client.top(args.interval).await {
+        let top = match measure(args, client).await {
             Ok(top) => top,
             // The node may be restarting.
             Err(error) if error.is_transient() && answered.elapsed() < NO_ANSWER_TIMEOUT => {
@@ -80,7 +117,7 @@ pub async fn run(args: &TopArgs, client: &Client, out: &mut Output) -> Result<()
 }
 
 /// Prints one measurement while watching: in place on a terminal, otherwise after the previous one.
-fn draw(args: &TopArgs, top: &Top, out: &mut Output) -> Result<(), Error> {
+fn draw(args: &TopView, top: &Top, out: &mut Output) -> Result<(), Error> {
     let in_place = out.terminal.is_some();
     if in_place {
         out.clear_screen()?;
@@ -89,7 +126,7 @@ fn draw(args: &TopArgs, top: &Top, out: &mut Output) -> Result<(), Error> {
     if in_place { Ok(()) } else { out.line("") }
 }
 
-fn print(args: &TopArgs, top: &Top, out: &mut Output) -> Result<(), Error> {
+fn print(args: &TopView, top: &Top, out: &mut Output) -> Result<(), Error> {
     if args.what != Some(TopSection::Replicas) {
         let table = nodes(&top.nodes);
         let table = if args.what.is_none() { table.titled("Nodes") } else { table };
@@ -128,7 +165,8 @@ fn nodes(rows: &[NodeTop]) -> Table {
         "PRESSURE CPU/MEM/IO",
         "REPLICAS",
         "REASON",
-    ]);
+    ])
+    .with_optional(&["PRESSURE CPU/MEM/IO"]);
     for row in rows {
         let of = |text: fn(&NodeUsage) -> String| {
             Field::from(row.usage.as_ref().map(text).unwrap_or_default())
@@ -157,7 +195,8 @@ fn replicas(rows: &[ReplicaTop]) -> Table {
         "RECEIVED",
         "SENT",
         "REASON",
-    ]);
+    ])
+    .with_optional(&["SENT", "RECEIVED", "SENT/S", "RECEIVED/S"]);
     for row in rows {
         let of = |text: fn(&ReplicaUsage) -> String| {
             Field::from(row.usage.as_ref().map(text).unwrap_or_default())

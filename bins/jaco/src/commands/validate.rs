@@ -11,24 +11,19 @@ use jaco_api::{
 use crate::{
     cli::Format,
     error::Error,
-    manifest::read,
     output::{Output, Printable},
+    project::{ManifestArgs, ProjectArgs},
 };
 
 /// The arguments of `jaco validate`.
 #[derive(Debug, Args)]
 pub struct ValidateArgs {
-    /// Project directory, jaco.yaml or compose file. Without a jaco.yaml, the deployment is named
-    /// after the directory.
-    #[arg(value_name = "PATH", default_value = ".", value_hint = ValueHint::AnyPath)]
-    pub manifest: PathBuf,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub manifest: ManifestArgs,
     /// Path to jaco.yaml (an alternative to the PATH argument).
     #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath, conflicts_with = "manifest")]
     pub jaco: Option<PathBuf>,
-    /// Compose file to use instead of Docker Compose's default files. Repeat to merge several
-    /// files; later files override earlier ones.
-    #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath)]
-    pub compose: Vec<PathBuf>,
     /// Also print the merged compose file in long form, like `docker compose config`. Names and
     /// paths appear as Docker Compose resolves them; use `jaco diff` and `jaco volume list` to see
     /// how JACO resolves them.
@@ -50,7 +45,7 @@ pub struct ValidateArgs {
 ///
 /// # Errors
 /// When there is a problem, or the attribute does not exist.
-pub fn run(args: &ValidateArgs, out: &mut Output) -> Result<(), Error> {
+pub fn run(args: &ValidateArgs, project: &ProjectArgs, out: &mut Output) -> Result<(), Error> {
     if let Some(field) = &args.explain {
         let found = explain(field)?;
         return out
@@ -59,14 +54,15 @@ pub fn run(args: &ValidateArgs, out: &mut Output) -> Result<(), Error> {
     if args.schema {
         return out.text(&Printable::from_lines(&manifest::schema()));
     }
-    let manifest = read(args.jaco.as_ref().unwrap_or(&args.manifest), &args.compose, out)?;
+    let path = args.jaco.clone().or_else(|| args.manifest.manifest.clone());
+    let manifest = ManifestArgs { manifest: path, ..args.manifest.clone() }.read(project, out)?;
     let allowed = args.bind_allowlist.clone().unwrap_or_default();
     if args.print {
         // The merged document is printed even if it is invalid, because it helps to find the mistake.
         let document = manifest.normalize()?;
         match out.format {
             Format::Json => out.result(&document, |_| Ok(()))?,
-            Format::Table | Format::Yaml => out.yaml(&document)?,
+            Format::Table | Format::Wide | Format::Yaml => out.yaml(&document)?,
         }
         // Standard output has its document, so problems must go to standard error in every format.
         out.format = Format::Table;

@@ -11,7 +11,7 @@ use crate::{args::complete, error::Error, output::Output, resources::volumes};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List volumes, including volumes left by deleted deployments.
-    #[command(alias = "ls")]
+    #[command(visible_alias = "ls")]
     List,
     /// Show the details of volumes, including their copies on each node.
     Inspect {
@@ -43,7 +43,7 @@ pub enum Command {
         node: Option<NodeName>,
     },
     /// Remove unused volumes and delete their data.
-    #[command(alias = "rm")]
+    #[command(visible_alias = "rm")]
     Remove {
         /// Volume IDs (such as shop/data) or volume names in the container engine.
         #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]

@@ -11,6 +11,7 @@ use crate::{
     args::{change, complete, target::Target},
     error::Error,
     output::Output,
+    project::ProjectArgs,
 };
 
 /// The state to wait for.
@@ -30,7 +31,7 @@ pub enum GoalArg {
 pub struct WaitArgs {
     /// Deployment or service to wait for.
     #[arg(value_name = "DEPLOYMENT[/SERVICE]", add = complete::targets())]
-    pub target: Target,
+    pub target: String,
     /// State to wait for.
     #[arg(long = "for", value_enum, value_name = "GOAL")]
     pub goal: GoalArg,
@@ -48,6 +49,7 @@ struct WaitReport {
 /// When the goal is not reached, with the reasons.
 pub async fn run(
     args: &WaitArgs,
+    project: &ProjectArgs,
     timeout: Option<Duration>,
     client: &Client,
     out: &mut Output,
@@ -57,14 +59,21 @@ pub async fn run(
         GoalArg::Removed => Goal::Removed,
         GoalArg::Rollout => Goal::Rollout,
     };
+    let target: Target = project.resolve(&args.target, client).await?;
     let wait = Wait {
-        deployment: args.target.deployment.clone(),
-        service: args.target.service.clone(),
+        deployment: target.deployment.clone(),
+        service: target.service.clone(),
         goal,
         revision: None,
         timeout: timeout.unwrap_or(DEFAULT_WAIT),
     };
-    change::wait(&wait, client, out).await?;
-    let report = WaitReport { target: args.target.to_string(), reached: goal.to_string() };
-    out.result(&report, |out| out.line(&format!("{}: {goal}", args.target)))
+    let mut result = change::wait(&wait, client, out).await;
+    if let Err(Error::NotInTime { follows_change, .. }) = &mut result {
+        *follows_change = false;
+    }
+    result?;
+    let report = WaitReport { target: target.to_string(), reached: goal.to_string() };
+    // Scripts read the bare goal.
+    let suffix = if goal == Goal::Rollout && out.terminal.is_some() { " completed" } else { "" };
+    out.result(&report, |out| out.line(&format!("{target}: {goal}{suffix}")))
 }

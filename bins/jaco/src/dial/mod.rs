@@ -3,12 +3,15 @@
 //! The SDK decides from flags, environment and contexts ([`context`]). This module adds what only the command line does: it
 //! names the flags in errors, and warns of servers that it cannot verify.
 
+mod known_nodes;
+
 use jaco_client::{Client, Notice, Trust, context::DialOptions};
 pub use jaco_client::{
     context,
     context::{DialTarget, Environment},
 };
 
+pub(crate) use self::known_nodes::KnownNodes;
 use crate::{
     cli::{Command, GlobalArgs},
     commands::node,
@@ -21,6 +24,25 @@ use crate::{
 /// # Errors
 /// When a server has no token, a configured CA certificate is missing, or a context does not exist.
 pub fn resolve(flags: &GlobalArgs, env: &Environment) -> Result<DialTarget, Error> {
+    Ok(resolve_with_context(flags, env)?.0)
+}
+
+/// Names a cluster in messages, as the user has selected it.
+pub(crate) fn describe(target: &DialTarget, context: Option<&str>) -> String {
+    match (context, target) {
+        (Some(name), _) => format!("cluster {name}"),
+        (None, DialTarget::Remote { servers, .. }) => {
+            format!("the cluster at {}", servers.join(","))
+        }
+        (None, _) => "the local cluster".to_owned(),
+    }
+}
+
+/// Does the same as [`resolve`], and also returns the name of the saved context, if one is used.
+pub(crate) fn resolve_with_context(
+    flags: &GlobalArgs,
+    env: &Environment,
+) -> Result<(DialTarget, Option<String>), Error> {
     let mut options = DialOptions::default();
     options.servers = flags.server.clone();
     options.socket = flags.socket.clone();
@@ -28,7 +50,7 @@ pub fn resolve(flags: &GlobalArgs, env: &Environment) -> Result<DialTarget, Erro
     options.token = flags.token.clone();
     options.ca_cert = flags.ca_cert.clone();
     options.ca_fingerprint = flags.ca_fingerprint.clone();
-    DialTarget::resolve(&options, env).map_err(|error| match error {
+    DialTarget::resolve_with_context(&options, env).map_err(|error| match error {
         jaco_client::Error::TokenMissing => Error::TokenMissing,
         jaco_client::Error::CaFile { path, source } => Error::CaMissing { path, source },
         jaco_client::Error::Context(error) => Error::Context(error),
@@ -36,23 +58,26 @@ pub fn resolve(flags: &GlobalArgs, env: &Environment) -> Result<DialTarget, Erro
     })
 }
 
-/// Creates a client for one command. It connects with the first request, so that problems with the
+/// Creates a client for one command. Only the first request reports a failed connection, so that problems with the
 /// command's own files are reported first.
 ///
 /// # Errors
 /// When an address, the token or the CA certificate is invalid.
-pub async fn connect(
+pub(crate) async fn connect(
     mut target: DialTarget,
+    known: Option<KnownNodes>,
     flags: &GlobalArgs,
     command: &Command,
     out: &Output,
 ) -> Result<Client, Error> {
     let stderr = out.stderr();
+    // A context may list a node that was removed long ago.
+    let reports_servers = known.is_none() || out.verbose;
     let mut builder = Client::builder().on_notice(move |notice| match notice {
         Notice::NoLeader => stderr.say("no leader, retrying"),
         Notice::ConnectionLost => stderr.say("connection lost, retrying"),
         Notice::StreamLost => stderr.say("connection lost, reconnecting"),
-        Notice::NextServer { unreachable } => {
+        Notice::NextServer { unreachable } if reports_servers => {
             stderr.say(&format!("{unreachable} is unreachable, trying the next server"));
         }
         Notice::Outdated { silent_for } => stderr.warn(&format!(
@@ -72,7 +97,11 @@ pub async fn connect(
         out.warn("the server's certificate is not verified; pass --ca-cert or --ca-fingerprint");
         *trust = Some(Trust::Unverified);
     }
-    Ok(builder.target(target).lazy().await?)
+    let builder = builder.target(target);
+    Ok(match known {
+        Some(known) => known.connect(builder).await?,
+        None => builder.lazy().await?,
+    })
 }
 
 #[cfg(test)]

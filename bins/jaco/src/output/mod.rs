@@ -3,6 +3,7 @@
 //! A command describes its result once, and the format from the command line decides whether it becomes a
 //! table, JSON or YAML. Progress is shown only on terminals.
 
+mod layout;
 pub mod log;
 mod printable;
 pub mod progress;
@@ -16,7 +17,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use jaco_api::{manifest::Diagnostic, model::Timestamp, sync::LockExt as _};
+use jaco_api::{
+    manifest::Diagnostic,
+    model::{DeploymentName, Timestamp},
+    sync::LockExt as _,
+};
 pub use printable::Printable;
 use serde::Serialize;
 
@@ -26,6 +31,9 @@ use crate::{
     error::Error,
     shown_warnings::find_cache_directory,
 };
+
+/// The width of a terminal that does not report it.
+const DEFAULT_WIDTH: u16 = 100;
 
 /// Writes warnings, notices and errors to standard error. Clones share the same writer.
 #[derive(Clone)]
@@ -65,8 +73,14 @@ impl StderrWriter {
 pub struct Output {
     out: Box<dyn Write + Send>,
     stderr: StderrWriter,
-    /// The format of results.
+    /// The format of results; [`Format::Table`] for wide tables, too.
     pub format: Format,
+    /// Prints tables without fitting them to the terminal.
+    pub is_wide: bool,
+    /// The cluster's name in messages, if it is known.
+    pub cluster: Option<String>,
+    /// Returns whether a pipe or file provides standard input.
+    pub has_redirected_input: fn() -> bool,
     /// Hides progress and notices.
     pub quiet: bool,
     /// Prints more details.
@@ -124,7 +138,10 @@ impl Output {
                 quiet: global.quiet,
             },
             out: Box::new(io::BufWriter::new(out)),
-            format: global.output,
+            format: global.output.without_width(),
+            is_wide: global.output == Format::Wide,
+            cluster: None,
+            has_redirected_input: crate::terminal::has_redirected_input,
             quiet: global.quiet,
             verbose: global.verbose,
             now: || Timestamp::from_system_time(std::time::SystemTime::now()),
@@ -142,7 +159,10 @@ impl Output {
         Self {
             out,
             stderr: StderrWriter { sink: Arc::new(Mutex::new(err)), color: false, quiet: false },
-            format,
+            format: format.without_width(),
+            is_wide: format == Format::Wide,
+            cluster: None,
+            has_redirected_input: || false,
             quiet: false,
             verbose: false,
             color: false,
@@ -159,6 +179,22 @@ impl Output {
     #[must_use]
     pub fn now(&self) -> Timestamp {
         (self.now)()
+    }
+
+    /// Names a deployment and its cluster for a message.
+    #[must_use]
+    pub fn locate(&self, deployment: &DeploymentName) -> String {
+        let cluster = self.cluster.as_ref().map(|cluster| format!(" on {cluster}"));
+        format!("deployment {deployment}{}", cluster.unwrap_or_default())
+    }
+
+    /// Returns the width that tables must fit, or `None` if there is no limit.
+    #[must_use]
+    pub fn table_width(&self) -> Option<u16> {
+        Some(match self.terminal.filter(|_| !self.is_wide)? {
+            Width::Columns(width) => width,
+            Width::Detect => crate::terminal::size().map_or(DEFAULT_WIDTH, |size| size.columns),
+        })
     }
 
     /// Returns the writer for standard error.
@@ -249,7 +285,7 @@ impl Output {
         human: impl FnOnce(&mut Self) -> Result<(), Error>,
     ) -> Result<(), Error> {
         match self.format {
-            Format::Table => human(self),
+            Format::Table | Format::Wide => human(self),
             Format::Json => {
                 let text = serde_json::to_string_pretty(value).map_err(json_error)?;
                 self.line(Printable::from_document(&text))
@@ -284,7 +320,7 @@ impl Output {
         human: impl FnOnce(&mut Self) -> Result<(), Error>,
     ) -> Result<(), Error> {
         match self.format {
-            Format::Table => human(self)?,
+            Format::Table | Format::Wide => human(self)?,
             Format::Json => {
                 let text = serde_json::to_string(value).map_err(json_error)?;
                 self.line(Printable::from_document(&text))?;

@@ -1,17 +1,19 @@
-//! Builds tables with aligned columns and no lines. They wrap at the width of a terminal but never when piped.
+//! Builds tables with aligned columns and no lines. They are fitted to a terminal, but never when piped.
 
-use comfy_table::{Cell, Color, ContentArrangement, presets};
+use comfy_table::{Cell, Color, ColumnConstraint, Width, presets};
 
-use super::{Output, Printable, Width};
-
-/// Spaces between two columns.
-const COLUMN_GAP: u16 = 2;
+use super::{
+    Output, Printable,
+    layout::{self, COLUMN_GAP, ColumnSize},
+};
 
 /// A table.
 pub struct Table {
     inner: comfy_table::Table,
     headers: usize,
     title: Option<&'static str>,
+    /// The columns that a narrow terminal leaves out, least important first.
+    optional: Vec<usize>,
 }
 
 /// A field of a row.
@@ -61,13 +63,23 @@ impl Table {
     pub fn new(headers: &[&str]) -> Self {
         let mut inner = comfy_table::Table::new();
         inner.load_style(presets::NOTHING).set_header(headers.to_vec());
-        Self { inner, headers: headers.len(), title: None }
+        Self { inner, headers: headers.len(), title: None, optional: Vec::new() }
     }
 
     /// Adds a title above the table.
     #[must_use]
     pub const fn titled(mut self, title: &'static str) -> Self {
         self.title = Some(title);
+        self
+    }
+
+    /// Names the columns that a narrow terminal leaves out, least important first.
+    #[must_use]
+    pub fn with_optional(mut self, names: &[&str]) -> Self {
+        let find =
+            |name: &&str| self.inner.header()?.cell_iter().position(|cell| cell.content() == *name);
+        self.optional = names.iter().filter_map(find).collect();
+        debug_assert_eq!(self.optional.len(), names.len(), "a column per name");
         self
     }
 
@@ -96,33 +108,39 @@ impl Table {
         self.inner.is_empty()
     }
 
+    /// Returns the width of each column within `limit`, or `None` to leave the column out.
+    fn fit(&self, limit: u16) -> Vec<Option<usize>> {
+        let measure = |(index, line): (usize, u16)| {
+            let cells = self.inner.column_cells_with_header_iter(index).flatten();
+            let words = cells.filter_map(|cell| {
+                cell.content().split_whitespace().map(|word| word.chars().count()).max()
+            });
+            ColumnSize { longest_line: line.into(), longest_word: words.max().unwrap_or(1) }
+        };
+        let sizes: Vec<_> =
+            self.inner.column_max_content_widths().into_iter().enumerate().map(measure).collect();
+        layout::fit(&sizes, &self.optional, limit.into())
+    }
+
     /// Formats the table for this output.
     #[must_use]
     pub fn render(mut self, out: &Output) -> Printable {
-        let columns = self.headers;
-        match out.terminal {
-            None => {
-                self.inner.set_content_arrangement(ContentArrangement::Disabled);
-            }
-            Some(width) => {
-                self.inner.set_content_arrangement(ContentArrangement::Dynamic);
-                if let Width::Columns(n) = width {
-                    self.inner.set_width(n);
-                }
+        let widths = out.table_width().map(|limit| self.fit(limit)).unwrap_or_default();
+        let shown = widths.iter().rposition(Option::is_some).map_or(self.headers, |last| last + 1);
+        for (index, column) in self.inner.column_iter_mut().enumerate() {
+            let gap = if index + 1 == shown { 0 } else { COLUMN_GAP };
+            column.set_padding((0, gap));
+            if let Some(width) = widths.get(index) {
+                column.set_constraint(width.map_or(ColumnConstraint::Hidden, |width| {
+                    let padded = u16::try_from(width + usize::from(gap)).unwrap_or(u16::MAX);
+                    ColumnConstraint::Absolute(Width::Fixed(padded))
+                }));
             }
         }
         if out.color {
             self.inner.enforce_styling();
         } else {
             self.inner.force_no_tty();
-            if out.terminal == Some(Width::Detect)
-                && let Some(n) = comfy_table::Table::new().width()
-            {
-                self.inner.set_width(n);
-            }
-        }
-        for (i, column) in self.inner.column_iter_mut().enumerate() {
-            column.set_padding((0, if i + 1 == columns { 0 } else { COLUMN_GAP }));
         }
         let mut text = String::new();
         if let Some(title) = self.title {

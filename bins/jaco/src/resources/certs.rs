@@ -30,7 +30,8 @@ pub(crate) fn table<'a>(
     now: Timestamp,
 ) -> Table {
     let mut table =
-        Table::new(&["DOMAIN", "PHASE", "SOURCE", "EXPIRES", "NEXT", "DEPLOYMENTS", "REASON"]);
+        Table::new(&["DOMAIN", "PHASE", "SOURCE", "EXPIRES", "NEXT", "DEPLOYMENTS", "REASON"])
+            .with_optional(&["DEPLOYMENTS", "SOURCE", "NEXT"]);
     for c in rows {
         let deployments: Vec<_> = c.deployments.iter().map(ToString::to_string).collect();
         table.row([

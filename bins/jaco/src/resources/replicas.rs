@@ -29,7 +29,8 @@ pub(crate) fn deployment_table<'a>(
         "ROLLOUT",
         "UPDATED",
         "REASON",
-    ]);
+    ])
+    .with_optional(&["SERVICES", "UPDATED", "REVISION"]);
     for d in rows {
         let (running, desired) =
             d.services.iter().fold((0, 0), |(r, n), s| (r + s.running, n + s.desired));
@@ -66,7 +67,8 @@ fn deployment_reason(d: &DeploymentStatus) -> String {
 /// Builds the table of services.
 pub(crate) fn service_table<'a>(rows: impl IntoIterator<Item = &'a ServiceStatus>) -> Table {
     let mut table =
-        Table::new(&["SERVICE", "IMAGE", "STATE", "RUNNING", "UPDATED", "DESIRED", "REASON"]);
+        Table::new(&["SERVICE", "IMAGE", "STATE", "RUNNING", "UPDATED", "DESIRED", "REASON"])
+            .with_optional(&["UPDATED", "IMAGE"]);
     for s in rows {
         table.row([
             s.name.as_str().into(),
@@ -88,13 +90,15 @@ pub(crate) fn replica_table<'a>(
 ) -> Table {
     let mut table = Table::new(&[
         "REPLICA", "NODE", "STATE", "HEALTH", "REVISION", "RESTARTS", "SINCE", "REASON",
-    ]);
+    ])
+    .with_optional(&["REVISION", "SINCE", "RESTARTS"]);
     for r in rows {
         table.row([
             r.id.to_string().into(),
             r.node.as_str().into(),
             Field::state(upper(&r.state)),
-            Field::state(upper(&r.health)),
+            // The last report from a lost replica says nothing about its health now.
+            if r.state == ReplicaState::Lost { "".into() } else { Field::state(upper(&r.health)) },
             r.revision.to_string().into(),
             r.restarts.to_string().into(),
             age(now, r.since).into(),

@@ -61,7 +61,8 @@ pub(crate) fn rows(view: &StatusView) -> Vec<RouteRow<'_>> {
 #[must_use]
 pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
     let mut table =
-        Table::new(&["DOMAIN", "PATH", "SERVICE", "TLS", "BACKENDS", "CERT", "OPTIONS"]);
+        Table::new(&["DOMAIN", "PATH", "SERVICE", "TLS", "BACKENDS", "CERT", "OPTIONS"])
+            .with_optional(&["OPTIONS", "TLS"]);
     for row in rows {
         let route = row.route;
         table.row([
@@ -168,7 +169,8 @@ fn stored_table(detail: &RouteDetail) -> Table {
 /// Builds the table of what each node serves and how it differs from the stored routes.
 fn nodes(nodes: &[NodeRoutes]) -> Table {
     let mut table =
-        Table::new(&["NODE", "STATE", "HTTP", "HTTPS", "CERTIFICATE", "IN FLIGHT", "DIFFERS"]);
+        Table::new(&["NODE", "STATE", "HTTP", "HTTPS", "CERTIFICATE", "IN FLIGHT", "DIFFERS"])
+            .with_optional(&["IN FLIGHT", "CERTIFICATE"]);
     for node in nodes {
         let served = node.served.as_ref();
         let in_flight = |served: &ServedDomain| {
@@ -202,7 +204,8 @@ fn listener(served: &ServedDomain, name: &str) -> &'static str {
 
 /// Builds the table of the replicas that each node forwards requests to.
 fn upstreams(nodes: &[NodeRoutes]) -> Table {
-    let mut table = Table::new(&["NODE", "PATH", "REPLICA", "ON", "ADDRESS", "STATE", "IN FLIGHT"]);
+    let mut table = Table::new(&["NODE", "PATH", "REPLICA", "ON", "ADDRESS", "STATE", "IN FLIGHT"])
+        .with_optional(&["IN FLIGHT", "ADDRESS"]);
     for node in nodes {
         for route in node.served.iter().flat_map(|served| &served.routes) {
             for upstream in &route.upstreams {

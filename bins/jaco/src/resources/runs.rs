@@ -82,7 +82,8 @@ pub(crate) fn rows<'a>(
 #[must_use]
 pub(crate) fn table(rows: &[RunRow<'_>], now: Timestamp) -> Table {
     let mut table =
-        Table::new(&["SERVICE", "TICK", "STATE", "NODE", "TOOK", "EXIT", "REPLICA", "REASON"]);
+        Table::new(&["SERVICE", "TICK", "STATE", "NODE", "TOOK", "EXIT", "REPLICA", "REASON"])
+            .with_optional(&["REPLICA", "NODE", "TOOK"]);
     for RunRow { deployment, service, run } in rows {
         table.row([
             format!("{deployment}/{service}").into(),
@@ -161,7 +162,8 @@ pub(crate) async fn schedules(
 
 fn schedule_table(rows: &[ScheduleRow<'_>]) -> Table {
     let mut table =
-        Table::new(&["SERVICE", "SCHEDULE", "TIMEZONE", "CONCURRENCY", "NEXT", "LAST", "STATE"]);
+        Table::new(&["SERVICE", "SCHEDULE", "TIMEZONE", "CONCURRENCY", "NEXT", "LAST", "STATE"])
+            .with_optional(&["CONCURRENCY", "TIMEZONE"]);
     for row in rows {
         table.row([
             format!("{}/{}", row.deployment, row.service).into(),

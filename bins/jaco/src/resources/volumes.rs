@@ -9,10 +9,9 @@ use jaco_client::{ApiError, Client, ErrorCode};
 use crate::{
     error::Error,
     output::{
-        Output, Printable, Width, style,
+        Output, Printable, style,
         table::{Field, Table, one_line},
     },
-    terminal,
 };
 
 /// Maximum width of the table on a terminal, in columns.
@@ -25,13 +24,9 @@ const MAX_TABLE_WIDTH: u16 = 100;
 pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let volumes = client.volume_details(true).await?;
     out.result(&volumes, |out| {
-        let table = match out.terminal {
+        let table = match out.table_width() {
             None => build_script_table(&volumes),
-            Some(Width::Columns(width)) => fit_terminal_table(&volumes, width),
-            Some(Width::Detect) => {
-                let width = terminal::size().map_or(MAX_TABLE_WIDTH, |size| size.columns);
-                fit_terminal_table(&volumes, width)
-            }
+            Some(width) => fit_terminal_table(&volumes, width),
         };
         let table = table.render(out);
         out.text(&table)

@@ -10,8 +10,10 @@ use std::{
 /// Modules that decide, relative to the workspace.
 const DECIDING: &[&str] = &[
     "bins/jaco/src/builds/arguments.rs",
+    "bins/jaco/src/builds/plan.rs",
     "bins/jaco/src/builds/platform.rs",
     "bins/jaco/src/daemon_start.rs",
+    "bins/jaco/src/output/layout.rs",
     "bins/jaco/src/upgrades/decide.rs",
     "bins/jaco/src/upgrades/source.rs",
     "bins/jaco/src/upgrades/version.rs",

@@ -19,7 +19,8 @@ use crate::{
 pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let listed = client.images().await?;
     out.result(&listed.images, |out| {
-        let mut table = Table::new(&["IMAGE", "PLATFORM", "SIZE", "AGE", "NODES"]);
+        let mut table = Table::new(&["IMAGE", "PLATFORM", "SIZE", "AGE", "NODES"])
+            .with_optional(&["PLATFORM", "AGE"]);
         for image in &listed.images {
             let age = image.created.map(|created| age(out.now(), created));
             table.row([

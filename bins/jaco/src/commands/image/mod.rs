@@ -15,7 +15,7 @@ pub enum Command {
     /// Push local images directly to the cluster, without a registry.
     Push(push::PushArgs),
     /// List the images on all nodes.
-    #[command(alias = "ls")]
+    #[command(visible_alias = "ls")]
     List,
     /// Remove unused images.
     Prune(prune::PruneArgs),

@@ -38,7 +38,7 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     let joined = client.join(&args.peer, &args.token).await?;
-    out.say(&format!("{} has joined the cluster", joined.node));
+    out.say(&format!("{} was accepted by the cluster; waiting until it is ready", joined.node));
     if !args.no_systemd_enable {
         systemd::enable(out).await;
     }

@@ -30,6 +30,9 @@ fn table(nodes: &[NodeSummary]) -> Table {
     let mut table = Table::new(&[
         "NAME", "STATUS", "ROLE", "ADDRESS", "HEARD", "VERSION", "ENGINE", "MESH", "CPU", "MEMORY",
         "LOAD", "REPLICAS", "LABELS", "REASON",
+    ])
+    .with_optional(&[
+        "ENGINE", "MESH", "LABELS", "HEARD", "CPU", "MEMORY", "VERSION", "LOAD", "ADDRESS",
     ]);
     for summary in nodes {
         let node = &summary.node;

@@ -21,6 +21,7 @@ use crate::{cli::GlobalArgs, error::Error, output::Output};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List nodes.
+    #[command(visible_alias = "ls")]
     List,
     /// Show the details of a node.
     Inspect(inspect::InspectArgs),
@@ -35,6 +36,7 @@ pub enum Command {
     /// Move a node's replicas to other nodes and mark it as unschedulable.
     Drain(availability::DrainArgs),
     /// Drain a node and remove it from the cluster.
+    #[command(visible_alias = "rm")]
     Remove(remove::RemoveArgs),
     /// Set or remove node labels.
     Label(label::LabelArgs),

@@ -1,81 +1,14 @@
 //! Tests the commands that send images of this machine, and `jaco image list`.
 
-use std::{fs, path::Path};
+use std::fs;
 
 use jaco_api::model::Digest;
 use jaco_client::testing::{FakeCluster, pb};
-use tokio::process::Command;
 
-use super::{NOW, jaco};
-
-const LAYER: &[u8] = b"the only layer";
-
-/// A machine with a cluster behind a socket, and with a program `docker`. Its engine has one image, `shop.web:1`, and builds
-/// always the same one.
-struct Laptop {
-    fake: FakeCluster,
-    directory: tempfile::TempDir,
-}
-
-impl Laptop {
-    fn new() -> Self {
-        let (fake, directory) = (FakeCluster::default(), tempfile::tempdir().unwrap());
-        fake.edit(|t| t.nodes = vec![super::members::node_b()]);
-        fake.serve_unix(&directory.path().join("jaco.sock")).unwrap();
-        write_docker(directory.path());
-        Self { fake, directory }
-    }
-
-    /// Runs `jaco` as a program, and returns everything that it has printed.
-    async fn jaco(&self, arguments: &[&str]) -> String {
-        let directory = self.directory.path();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_jaco"));
-        command.arg("--socket").arg(directory.join("jaco.sock")).args(arguments);
-        command.env("PATH", format!("{}:/usr/bin:/bin", directory.display())).env("NO_COLOR", "1");
-        let output = command.output().await.unwrap();
-        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
-    }
-}
-
-/// Writes the program, and the image of its engine.
-fn write_docker(directory: &Path) {
-    let (layer, id) = (Digest::of(LAYER), Digest::of(b"image"));
-    let config = format!(r#"{{"rootfs": {{"diff_ids": ["sha256:{layer}"]}}}}"#);
-    let manifest = format!(r#"[{{"Config": "config.json", "Layers": ["blobs/sha256/{layer}"]}}]"#);
-    let mut tar = tar::Builder::new(Vec::new());
-    for (path, content) in [
-        (format!("blobs/sha256/{layer}"), LAYER),
-        ("config.json".to_owned(), config.as_bytes()),
-        ("manifest.json".to_owned(), manifest.as_bytes()),
-    ] {
-        let mut header = tar::Header::new_gnu();
-        header.set_size(content.len() as u64);
-        tar.append_data(&mut header, path, content).unwrap();
-    }
-    fs::write(directory.join("image.tar"), tar.into_inner().unwrap()).unwrap();
-    let description = format!(
-        r#"[{{"Id": "sha256:{id}", "Os": "linux", "Architecture": "amd64", "Size": 7,
-            "RootFS": {{"Type": "layers", "Layers": ["sha256:{layer}"]}}}}]"#
-    );
-    fs::write(directory.join("image.json"), description).unwrap();
-    let script = format!(
-        "#!/bin/sh\n\
-         directory=${{0%/*}}\n\
-         case \"$*\" in\n\
-         version*) echo linux/amd64 ;;\n\
-         build*) echo \"$*\" ;;\n\
-         'image inspect shop.web:1'|'image inspect shop-web') cat \"$directory/image.json\" ;;\n\
-         'image save sha256:{id}') cat \"$directory/image.tar\" ;;\n\
-         *) echo \"Error: No such image: $3\" >&2; exit 1 ;;\n\
-         esac\n"
-    );
-    fs::write(directory.join("script"), script).unwrap();
-    // Another process writes the program, so that no process of this one has it open when it starts.
-    let (script, program) = (directory.join("script"), directory.join("docker"));
-    let mut install = std::process::Command::new("install");
-    let installed = install.args(["-m", "755"]).args([script, program]).status().unwrap();
-    assert!(installed.success(), "{installed}");
-}
+use super::{
+    NOW, jaco,
+    laptop::{LAYER, Laptop},
+};
 
 #[tokio::test]
 async fn an_image_comes_from_the_engine_that_the_docker_program_knows() {
@@ -98,7 +31,6 @@ async fn an_image_comes_from_the_engine_that_the_docker_program_knows() {
 async fn an_apply_builds_images_sends_them_and_names_them_after_their_content() {
     let laptop = Laptop::new();
     let project = laptop.directory.path().join("shop");
-    fs::create_dir(&project).unwrap();
     fs::write(project.join("jaco.yaml"), "deployment: shop\n").unwrap();
     let compose = "services: {web: {build: {context: ., target: release}}, db: {image: 'db:1'}}\n";
     fs::write(project.join("compose.yaml"), compose).unwrap();

@@ -1,0 +1,103 @@
+//! Decides which images are built, which are kept, and which services share them. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jaco_api::model::{DeploymentName, DeploymentStatus, ImageName};
+use serde_json::Value as Json;
+
+use super::arguments::local_name;
+
+/// Number of hexadecimal digits in the tag of a built image.
+const TAG_DIGITS: usize = 12;
+
+/// The last step that a command takes for an image that must be built.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum BuildStage {
+    /// Uses a placeholder for the image.
+    Skip,
+    /// Builds the image, and leaves it on this machine.
+    Build,
+    /// Sends the image to the cluster.
+    #[default]
+    Push,
+}
+
+/// The instructions of a command for services with `build`.
+#[derive(Debug, Default)]
+pub(crate) struct BuildOptions {
+    /// Builds images even if the deployment has them.
+    pub(crate) rebuilds: bool,
+    /// Builds the images without which a service cannot run.
+    pub(crate) builds_missing: bool,
+    /// Uses a service's `image` instead of keeping an earlier build.
+    pub(crate) pulls: bool,
+    pub(crate) stage: BuildStage,
+    /// The services that may be built; empty for all.
+    pub(crate) services: BTreeSet<String>,
+}
+
+/// The services that do not get their image from a registry.
+#[derive(Debug, Default)]
+pub(super) struct BuildPlan {
+    /// The services to build.
+    pub(super) built: BTreeSet<String>,
+    /// The services that keep an earlier build, with its name.
+    pub(super) kept: BTreeMap<String, String>,
+}
+
+/// Returns the repository of a service's built images in the cluster.
+pub(super) fn repository(deployment: &DeploymentName, service: &str) -> String {
+    format!("{deployment}.{service}").to_lowercase()
+}
+
+/// Lists the services with `build` in a compose file in long form.
+pub(super) fn list_buildable(document: &Json) -> impl Iterator<Item = (&String, &Json)> {
+    let services = document["services"].as_object().into_iter().flatten();
+    services.filter(|(_, service)| service["build"].is_object())
+}
+
+/// Plans the images of a compose file in long form. `current` is its deployment, if that exists.
+pub(super) fn plan(
+    document: &Json,
+    current: Option<&DeploymentStatus>,
+    options: &BuildOptions,
+) -> BuildPlan {
+    let mut plan = BuildPlan::default();
+    for (name, service) in list_buildable(document) {
+        let can_pull = service["image"].is_string() && service["pull_policy"] != "build";
+        let pulls = can_pull && (options.pulls || service["pull_policy"] == "always");
+        let kept = current.filter(|_| !pulls).and_then(|current| find_build(current, name));
+        let is_missing = service["pull_policy"] == "build" || (kept.is_none() && !can_pull);
+        let is_selected = options.services.is_empty() || options.services.contains(name);
+        if is_selected && (options.rebuilds || (options.builds_missing && is_missing)) {
+            plan.built.insert(name.clone());
+        } else if let Some(image) = kept {
+            plan.kept.insert(name.clone(), image);
+        }
+    }
+    plan
+}
+
+/// Returns a service's current image, if an apply has built it.
+fn find_build(deployment: &DeploymentStatus, service: &str) -> Option<String> {
+    let image = &deployment.services.iter().find(|status| status.name == service)?.image;
+    let tag = image.strip_prefix(&repository(&deployment.name, service))?.strip_prefix(':')?;
+    (tag.len() == TAG_DIGITS && tag.bytes().all(|b| b.is_ascii_hexdigit())).then(|| image.clone())
+}
+
+/// Lists the services without `build` whose `image` is the one that `builder` builds.
+pub(crate) fn list_image_users(document: &Json, builder: &str) -> Vec<String> {
+    let build = &document["services"][builder]["build"];
+    let parse = |name: &str| name.parse::<ImageName>().ok();
+    let tags = build["tags"].as_array().into_iter().flatten().filter_map(Json::as_str);
+    let names: Vec<_> =
+        tags.filter_map(parse).chain(parse(&local_name(document, builder))).collect();
+    let is_user = |service: &Json| {
+        let image = service["image"].as_str().and_then(parse);
+        build.is_object()
+            && service["build"].is_null()
+            && image.is_some_and(|image| names.contains(&image))
+    };
+    let services = document["services"].as_object().into_iter().flatten();
+    services.filter(|(_, service)| is_user(service)).map(|(name, _)| name.clone()).collect()
+}

@@ -1,0 +1,62 @@
+//! Summarizes what each revision changed. Prints no values except images and replica counts.
+
+use std::collections::BTreeSet;
+
+use futures::future::try_join_all;
+use jaco_api::{
+    manifest::diff,
+    model::{Change, DeploymentName, Difference},
+};
+use jaco_client::{Client, ErrorCode, RevisionSummary};
+
+use crate::error::Error;
+
+/// Returns the lines that describe each revision. The revisions are ordered newest first.
+pub(super) async fn describe_all(
+    deployment: &DeploymentName,
+    revisions: &[RevisionSummary],
+    client: &Client,
+) -> Result<Vec<Vec<String>>, Error> {
+    let fetch = |secrets| {
+        try_join_all(
+            revisions.iter().map(move |r| client.deployment(deployment, Some(r.number), secrets)),
+        )
+    };
+    // Masked documents do not reveal which variable has changed, but viewers get no others.
+    let fetched = match fetch(true).await {
+        Err(error) if error.code() == Some(ErrorCode::PermissionDenied) => fetch(false).await?,
+        other => other?,
+    };
+    let mut all = Vec::new();
+    for pair in fetched.windows(2) {
+        let differences = diff(Some(&pair[1].document), &pair[0].document, false);
+        let mut lines: Vec<_> = differences.iter().map(describe).collect();
+        if lines.is_empty() {
+            lines.push("no visible changes".to_owned());
+        }
+        if pair[1].revision + 1 != pair[0].revision {
+            lines.push(format!("(compared with revision {})", pair[1].revision));
+        }
+        all.push(lines);
+    }
+    let is_first = revisions.last().is_some_and(|oldest| oldest.number == 1);
+    all.push(vec![if is_first { "created" } else { "oldest stored revision" }.to_owned()]);
+    Ok(all)
+}
+
+fn describe(difference: &Difference) -> String {
+    let subject = difference.subject.strip_prefix("service ").unwrap_or(&difference.subject);
+    let fields = difference.fields.iter().map(|(path, values)| match (path.as_str(), values) {
+        ("image", (_, Some(new))) => format!("image {}", new.split('@').next().unwrap_or(new)),
+        ("replicas", (Some(old), Some(new))) => format!("replicas {old}→{new}"),
+        _ if path.starts_with("environment.") => path.clone(),
+        _ => path.split(['.', '[']).next().unwrap_or(path).to_owned(),
+    });
+    let fields = Vec::from_iter(fields.collect::<BTreeSet<_>>()).join(", ");
+    match difference.change {
+        Change::Added => format!("{subject} added"),
+        Change::Removed => format!("{subject} removed"),
+        Change::Changed if fields.is_empty() => format!("{subject} changed"),
+        Change::Changed => format!("{subject}: {fields}"),
+    }
+}
