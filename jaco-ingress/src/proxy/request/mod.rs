@@ -10,7 +10,10 @@ pub(super) mod headers;
 pub(super) mod response;
 pub(super) mod upgrade;
 
-use std::sync::{Arc, atomic::Ordering::Relaxed};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http::{
@@ -41,6 +44,8 @@ use super::{
 use crate::route::{IngressRouteOptions, UpstreamProtocol, normal, strip_prefix};
 
 const CHALLENGE_PREFIX: &str = "/.well-known/acme-challenge/";
+/// A gRPC stream sends its head with its first message, and its client sets the deadline. This time stands for no limit.
+const GRPC_RESPONSE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Returns the response to a request.
 pub(super) async fn handle_request(
@@ -216,7 +221,11 @@ impl RequestContext<'_> {
             body,
             protocol,
             upgrade,
-            response_timeout: options.timeout.unwrap_or(limits.answer_time),
+            response_timeout: options.timeout.unwrap_or(if is_grpc {
+                GRPC_RESPONSE_TIMEOUT
+            } else {
+                limits.answer_time
+            }),
             timers: self.peer.timers.clone(),
         };
         Ok(RequestPlan::Forward { outbound, gzip })

@@ -218,6 +218,40 @@ async fn a_grpc_call_may_be_silent_before_and_between_its_messages() {
 }
 
 #[tokio::test]
+async fn a_grpc_stream_may_be_silent_after_its_whole_request() {
+    let event = Arc::new(tokio::sync::Notify::new());
+    let awaited = event.clone();
+    let address = server_http2(move |request| {
+        let awaited = awaited.clone();
+        async move {
+            if request.uri().path() == "/slow" {
+                std::future::pending::<()>().await;
+            }
+            awaited.notified().await;
+            text("event")
+        }
+    })
+    .await;
+    let site = TestSite::with_limits(h2c_route(address), |limits| {
+        limits.answer_time = Duration::from_millis(100)
+    })
+    .await;
+    let request = Request::post("http://a.test/pkg.Service/Watch")
+        .header(header::CONTENT_TYPE, "application/grpc");
+    let mut client = client(&site).await;
+    let call = tokio::spawn(
+        client.send_request(request.body(text("watch").into_body()).expect("a request")),
+    );
+    for _ in 0..2 {
+        let answer =
+            site.raw("GET /slow HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n").await;
+        assert!(answer.starts_with("HTTP/1.1 504"), "{answer}");
+    }
+    event.notify_one();
+    assert_eq!(call.await.expect("no panic").expect("answered").status(), 200);
+}
+
+#[tokio::test]
 async fn a_stream_that_breaks_ends_its_request_alone() {
     let address = server_http2(|request| async move {
         if request.uri().path() == "/die" {
