@@ -24,7 +24,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// Compose's commands and options, and their replacements.
-const ALTERNATIVES: [(&[&str], &str); 15] = [
+const ALTERNATIVES: [(&[&str], &str); 16] = [
+    (&["run"], "`jaco exec SERVICE COMMAND` runs a command in a running container"),
     (&["build"], "`jaco up -d --build` builds and deploys; `jaco diff --build` only builds"),
     (&["push"], "`jaco image push IMAGE` sends an image to the cluster"),
     (&["create"], "`jaco diff` previews a deployment, and `jaco up -d` creates it"),

@@ -19,6 +19,7 @@ const TYPED: &[(&str, i32, &str)] = &[
     ("rm -f", 2, "jaco down"),
     ("ls", 0, "DEPLOYMENT"),
     ("stats", 0, "REPLICA"),
+    ("run web true", 2, "jaco exec SERVICE"),
     ("pause", 2, "jaco stop SERVICE"),
     ("watch", 2, "jaco up -d --build"),
     ("port web 80", 2, "jaco get ports"),
