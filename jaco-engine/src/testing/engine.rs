@@ -149,6 +149,9 @@ impl ContainerRuntime for EngineLink {
     fn keeps_containers(&self) -> bool {
         self.engine.keeps_containers()
     }
+    async fn is_listening(&self, id: &str, port: u16) -> Result<bool, RuntimeError> {
+        self.query(self.engine.is_listening(id, port)).await
+    }
     async fn image_present(&self, image: &ImageRef) -> Result<bool, RuntimeError> {
         self.query(self.engine.image_present(image)).await
     }

@@ -68,6 +68,7 @@ macro_rules! for_all_methods {
             async list(labels: &Labels) -> Vec<ContainerSummary>;
             async inspect(id: &str) -> Container;
             async mounted_volumes(id: &str) -> BTreeMap<String, String>;
+            async is_listening(id: &str, port: u16) -> bool;
             async create(request: &ContainerRequest) -> String;
             async start(id: &str) -> ();
             async restore_files(id: &str, files: &[AssignedFile]) -> ();

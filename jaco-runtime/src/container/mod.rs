@@ -213,6 +213,11 @@ pub trait ContainerRuntime: Send + Sync + 'static {
         let _ = id;
         Ok(BTreeMap::new())
     }
+    /// Returns whether a running container accepts TCP connections on a port. True when the engine cannot find out.
+    async fn is_listening(&self, id: &str, port: u16) -> Result<bool, RuntimeError> {
+        let _ = (id, port);
+        Ok(true)
+    }
     /// Creates a container with its files, attached to all its networks, and returns its id. Leaves nothing behind when
     /// it fails. Returns [`RuntimeError::Unsupported`] for a request with files or volumes if the engine lacks
     /// [`Capability::MemoryFiles`] or [`Capability::Volumes`].

@@ -188,6 +188,18 @@ impl DockerRuntime {
         Err(refusal)
     }
 
+    /// Returns false only if a container refuses a connection. This host may have no route to it at all.
+    pub(super) async fn probe_port(&self, id: &str, port: u16) -> Result<bool, RuntimeError> {
+        match self.connect_to_port(id, port).await {
+            Err(RuntimeError::PortUnreachable { source, .. }) => {
+                Ok(source.downcast_ref().map(std::io::Error::kind)
+                    != Some(std::io::ErrorKind::ConnectionRefused))
+            }
+            Ok(_) | Err(RuntimeError::NoNetwork { .. }) => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns the addresses at which this host reaches the ports of a container.
     async fn addresses(&self, id: &str) -> Result<Vec<IpAddr>, RuntimeError> {
         let client = self.client().await?;

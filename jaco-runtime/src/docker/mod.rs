@@ -387,6 +387,9 @@ impl ContainerRuntime for DockerRuntime {
     async fn connect(&self, id: &str, port: u16) -> Result<Connection, RuntimeError> {
         self.connect_to_port(id, port).await
     }
+    async fn is_listening(&self, id: &str, port: u16) -> Result<bool, RuntimeError> {
+        self.probe_port(id, port).await
+    }
 }
 
 #[cfg(test)]

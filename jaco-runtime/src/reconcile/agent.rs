@@ -408,7 +408,17 @@ impl Agent {
             }
         }
         match self.workers.get(key) {
-            Some(worker) => worker.shared.wake.notify_one(),
+            Some(worker) => {
+                if event.action == EventAction::OutOfMemory {
+                    *worker
+                        .shared
+                        .oom_kills
+                        .lock_anyway()
+                        .entry(event.container.clone())
+                        .or_default() += 1;
+                }
+                worker.shared.wake.notify_one();
+            }
             None => {
                 self.actual.insert(key.to_owned());
                 self.apply_assignment();

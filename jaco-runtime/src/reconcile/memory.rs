@@ -5,6 +5,7 @@
 
 mod end;
 mod seed;
+mod start;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +28,7 @@ use super::{
 };
 use crate::{
     container::{Container, ContainerStatus, ImageRef},
-    health::{self, SETTLED, Verdict},
+    health::{SETTLED, Verdict},
 };
 
 /// Number of failures in a row after which a replica is reported as failed, even if it is retried.
@@ -106,6 +107,10 @@ pub(crate) struct WorkerMemory {
     started: bool,
     /// The last run that was healthy, here or in the replicated state. It counts as settled, whatever the clocks say.
     settled: Option<RunId>,
+    /// The last run that has accepted a connection.
+    pub(crate) listening: Option<RunId>,
+    /// The last run in which the kernel has killed processes for lack of memory, with their number.
+    pub(crate) oom_kills: Option<(RunId, u32)>,
     /// Number of restarts in this generation.
     pub(crate) restarts: u32,
     /// Exit code of the last run, and whether it ran out of memory.
@@ -330,6 +335,14 @@ impl WorkerMemory {
         self.started = false;
     }
 
+    /// Adds processes that the kernel has killed in the present run of a container.
+    pub(crate) fn count_oom_kills(&mut self, c: &Container, more: u32) {
+        let run = hooks::run_of(c);
+        let known =
+            self.oom_kills.take().filter(|(of, _)| *of == run).map_or(0, |(_, count)| count);
+        self.oom_kills = Some((run, known.saturating_add(more))).filter(|(_, count)| *count > 0);
+    }
+
     /// Returns the age of the present run.
     pub(crate) fn age(&self, at: Duration) -> Duration {
         self.run.as_ref().map_or(Duration::ZERO, |r| r.age + at.saturating_sub(r.first_seen))
@@ -342,7 +355,7 @@ impl WorkerMemory {
         c: &Container,
         at: Duration,
     ) -> Verdict {
-        let bare = health::verdict(c, self.age(at));
+        let bare = self.judge_start(replica, c, at);
         let run = hooks::run_of(c);
         if hooks::post_start_hooks(replica).is_empty() || self.settled.as_ref() == Some(&run) {
             return bare;

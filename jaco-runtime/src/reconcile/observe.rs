@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     container::{Container, ContainerStatus, ImageRef},
-    health::Verdict,
+    health::{SETTLED, Verdict},
 };
 
 /// Returns the observation of a replica. `None` when the replica was to be removed and is gone.
@@ -100,8 +100,10 @@ fn state(
         }
         Some(c) if c.status == ContainerStatus::Paused => (ReplicaState::Degraded, Some(frozen())),
         Some(c) if c.status.is_alive() => match memory.verdict(replica, c, at) {
-            Verdict::Healthy => (ReplicaState::Running, useless_check(c)),
-            Verdict::Starting(_) => (ReplicaState::Starting, None),
+            Verdict::Healthy => {
+                (ReplicaState::Running, killed_processes(memory).or_else(|| useless_check(c)))
+            }
+            Verdict::Starting(_) => (ReplicaState::Starting, closed_ports(replica, c, memory, at)),
             Verdict::Unhealthy => (ReplicaState::Degraded, failure),
         },
         _ if !replica.waiting_on.is_empty() => {
@@ -135,6 +137,27 @@ fn observe_missing(
 /// because the container may be resumed.
 fn frozen() -> Reason {
     Reason { code: None, message: "its container is paused in the engine".to_owned() }
+}
+
+/// Returns the reason for a container that takes unusually long to listen.
+fn closed_ports(
+    replica: &AssignedReplica,
+    c: &Container,
+    memory: &WorkerMemory,
+    at: Duration,
+) -> Option<Reason> {
+    let ports: Vec<_> = memory.awaited_ports(replica, c, at).iter().map(u16::to_string).collect();
+    let message = format!("it accepts no connections on port {}", ports.join(" or "));
+    (!ports.is_empty() && memory.age(at) >= SETTLED).then_some(Reason { code: None, message })
+}
+
+/// Returns a warning when a container has survived the loss of processes. Each further one changes it, and so is an event.
+fn killed_processes(memory: &WorkerMemory) -> Option<Reason> {
+    let message = match memory.oom_kills.as_ref()?.1 {
+        1 => "a process was killed: out of memory".to_owned(),
+        count => format!("{count} processes were killed: out of memory"),
+    };
+    Some(Reason { code: None, message })
 }
 
 /// Returns a warning when the health check cannot run. Such a check is ignored.

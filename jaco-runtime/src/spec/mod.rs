@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     AssignedNetwork, AssignedReplica, AssignedVolumes, Attachment, ClusterId, ContainerSpec,
-    MountSource, NetworkName, NetworkSpec, ReplicaId,
+    MountSource, NetworkName, NetworkSpec, ReplicaId, StartCheck,
 };
 
 use crate::{
@@ -53,6 +53,9 @@ pub fn container(
     if AssignedVolumes::are_attached(&spec) {
         // These facts are for the agent, and they change while the container runs.
         AssignedVolumes::detach(Arc::make_mut(&mut spec));
+    }
+    if StartCheck::read(&spec) != StartCheck::default() {
+        StartCheck::default().attach(Arc::make_mut(&mut spec));
     }
     let mut labels = spec.labels.clone();
     labels.extend(replica_labels(cluster, &id.to_string()));

@@ -25,7 +25,8 @@ use crate::{
 - volume-shared: another deployment already writes to a volume with the same image
 - volume-in-use: Docker Compose containers are still using a volume that would be adopted
 - volume-recreated: changing driver_opts requires a new, empty volume
-- project-replaced: the deployment named after this directory has none of these services")]
+- project-replaced: the deployment named after this directory has none of these services
+- job-interrupted: a running job is stopped; without this, the apply waits for it")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]

@@ -41,7 +41,7 @@ pub(super) static UPDATE: Schema<UpdateDraft> = Schema {
         }),
         accepted(
             "monitor",
-            "How long a new replica must stay healthy, such as `30s`; default 0.",
+            "How long a new replica must stay healthy, such as `30s`; default 0. Without a health check, only the first new replica is watched, by default for 10s.",
             |u, n, r| u.monitor = values::duration(n, r),
         ),
         accepted(

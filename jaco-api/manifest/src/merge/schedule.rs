@@ -12,7 +12,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         EndpointMode, FailureAction, Healthcheck, Mode, Placement, Resources, RestartCondition,
-        RestartPolicy, ServiceName, ServiceSchedule, UpdateConfig, UpdateOrder,
+        RestartPolicy, ServiceName, ServiceSchedule, Span, UpdateConfig, UpdateOrder,
     },
 };
 
@@ -398,7 +398,8 @@ fn update_config(given: &UpdateDraft, alone: bool) -> UpdateConfig {
         parallelism: given.parallelism.unwrap_or(default.parallelism),
         delay: given.delay.unwrap_or(default.delay),
         order: given.order.map_or(default.order, |(order, _)| order),
-        monitor: given.monitor.unwrap_or(default.monitor),
+        // Zero stands for the default, so `0s` becomes the shortest time.
+        monitor: given.monitor.map_or(default.monitor, |time| time.max(Span(1))),
         max_failure_permille: given.max_failure_permille.unwrap_or(default.max_failure_permille),
         failure_action: given.failure_action.unwrap_or(default.failure_action),
     }

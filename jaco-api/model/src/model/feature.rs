@@ -70,6 +70,8 @@ features! {
         SealedOptions,
         /// Volumes have a name, an origin and a confirmed place in the state, and nodes report which volumes they have.
         VolumeIdentity,
+        /// Rollouts include added services, watch the first new replica, and wait for running jobs.
+        WatchedRollouts,
     }
 }
 

@@ -27,12 +27,19 @@ pub enum Hazard {
     VolumeRecreated,
     /// The deployment's name comes from a directory, and the deployment has no service in common with the manifest.
     ProjectReplaced,
+    /// A running job would be stopped for its next version. An apply that does not allow this waits for the job.
+    JobInterrupted,
 }
 
 impl Hazard {
     /// All hazards.
-    pub const ALL: &[Self] =
-        &[Self::VolumeShared, Self::VolumeInUse, Self::VolumeRecreated, Self::ProjectReplaced];
+    pub const ALL: &[Self] = &[
+        Self::VolumeShared,
+        Self::VolumeInUse,
+        Self::VolumeRecreated,
+        Self::ProjectReplaced,
+        Self::JobInterrupted,
+    ];
 
     /// Returns the stable name, as `--allow` takes it.
     #[must_use]
@@ -42,6 +49,7 @@ impl Hazard {
             Self::VolumeInUse => "volume-in-use",
             Self::VolumeRecreated => "volume-recreated",
             Self::ProjectReplaced => "project-replaced",
+            Self::JobInterrupted => "job-interrupted",
         }
     }
 

@@ -43,6 +43,7 @@ mod service;
 mod serving;
 mod settings;
 mod sidecar;
+mod start_check;
 mod status;
 mod subnet;
 mod time;
@@ -133,6 +134,7 @@ pub use serving::{
 };
 pub use settings::{InvalidSetting, Settings};
 pub use sidecar::{Borrowed, MainContainerRef, Sharing};
+pub use start_check::StartCheck;
 pub use status::{
     Change, ClusterStatus, DeploymentState, DeploymentStatus, Difference, MemberStatus, RaftRole,
     ReplicaStatus, RolloutStatus, ServiceStatus,

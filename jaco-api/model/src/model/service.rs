@@ -129,7 +129,7 @@ pub struct UpdateConfig {
     pub delay: Span,
     /// Order in which a replica is replaced.
     pub order: UpdateOrder,
-    /// Time for which a new replica must stay healthy.
+    /// Time for which a new replica must stay healthy. Zero selects the default, which depends on its health check.
     pub monitor: Span,
     /// Share of replicas that may fail, in thousandths.
     pub max_failure_permille: u32,
@@ -298,6 +298,8 @@ fn is_false(value: &bool) -> bool {
     !value
 }
 
+/// Number of starts of a scheduled run whose restart policy has no limit.
+const MAX_RUN_ATTEMPTS: u32 = 3;
 /// Prefix of the service label that holds the digest of a volume's initial content.
 const CONTENT_LABEL: &str = "jaco.io/content-of.";
 /// Service label that lists the digests of the content which its containers mount.
@@ -374,7 +376,17 @@ impl ServiceSchedule {
     /// Returns true if a replica has completed or failed for good: only a change by an operator starts it again.
     #[must_use]
     pub fn has_ended(&self, replica: &Replica) -> bool {
-        replica.is_completed() || (replica.has_ended() && !self.restart.never_gives_up())
+        replica.is_completed()
+            || (replica.has_ended() && !self.restart_of(replica).never_gives_up())
+    }
+
+    /// Returns the restart policy of one replica. The attempts of a scheduled run are always limited, because it must end.
+    #[must_use]
+    pub fn restart_of(&self, replica: &Replica) -> RestartPolicy {
+        let is_endless_run = replica.tick.is_some() && self.restart.max_attempts == 0;
+        let max_attempts =
+            if is_endless_run { MAX_RUN_ATTEMPTS } else { self.restart.max_attempts };
+        RestartPolicy { max_attempts, ..self.restart.clone() }
     }
 
     /// Lists the networks of its own containers, without those that only its sidecars use.

@@ -9,7 +9,7 @@ use super::{
     documents::OpenedDocuments, draining::DrainProbe, fencing::Fencing, leftovers::LeftoverStatus,
 };
 use crate::{
-    assignment::{DrainRequest, DrainingReplicas, fence, fence_jobs, is_published, project},
+    assignment::{DrainRequest, DrainingReplicas, fence, fence_jobs, has_clients, project},
     contents::ContentStore,
     rpc::Membership,
     state::State,
@@ -144,8 +144,8 @@ impl DelayedRemovals {
         present: Option<&Assignment>,
         next: &mut Assignment,
     ) {
-        let published = |replica: &_| is_published(newest, replica);
-        for request in self.draining.put_back(present, next, self.last_requested, published) {
+        let is_used = |replica: &_| has_clients(newest, replica);
+        for request in self.draining.put_back(present, next, self.last_requested, is_used) {
             let (drain_probe, membership) = (self.drain_probe.clone(), Arc::clone(membership));
             let index = newest.index();
             self.waits.spawn(async move {

@@ -4,15 +4,20 @@
 //! This module decides nothing: [`DrainingReplicas`](crate::assignment::DrainingReplicas) decides which replicas keep running, and
 //! for how long.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{Node, NodeCondition};
+use jaco_api::model::{EndpointMode, Node, NodeCondition};
 
 use crate::{
     assignment::DrainRequest,
     rpc::{Membership, OwnServing, Peers, ask_if_drained, is_drained},
 };
+
+/// Time for a replica to accept the last connections that were sent to it. Closing its listener would reset them.
+const ACCEPT_DELAY: Duration = Duration::from_millis(100);
+/// The same for a replica whose own address clients may have cached for the second that a DNS answer is valid.
+const DNS_CACHE_DELAY: Duration = Duration::from_millis(1_100);
 
 /// Access to the ingress of this node and of the other nodes.
 #[derive(Clone)]
@@ -35,8 +40,14 @@ impl DrainProbe {
         let checks = nodes.map(|node| async {
             while !self.is_drained_on(membership, node, index, &leaving).await {}
         });
+        let service = state.replica(&leaving.id).and_then(|replica| state.service_of(replica));
+        let is_cached = service.is_some_and(|s| s.schedule.endpoint != EndpointMode::Vip);
+        let drained = async {
+            join_all(checks).await;
+            tokio::time::sleep(if is_cached { DNS_CACHE_DELAY } else { ACCEPT_DELAY }).await;
+        };
         let grace = leaving.grace.to_std();
-        if tokio::time::timeout(grace, join_all(checks)).await.is_err() {
+        if tokio::time::timeout(grace, drained).await.is_err() {
             tracing::info!(replica = %leaving.id,
                 "stopping a replica with requests in progress: the grace period has ended");
         }

@@ -32,7 +32,7 @@ use super::{
     tasks::BackgroundTasks,
 };
 use crate::{
-    assignment::{ServedCertificates, frontends, served_certificates},
+    assignment::{ServedCertificates, ServedFrontends, served_certificates, served_frontends},
     clock::Clock,
     control::open_certificate,
     rpc::Membership,
@@ -114,7 +114,7 @@ pub(super) fn start(
 
 /// The applied configuration, and what is missing in it.
 struct AppliedConfig {
-    frontends: Option<Frontends>,
+    frontends: Option<ServedFrontends>,
     secured: ServedCertificates,
     passwords: RoutePasswords,
     /// Expiry of the first answer to a CA's challenge.
@@ -149,7 +149,7 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
     }
     loop {
         let newest = state.newest();
-        if let Some(frontends) = frontends(&newest, membership.id) {
+        if let Some(frontends) = served_frontends(&newest, membership.id) {
             task.apply_config(&membership, &mut applied, frontends, served_certificates(&newest));
         }
         let ports = applied.frontends.as_ref().map(|f| build_port_targets(f, task.meshed));
@@ -191,7 +191,7 @@ impl IngressTask {
         &self,
         membership: &Membership,
         applied: &mut AppliedConfig,
-        newest: Frontends,
+        newest: ServedFrontends,
         secured: ServedCertificates,
     ) {
         let time = self.clock.now();
@@ -259,6 +259,10 @@ async fn wait_for_mesh(mut controllers: MeshControllerWatch) {
 }
 
 /// Tells if the newest configuration is applied. The index of its state does not count.
-fn is_applied(newest: &Frontends, applied: Option<&Frontends>) -> bool {
-    applied.is_some_and(|applied| *newest == Frontends { index: newest.index, ..applied.clone() })
+fn is_applied(newest: &ServedFrontends, applied: Option<&ServedFrontends>) -> bool {
+    let ServedFrontends { frontends, earlier_ports } = newest;
+    applied.is_some_and(|applied| {
+        *earlier_ports == applied.earlier_ports
+            && *frontends == Frontends { index: frontends.index, ..applied.frontends.clone() }
+    })
 }

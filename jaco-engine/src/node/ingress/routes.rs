@@ -1,8 +1,8 @@
-//! Builds the configuration of a node's ingress from its [`Frontends`]. Pure.
+//! Builds the configuration of a node's ingress from its [`ServedFrontends`]. Pure.
 
 use std::{collections::BTreeMap, net::SocketAddr};
 
-use jaco_api::model::{Backend, Challenge, Frontends, Protocol, ProxyProtocol, Timestamp};
+use jaco_api::model::{Backend, Challenge, Protocol, ProxyProtocol, Timestamp};
 use jaco_ingress::{
     IngressConfig,
     l4::Target,
@@ -11,26 +11,35 @@ use jaco_ingress::{
 };
 
 use super::route_options::{RoutePasswords, convert_options};
-use crate::state::Published;
+use crate::{
+    assignment::{Entrance, ServedFrontends},
+    state::Published,
+};
 
 /// Returns the routes with the replicas that this node can reach. Replicas on other nodes need the mesh.
 /// `has_certificate` returns whether the ingress has a certificate for a domain.
 pub(crate) fn build_ingress_config(
-    frontends: &Frontends,
+    served: &ServedFrontends,
     meshed: bool,
     has_certificate: impl Fn(&str) -> bool,
     challenges: BTreeMap<String, String>,
     passwords: &mut RoutePasswords,
 ) -> IngressConfig {
     passwords.start_config();
-    let routes = frontends.routes.iter().map(|route| Route {
+    let routes = served.frontends.routes.iter().map(|route| Route {
         domain: route.spec.domain.clone(),
         path: route.spec.path.clone(),
         tls: route.spec.tls.clone(),
         has_certificate: has_certificate(&route.spec.domain),
         deployment: route.deployment.clone(),
         service: route.spec.service.clone(),
-        upstreams: upstreams(frontends, &route.backends, route.spec.port, meshed),
+        upstreams: upstreams(
+            served,
+            &Entrance::from_route(&route.spec),
+            &route.backends,
+            route.spec.port,
+            meshed,
+        ),
         options: convert_options(&route.spec.options, passwords),
     });
     IngressConfig { routes: routes.collect(), challenges }
@@ -53,15 +62,16 @@ pub(crate) fn http01_answers(
 
 /// Returns the published ports with their replicas.
 pub(crate) fn build_port_targets(
-    frontends: &Frontends,
+    served: &ServedFrontends,
     meshed: bool,
 ) -> BTreeMap<(u16, Protocol), Target> {
-    let ports = frontends.ports.iter().map(|(key, port)| {
+    let ports = served.frontends.ports.iter().map(|(key, port)| {
         let idle = match key.1 {
             Protocol::Tcp => Target::TCP_IDLE,
             Protocol::Udp => Target::UDP_IDLE,
         };
-        let upstreams = upstreams(frontends, &port.backends, port.target, meshed);
+        let upstreams =
+            upstreams(served, &Entrance::Port(key.0, key.1), &port.backends, port.target, meshed);
         let proxy_header = port.proxy_protocol.map(|version| match version {
             ProxyProtocol::V1 => ProxyHeader::V1,
             ProxyProtocol::V2 => ProxyHeader::V2,
@@ -72,16 +82,19 @@ pub(crate) fn build_port_targets(
 }
 
 fn upstreams(
-    frontends: &Frontends,
+    served: &ServedFrontends,
+    entrance: &Entrance,
     backends: &[Backend],
     port: u16,
     meshed: bool,
 ) -> Vec<Upstream> {
+    let earlier_port =
+        |backend: &Backend| served.earlier_ports.get(entrance)?.get(&backend.replica).copied();
     let upstream = |backend: &Backend| Upstream {
-        address: SocketAddr::new(backend.address, port),
+        address: SocketAddr::new(backend.address, earlier_port(backend).unwrap_or(port)),
         replica: backend.replica.clone(),
         node: backend.node.clone(),
-        local: backend.node == frontends.node,
+        local: backend.node == served.frontends.node,
         draining: backend.draining,
     };
     backends.iter().map(upstream).filter(|upstream| upstream.local || meshed).collect()
@@ -89,7 +102,7 @@ fn upstreams(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{FrontPort, FrontRoute, RouteOptions, RouteSpec, TlsMode};
+    use jaco_api::model::{FrontPort, FrontRoute, Frontends, RouteOptions, RouteSpec, TlsMode};
 
     use super::*;
     use crate::seal::Keyring;
@@ -98,7 +111,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn frontends() -> Frontends {
+    fn frontends() -> ServedFrontends {
         let backend = |replica, node, address| Backend {
             replica: parse(replica),
             node: parse(node),
@@ -124,12 +137,13 @@ mod tests {
             proxy_protocol: None,
             backends: backends.clone(),
         };
-        Frontends {
+        let frontends = Frontends {
             node: parse("a"),
             index: 1,
             routes: vec![FrontRoute { deployment: parse("shop"), spec, backends }],
             ports: [((5353, Protocol::Udp), port)].into(),
-        }
+        };
+        ServedFrontends { frontends, earlier_ports: BTreeMap::new() }
     }
 
     #[test]
@@ -156,14 +170,14 @@ mod tests {
 
     #[test]
     fn a_port_sends_the_address_of_its_clients_if_the_manifest_says_so() {
-        let mut frontends = frontends();
-        let port = frontends.ports[&(5353, Protocol::Udp)].clone();
+        let mut served = frontends();
+        let port = served.frontends.ports[&(5353, Protocol::Udp)].clone();
         for (version, header) in
             [(ProxyProtocol::V1, ProxyHeader::V1), (ProxyProtocol::V2, ProxyHeader::V2)]
         {
             let asking = FrontPort { proxy_protocol: Some(version), ..port.clone() };
-            frontends.ports = [((6379, Protocol::Tcp), asking)].into();
-            let target = &build_port_targets(&frontends, true)[&(6379, Protocol::Tcp)];
+            served.frontends.ports = [((6379, Protocol::Tcp), asking)].into();
+            let target = &build_port_targets(&served, true)[&(6379, Protocol::Tcp)];
             assert_eq!((target.idle, target.proxy_header), (Target::TCP_IDLE, Some(header)));
         }
     }

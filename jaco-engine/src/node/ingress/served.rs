@@ -28,6 +28,8 @@ pub(crate) struct NodeIngress {
     pub(crate) listeners: Arc<watch::Sender<ListenerErrors>>,
     /// Raft index of the state that is served. `None` while nothing is served.
     pub(crate) index: Arc<watch::Sender<Option<u64>>>,
+    /// Raft index of the state whose virtual addresses and names are active. `None` while the node manages none.
+    pub(crate) network_index: Arc<watch::Sender<Option<u64>>>,
     /// Closes the listeners because the process ends.
     pub(crate) stop: CancellationToken,
     /// The tasks that have open listeners.
@@ -41,6 +43,7 @@ impl NodeIngress {
             resolver: Arc::new(Resolver::serving_nameless_clients()),
             listeners: Arc::new(watch::Sender::new(BTreeMap::new())),
             index: Arc::new(watch::Sender::new(None)),
+            network_index: Arc::new(watch::Sender::new(None)),
             stop: CancellationToken::new(),
             serving: TaskTracker::new(),
         }

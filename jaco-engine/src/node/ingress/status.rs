@@ -50,7 +50,9 @@ impl OwnServing for NodeIngress {
 
     fn led_away(&self, addresses: &[IpAddr], index: u64) -> bool {
         // A node without an ingress sends no requests.
-        let applied = self.index.borrow().is_none_or(|served| served >= index);
+        let applied = [&self.index, &self.network_index]
+            .iter()
+            .all(|part| part.borrow().is_none_or(|served| served >= index));
         applied && addresses.iter().all(|address| self.ingress.requests(*address) == 0)
     }
 }
@@ -78,6 +80,16 @@ mod tests {
 
     use super::*;
     use crate::testing::builders::name;
+
+    #[tokio::test]
+    async fn a_replica_is_drained_only_when_the_virtual_addresses_have_forgotten_it_too() {
+        let served = NodeIngress::new(Limits::default());
+        served.index.send_replace(Some(7));
+        served.network_index.send_replace(Some(6));
+        assert!(!served.led_away(&[], 7));
+        served.network_index.send_replace(Some(7));
+        assert!(served.led_away(&[], 7));
+    }
 
     #[tokio::test]
     async fn a_domain_is_told_as_it_is_served() {

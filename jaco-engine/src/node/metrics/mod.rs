@@ -18,7 +18,7 @@ use std::{
 };
 
 use jaco_api::{
-    model::{MeshStatus, NodeName, ReplicaState},
+    model::{DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName},
     pb,
 };
 use jaco_ingress::proxy::{RouteKey, RouteStats};
@@ -75,6 +75,8 @@ struct MemberMetrics {
     backup: Option<pb::ScheduledBackup>,
     /// Number of scheduled backups that have failed in a row on this node.
     backup_failures: u32,
+    /// True for each scheduled service whose last run has failed.
+    run_failures: BTreeMap<(DeploymentName, ServiceName), bool>,
 }
 
 /// Reads the metrics and the readiness of a node.
@@ -163,5 +165,6 @@ fn read_member(membership: &Membership) -> MemberMetrics {
             .collect(),
         backup: state.backup_settings().schedule.as_ref().and_then(|_| last_backup(&state)),
         backup_failures: membership.board.backups().map_or(0, |task| task.failures),
+        run_failures: crate::summary::last_run_failures(&state),
     }
 }

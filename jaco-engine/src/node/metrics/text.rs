@@ -92,6 +92,13 @@ impl MetricsEncoder<'_> {
         for (state, count) in &member.replicas {
             family.encode_family(&[("state", *state)])?.encode_gauge(&gauge_value(*count))?;
         }
+        let help = "1 if the last ended run of a scheduled service has failed";
+        let mut family =
+            self.0.encode_descriptor("schedule_last_run_failed", help, None, MetricType::Gauge)?;
+        for ((deployment, service), has_failed) in &member.run_failures {
+            let labels = [("deployment", deployment.as_str()), ("service", service.as_str())];
+            family.encode_family(&labels)?.encode_gauge(&i64::from(*has_failed))?;
+        }
         self.certificates(member.certificates.iter())?;
         self.backups(member)
     }
@@ -210,6 +217,7 @@ mod tests {
         let commits = commit_times();
         [0.003, 0.02, 7.0].into_iter().for_each(|seconds| commits.observe(seconds));
         let member = MemberMetrics {
+            run_failures: [(("shop".parse().unwrap(), "dump".parse().unwrap()), true)].into(),
             term: 3,
             commit: 41,
             applied: 40,
@@ -257,6 +265,7 @@ mod tests {
             commits: commit_times(),
             replicas: BTreeMap::new(),
             certificates: BTreeMap::new(),
+            run_failures: BTreeMap::new(),
             backup: None,
             backup_failures: 0,
         };

@@ -69,8 +69,6 @@ pub(super) struct NetworkTasks {
     isolation: watch::Sender<Isolation>,
     readiness: watch::Sender<Option<Arc<NetworkReadiness>>>,
     check_result: watch::Sender<NetworkCheck>,
-    /// Index of the newest state whose firewall rules and names are active.
-    reached: watch::Sender<u64>,
 }
 
 impl NetworkTasks {
@@ -96,7 +94,6 @@ impl NetworkTasks {
             isolation: watch::Sender::default(),
             readiness: watch::Sender::default(),
             check_result: watch::Sender::new(check_result),
-            reached: watch::Sender::default(),
         })
     }
 
@@ -130,7 +127,8 @@ impl NetworkTasks {
         membership: &Arc<Membership>,
     ) -> Option<Arc<dyn NetworkProgress>> {
         self.readiness(dependencies)?;
-        let (membership, reached) = (Arc::clone(membership), self.reached.subscribe());
+        let (membership, reached) =
+            (Arc::clone(membership), dependencies.node_ingress.network_index.subscribe());
         Some(Arc::new(NetworkProgressWatch { membership, reached }))
     }
 
@@ -222,7 +220,9 @@ impl NetworkTasks {
                 rules,
                 dns,
             };
-            background.spawn(report_network_progress(progress_inputs, self.reached));
+            let reached = watch::Sender::clone(&dependencies.node_ingress.network_index);
+            reached.send_replace(None);
+            background.spawn(report_network_progress(progress_inputs, reached));
             background.spawn(report_network_readiness(readiness_inputs, self.readiness));
         }
         if let Some(bridges) = dependencies.bridges.clone() {

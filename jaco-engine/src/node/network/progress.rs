@@ -24,11 +24,11 @@ pub(crate) struct NetworkProgressInputs {
 /// Reports the index of the newest state whose firewall rules and names are active, until the node stops.
 pub(crate) async fn report_network_progress(
     mut inputs: NetworkProgressInputs,
-    reached: watch::Sender<u64>,
+    reached: watch::Sender<Option<u64>>,
 ) {
     loop {
         if let Some(index) = inputs.active_index() {
-            reached.send_if_modified(|present| replace_if_different(present, index));
+            reached.send_if_modified(|present| replace_if_different(present, Some(index)));
         }
         let dns = async {
             match &mut inputs.dns {
@@ -65,7 +65,7 @@ impl NetworkProgressInputs {
 pub(crate) struct NetworkProgressWatch {
     pub(crate) membership: Arc<Membership>,
     /// Index of the newest state whose firewall rules and names are active.
-    pub(crate) reached: watch::Receiver<u64>,
+    pub(crate) reached: watch::Receiver<Option<u64>>,
 }
 
 #[async_trait]
@@ -73,7 +73,7 @@ impl NetworkProgress for NetworkProgressWatch {
     async fn caught_up(&self) {
         let newest = self.membership.state.newest().index();
         // The channel closes only when the node stops.
-        let _ = self.reached.clone().wait_for(|reached| *reached >= newest).await;
+        let _ = self.reached.clone().wait_for(|reached| *reached >= Some(newest)).await;
     }
 }
 

@@ -10,7 +10,8 @@ pub(super) mod tests;
 use std::{collections::BTreeMap, net::IpAddr};
 
 use jaco_model::model::{
-    AssignedNetwork, AssignedReplica, Assignment, Intent, NetworkSpec, ReplicaId, Span,
+    AssignedNetwork, AssignedReplica, Assignment, DeploymentPhase, Intent, Mode, NetworkSpec,
+    ReplicaId, Span,
 };
 
 use crate::state::State;
@@ -126,6 +127,14 @@ fn networks(replica: &AssignedReplica, of: &Assignment) -> BTreeMap<String, Assi
     let names = attachments
         .map(|attached| NetworkSpec::engine_name(&replica.id.deployment, &attached.network));
     names.filter_map(|name| Some((name.clone(), of.networks.get(&name)?.clone()))).collect()
+}
+
+/// Returns whether clients may reach a replica: by a route, a published port or, while its deployment runs, its service's name.
+pub fn has_clients(state: &State, replica: &AssignedReplica) -> bool {
+    let runs = state
+        .deployment(&replica.id.deployment)
+        .is_some_and(|d| d.phase == DeploymentPhase::Running);
+    (runs && replica.mode == Mode::Service) || is_published(state, replica)
 }
 
 /// Tells if a route or published port of the replica's own revision leads clients to its service.

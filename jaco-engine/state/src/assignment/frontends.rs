@@ -6,18 +6,34 @@
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{cell::LazyCell, collections::BTreeMap};
 
 use jaco_model::model::{
-    Backend, DeploymentName, FrontPort, FrontRoute, Frontends, Intent, NodeCondition, NodeId,
-    Replica, ReplicaState, ServiceName,
+    Backend, FrontPort, FrontRoute, Frontends, NodeId, ReplicaId, ServiceName,
 };
 
+use super::backends::{BackendFinder, Entrance};
 use crate::state::State;
 
-/// Derives what `node` serves from the state. Returns `None` if the node is not a member.
+/// The frontends of a node, with the exceptions that an update causes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServedFrontends {
+    /// The routes and published ports of the active revisions.
+    pub frontends: Frontends,
+    /// The container ports of the replicas that listen on another port than the active revision says.
+    pub earlier_ports: BTreeMap<Entrance, BTreeMap<ReplicaId, u16>>,
+}
+
+/// Derives the routes and published ports of `node` from the state. Returns `None` if the node is not a member.
 #[must_use]
 pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
+    served_frontends(state, node).map(|served| served.frontends)
+}
+
+/// Does the same as [`frontends()`], and adds the ports of earlier revisions.
+#[must_use]
+pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> {
+    let mut earlier_ports = BTreeMap::new();
     let own = state.node(node)?;
     let mut frontends = Frontends {
         node: own.name.clone(),
@@ -27,9 +43,18 @@ pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
     };
     for deployment in state.deployments() {
         let Some(revision) = state.revision_in_force(&deployment.name) else { continue };
+        let finder = LazyCell::new(|| BackendFinder::new(state, &deployment.name));
+        let mut backends = |entrance: Entrance, service: &ServiceName, port: u16| -> Vec<Backend> {
+            let found = finder.find(&entrance, service, port);
+            let earlier = found.iter().filter(|(_, own)| *own != port);
+            let earlier: BTreeMap<_, _> =
+                earlier.map(|(b, own)| (b.replica.clone(), *own)).collect();
+            earlier_ports.extend((!earlier.is_empty()).then_some((entrance, earlier)));
+            found.into_iter().map(|(backend, _)| backend).collect()
+        };
         for spec in &revision.routes {
             let (deployment, spec) = (deployment.name.clone(), spec.clone());
-            let backends = backends(state, &deployment, &spec.service);
+            let backends = backends(Entrance::from_route(&spec), &spec.service, spec.port);
             frontends.routes.push(FrontRoute { deployment, spec, backends });
         }
         for (service, planned) in &revision.services {
@@ -40,7 +65,11 @@ pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
                     service: service.clone(),
                     target: port.target,
                     proxy_protocol: port.proxy_protocol,
-                    backends: backends(state, &deployment.name, service),
+                    backends: backends(
+                        Entrance::Port(published, port.protocol),
+                        service,
+                        port.target,
+                    ),
                 };
                 frontends.ports.insert((published, port.protocol), front);
             }
@@ -49,35 +78,5 @@ pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
     frontends
         .routes
         .sort_by(|a, b| (&a.spec.domain, &a.spec.path).cmp(&(&b.spec.domain, &b.spec.path)));
-    Some(frontends)
-}
-
-/// Returns the replicas of a service that receive requests: the healthy ones or, if there are none, all that run.
-/// Drained replicas are included, so that they can finish their open requests.
-pub(crate) fn backends(
-    state: &State,
-    deployment: &DeploymentName,
-    service: &ServiceName,
-) -> Vec<Backend> {
-    let replicas = || state.replicas_of_service(deployment, service);
-    let any_healthy = replicas().any(|r| r.is_running() && backend(state, r).is_some());
-    let is_used = |replica: &&Arc<Replica>| {
-        let is_fallback = replica.intent == Intent::Run && !any_healthy;
-        replica.observed.state == ReplicaState::Running || is_fallback
-    };
-    replicas().filter(is_used).filter_map(|replica| backend(state, replica)).collect()
-}
-
-/// Returns a replica as a backend if its container has an address and its node is not down.
-fn backend(state: &State, replica: &Replica) -> Option<Backend> {
-    let node = state.node(replica.node)?;
-    let observed = &replica.observed;
-    let known = observed.generation == replica.generation && node.condition != NodeCondition::Down;
-    let address = observed.addresses.values().next().filter(|_| known)?;
-    Some(Backend {
-        replica: replica.id.clone(),
-        node: node.name.clone(),
-        address: *address,
-        draining: replica.intent == Intent::Remove,
-    })
+    Some(ServedFrontends { frontends, earlier_ports })
 }

@@ -4,6 +4,7 @@
 //! proportional to the node's replicas and their dependencies. This module must not decide anything that the state
 //! does not already contain, and must not wait, decrypt or store anything.
 
+mod backends;
 mod certificates;
 mod compat;
 mod content;
@@ -14,6 +15,7 @@ mod frontends;
 mod name_servers;
 mod network_config;
 mod restored_job;
+mod start_check;
 #[cfg(test)]
 mod tests;
 mod volumes;
@@ -23,16 +25,18 @@ use std::{collections::BTreeMap, sync::Arc};
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
-    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, Subnet, SubnetKey, Volume,
+    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, StartCheck, Subnet,
+    SubnetKey, Volume,
 };
 
+pub(crate) use backends::BackendFinder;
+pub use backends::Entrance;
 pub use certificates::{ServedCertificates, served_certificates};
 pub use compat::*;
 pub use content::Content;
-pub use draining::{DrainRequest, DrainingReplicas, is_published};
+pub use draining::{DrainRequest, DrainingReplicas, has_clients, is_published};
 pub use fence::{fence, fence_jobs};
-pub(crate) use frontends::backends;
-pub use frontends::frontends;
+pub use frontends::{ServedFrontends, frontends, served_frontends};
 pub use name_servers::{NameServers, name_servers};
 pub use network_config::node_network_config;
 
@@ -129,8 +133,7 @@ fn has_service(revision: &jaco_model::model::Revision, replica: &ReplicaId) -> b
 }
 
 fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> AssignedReplica {
-    let spec =
-        documents.container(&replica.container).map(|spec| with_volumes(state, replica, spec));
+    let spec = documents.container(&replica.container).map(|spec| with_facts(state, replica, spec));
     let mut waiting_on = match replica.intent {
         Intent::Run => waiting_on(state, replica),
         Intent::Remove => depend::dependants(state, replica),
@@ -140,7 +143,7 @@ fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> Assign
     }
     let (restart, mode) = state
         .service_of(replica)
-        .map(|s| (s.schedule.restart.clone(), s.schedule.mode))
+        .map(|s| (s.schedule.restart_of(replica), s.schedule.mode))
         .unwrap_or((RestartPolicy::default(), Mode::Service));
     let (mut files, mut missing) = files(state, &replica.id.deployment, spec.as_deref(), documents);
     if let (Some(spec), Some(service)) = (&spec, state.service_of(replica)) {
@@ -171,8 +174,8 @@ fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> Assign
     }
 }
 
-/// Adds the anonymous volumes that the replica already has, and the facts about all its volumes.
-fn with_volumes(
+/// Adds the anonymous volumes that the replica already has, the facts about all its volumes, and its start check.
+fn with_facts(
     state: &State,
     replica: &Replica,
     mut spec: Arc<ContainerSpec>,
@@ -186,6 +189,10 @@ fn with_volumes(
     // The agent must never get facts that a manifest has written.
     if assigned != AssignedVolumes::default() || AssignedVolumes::are_attached(&spec) {
         assigned.attach(Arc::make_mut(&mut spec));
+    }
+    let check = start_check::derive(state, replica, &spec).unwrap_or_default();
+    if check != StartCheck::read(&spec) {
+        check.attach(Arc::make_mut(&mut spec));
     }
     spec
 }

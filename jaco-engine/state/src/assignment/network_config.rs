@@ -193,7 +193,7 @@ fn add_document(
 }
 
 /// Parses `80`, `80/udp` or `8000-8010/tcp`. The manifest parser has validated the text.
-fn exposed(text: &str) -> BTreeSet<(u16, Protocol)> {
+pub(super) fn exposed(text: &str) -> BTreeSet<(u16, Protocol)> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = if protocol == "udp" { Protocol::Udp } else { Protocol::Tcp };
     let (first, last) = ports.split_once('-').unwrap_or((ports, ports));

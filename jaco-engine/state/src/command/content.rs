@@ -200,8 +200,8 @@ pub(super) fn next_rollout_unless_stopped(
 
 /// Returns the rollout for a new revision or new epochs of these services.
 ///
-/// A rollout starts if there are replicas to replace. A running rollout starts over if containers change. If only
-/// counts and placement change, it continues with the new revision as its target.
+/// A rollout starts if there are replicas to replace or services to add. A running rollout starts over if containers
+/// change. If only counts and placement change, it continues with the new revision as its target.
 fn next_rollout(
     state: &State,
     deployment: &Deployment,
@@ -218,7 +218,8 @@ fn next_rollout(
     {
         return Some(Rollout { to: number, ..rollout.clone() });
     }
-    let stale = stale_replicas(state, deployment, services);
+    let stale =
+        stale_replicas(state, deployment, services) || adds_service(state, deployment, services);
     (stale || under_way.is_some()).then(|| Rollout {
         from: last_good_revision(state, deployment),
         to: number,
@@ -229,6 +230,20 @@ fn next_rollout(
         failures: BTreeMap::new(),
         reason: None,
     })
+}
+
+/// Returns whether a deployment that runs gets another service, which may be a renamed one.
+fn adds_service(
+    state: &State,
+    deployment: &Deployment,
+    services: &BTreeMap<ServiceName, PlannedService>,
+) -> bool {
+    let name = &deployment.name;
+    state.supports(Feature::WatchedRollouts)
+        && services.iter().any(|(service, planned)| {
+            planned.schedule.cron.is_none() && state.service(name, service).is_none()
+        })
+        && state.replicas_of(name).any(|replica| replica.is_running())
 }
 
 /// Tells if a service that stays gets other containers. Scheduled runs never do.

@@ -14,6 +14,7 @@ use super::{
     pass::Pass,
     restart::{ReplicaProgress, serves},
     rollout::may_replace_outdated,
+    watch::VersionWatch,
 };
 use crate::state::{State, is_cut_off};
 
@@ -50,6 +51,8 @@ pub(super) struct ServiceInput<'a> {
     pub(super) blocking: u32,
     /// The time at which a lost replica is replaced. No report announces this change.
     pub(super) wake_at: Option<Timestamp>,
+    /// The watch over its new version, during a rollout.
+    pub(super) watch: Option<VersionWatch>,
 }
 
 /// A replica that is to be replaced.
@@ -97,11 +100,13 @@ impl<'a> ServiceInput<'a> {
                 || (is_active && outdated(state, deployment, name, planned).next().is_some()),
             blocking: 0,
             wake_at: None,
+            watch: None,
         };
         if let Some(main) = &planned.schedule.beside {
             for replica in state.replicas_of_service(&deployment.name, name) {
                 service.classify_sidecar(state, main, replica);
             }
+            service.watch = VersionWatch::find(state, &service);
             return service;
         }
         let timed = planned.schedule.cron.is_some();
@@ -119,6 +124,7 @@ impl<'a> ServiceInput<'a> {
         }
         service.resolve_moves(pass);
         service.count_blocking(pass);
+        service.watch = VersionWatch::find(state, &service);
         service
     }
 

@@ -57,6 +57,7 @@ mod scale_down;
 mod sidecar;
 mod successors;
 mod volumes;
+mod watch;
 
 #[cfg(test)]
 mod tests;

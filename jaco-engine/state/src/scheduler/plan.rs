@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, DeploymentPhase, Replica, ReplicaId, RolloutPhase, ServiceName,
-    Timestamp,
+    Deployment, DeploymentName, DeploymentPhase, Replica, ReplicaId, ServiceName, Timestamp,
 };
 
 use super::{
@@ -126,8 +125,8 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     }
     actions.extend(runs::orphans(state, deployment));
     let end = rollout::completion(state, deployment, &services, &progress, &actions);
-    let rolling = end.is_none()
-        && deployment.rollout.as_ref().is_some_and(|r| r.phase == RolloutPhase::Rolling);
+    let rolling =
+        end.is_none() && deployment.rollout.as_ref().is_some_and(|r| r.ended_at.is_none());
     let dropped = dropped(state, deployment, &revision.services, rolling, &actions);
     actions.extend(dropped);
     actions.extend(end.map(Action::EndRollout));
@@ -135,8 +134,8 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     actions
 }
 
-/// Removes the replicas of services that the revision in force does not have. Those without data stay until the
-/// rollout that removes them has ended: if it fails, nothing that served is missing.
+/// Removes the replicas of services that the revision in force does not have. Most stay until the rollout that
+/// removes them has ended: if it fails, nothing that served is missing.
 fn dropped<S>(
     state: &State,
     deployment: &Deployment,
@@ -148,9 +147,7 @@ fn dropped<S>(
         former.iter().any(|a| matches!(a, Action::Remove { replica } if replica == main))
     };
     let follows = |r: &Replica| state.main_replica_id(r).is_some_and(goes);
-    let stays = |r: &Replica| {
-        rolling && r.is_running() && state.service_of(r).is_some_and(|s| !s.schedule.has_data())
-    };
+    let stays = |r: &Replica| rolling && rollout::outlasts_its_service(state, r);
     let replicas = state
         .replicas_of(&deployment.name)
         .map(|r| &**r)

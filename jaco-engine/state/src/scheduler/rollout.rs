@@ -6,7 +6,7 @@
 
 use jaco_model::model::{
     Deployment, FailureAction, Mode, PlannedService, Replica, ReplicaId, Rollout, RolloutPhase,
-    ServiceSchedule, Timestamp,
+    ServiceSchedule, Timestamp, UpdateOrder,
 };
 
 use super::{
@@ -171,9 +171,11 @@ pub(super) fn completion(
     let is_awaited =
         |service: &ServiceInput<'_>| service.changed || keeps_outdated(state, service, actions);
     let services = services.iter().zip(progress);
-    for ((_, counters), progress) in services.filter(|((service, _), _)| is_awaited(service)) {
+    for ((service, counters), progress) in services.filter(|((service, _), _)| is_awaited(service))
+    {
         match progress {
             RolloutProgress::Working => return None,
+            RolloutProgress::Done if lacks_replacement(state, service) => return None,
             RolloutProgress::Done => {}
             RolloutProgress::Stuck => stuck = Some(counters.failures.last().cloned().or(stuck)?),
         }
@@ -200,4 +202,30 @@ fn keeps_outdated(state: &State, service: &ServiceInput<'_>, actions: &[Action])
         let main = replica.beside.as_ref().map(|attached_to| &attached_to.replica);
         !changes(&replica.id) && !main.is_some_and(changes)
     })
+}
+
+/// Returns whether a replica belongs to a removed service, and keeps serving until the rollout has ended. An added service may be
+/// the same one under a new name, so a replica that must not run beside its successor stops first.
+pub(super) fn outlasts_its_service(state: &State, replica: &Replica) -> bool {
+    let deployment = &replica.id.deployment;
+    let Some(active) = state.revision_in_force(deployment) else { return false };
+    let may_stay = |own: &PlannedService| {
+        let has_successor =
+            || active.services.keys().any(|name| state.is_being_added(deployment, name));
+        let stops_first = own.schedule.update.order == UpdateOrder::StopFirst;
+        !(own.schedule.has_data() || (stops_first && has_successor()))
+    };
+    !active.services.contains_key(&replica.id.service)
+        && replica.is_running()
+        && state.service_of(replica).is_some_and(may_stay)
+}
+
+/// Returns whether a service that may replace a removed one has found no node. The removed one serves until it has.
+fn lacks_replacement(state: &State, service: &ServiceInput<'_>) -> bool {
+    let deployment = &service.deployment.name;
+    service.deployment.rollout.as_ref().is_some_and(|r| r.phase == RolloutPhase::Rolling)
+        && service.current.is_empty()
+        && service.desired(state) > 0
+        && state.is_being_added(deployment, service.name)
+        && state.replicas_of(deployment).any(|replica| outlasts_its_service(state, replica))
 }

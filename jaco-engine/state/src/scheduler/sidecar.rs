@@ -50,6 +50,9 @@ impl<'a> ServiceInput<'a> {
             progress(replica, node, monitor, timeout, pass.now)
         };
         let mut found = of(replica, self.monitor());
+        if let Some(watch) = self.watch {
+            found = watch.judge(replica, found, pass.now);
+        }
         let services = self.revision.services.iter();
         for (name, planned) in
             services.filter(|(_, s)| s.schedule.beside.as_ref() == Some(self.name))

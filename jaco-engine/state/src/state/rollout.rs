@@ -1,10 +1,11 @@
-//! Defines how many replicas a rollout must leave running. The scheduler, which plans, and the state machine, which
+//! Defines which revisions and replicas a rollout must keep. The scheduler, which plans, and the state machine, which
 //! refuses, must give the same answer.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, Intent, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
+    Deployment, DeploymentName, Feature, Intent, Mode, PlannedService, Replica, ReplicaState,
+    Revision, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
 };
 
 use super::State;
@@ -27,6 +28,52 @@ pub fn was_rolled_back(state: &State, deployment: &DeploymentName, number: u64) 
         RevisionOrigin::AutoRollback(restored) => (restored + 1..revision.number).contains(&number),
         _ => false,
     })
+}
+
+impl State {
+    /// Returns the revision that the unfinished rollout of a deployment replaces.
+    pub(crate) fn outgoing_revision(&self, deployment: &DeploymentName) -> Option<&Revision> {
+        let rollout = self.deployment(deployment)?.rollout.as_ref()?;
+        self.revision(deployment, rollout.from).filter(|_| rollout.ended_at.is_none()).map(|r| &**r)
+    }
+
+    /// Returns whether the unfinished rollout of a deployment adds a service.
+    pub(crate) fn is_being_added(
+        &self,
+        deployment: &DeploymentName,
+        service: &ServiceName,
+    ) -> bool {
+        self.outgoing_revision(deployment).is_some_and(|r| !r.services.contains_key(service))
+    }
+
+    /// Returns the newest revision that has the container of a replica. It defines how clients reach the replica.
+    pub(crate) fn defining_revision(&self, replica: &Replica) -> Option<&Revision> {
+        let has_container = |revision: &&Revision| {
+            revision
+                .services
+                .get(&replica.id.service)
+                .is_some_and(|s| s.container == replica.container)
+        };
+        self.revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
+    }
+
+    /// Returns whether a replica is a running job that an apply has changed. Its next version waits until it has ended.
+    pub fn is_awaited_job(&self, replica: &Replica) -> bool {
+        let deployment = &replica.id.deployment;
+        let is_changed_job = |planned: &PlannedService| {
+            planned.schedule.mode == Mode::Job && planned.container != replica.container
+        };
+        let is_applied = |active: &Arc<Revision>| {
+            self.revision_before_scaling(deployment, active.number)
+                .is_some_and(|r| r.origin == RevisionOrigin::Apply)
+        };
+        self.service(deployment, &replica.id.service).is_some_and(is_changed_job)
+            && self.service_of(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
+            && (replica.intent, replica.tick) == (Intent::Run, None)
+            && matches!(replica.observed.state, ReplicaState::Starting | ReplicaState::Running)
+            && self.revision_in_force(deployment).is_some_and(is_applied)
+            && self.supports(Feature::WatchedRollouts)
+    }
 }
 
 /// The healthy replicas of a service and the minimum that its rollout must leave running.

@@ -1,10 +1,11 @@
 //! Summarizes scheduled services: the next run and the results of earlier ones.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{
-    CronSchedule, CronStatus, Deployment, DeploymentPhase, DeploymentState, Replica, ReplicaState,
-    Run, RunFate, RunHistory, RunState, RunStatus, ServiceName, Span, Timestamp, Timetable,
+    CronSchedule, CronStatus, Deployment, DeploymentName, DeploymentPhase, DeploymentState,
+    Replica, ReplicaState, Run, RunFate, RunHistory, RunState, RunStatus, ServiceName, Span,
+    Timestamp, Timetable,
 };
 
 use super::replica::shown_state;
@@ -63,8 +64,7 @@ pub(super) fn service_state(
             _ => {}
         }
     }
-    let ended = |run: &&RunStatus| matches!(run.state, RunState::Completed | RunState::Failed);
-    if let Some(run) = cron.runs.iter().find(ended).filter(|run| run.state == RunState::Failed) {
+    if let Some(run) = last_failure(cron) {
         let why = run.reason.as_deref().unwrap_or("no reason was reported");
         parts.push(format!("the run of {} failed: {why}", run.tick));
     }
@@ -74,6 +74,25 @@ pub(super) fn service_state(
         None => "this version cannot read its schedule".to_owned(),
     });
     (DeploymentState::Scheduled, Some(parts.join("; ")))
+}
+
+/// Returns the last run that has ended, if it has failed.
+pub(super) fn last_failure(cron: &CronStatus) -> Option<&RunStatus> {
+    let has_ended = |run: &&RunStatus| matches!(run.state, RunState::Completed | RunState::Failed);
+    cron.runs.iter().find(has_ended).filter(|run| run.state == RunState::Failed)
+}
+
+/// Returns for each scheduled service whether its last run that has ended has failed.
+#[must_use]
+pub fn last_run_failures(state: &State) -> BTreeMap<(DeploymentName, ServiceName), bool> {
+    let services =
+        state.deployments().flat_map(|row| row.ticks.keys().map(move |name| (row, name)));
+    let results = services.filter_map(|(row, name)| {
+        let cron = state.service(&row.name, name)?.schedule.cron.as_ref()?;
+        let has_failed = last_failure(&status(state, row, name, cron, 0)).is_some();
+        Some(((row.name.clone(), name.clone()), has_failed))
+    });
+    results.collect()
 }
 
 fn summarize_run(state: &State, run: &Run, waits: Option<&String>) -> RunStatus {

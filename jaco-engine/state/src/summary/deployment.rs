@@ -124,7 +124,11 @@ fn overall(
         Some(service) => (service.state, Some(of_service(service))),
         None => match listeners::why_closed(state, row) {
             Some(reason) => (DeploymentState::Degraded, Some(reason)),
-            None => (DeploymentState::Active, None),
+            None => {
+                let has_failed =
+                    |s: &&ServiceStatus| s.cron.as_ref().and_then(cron::last_failure).is_some();
+                (DeploymentState::Active, services.iter().find(has_failed).map(of_service))
+            }
         },
     }
 }

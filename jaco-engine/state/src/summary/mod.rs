@@ -22,6 +22,7 @@ mod tests;
 use jaco_model::model::{Deployment, DeploymentName, DeploymentStatus, Replica, ReplicaStatus};
 
 pub use certificates::{certificate, certificates};
+pub use cron::last_run_failures;
 pub use former::missing_replica;
 pub use network::networks;
 pub use node::{ended_replicas, member, outdated_node, role};

@@ -134,6 +134,11 @@ fn being_replaced(state: &State, replica: &Replica) -> Option<String> {
         return None;
     }
     let to = rollout.to;
+    if state.is_awaited_job(replica) {
+        return Some(format!(
+            "revision {to} waits for this job to end; `jaco apply --allow job-interrupted` stops it"
+        ));
+    }
     Some(match replica.preparation.as_ref().map(|p| &p.result) {
         Some(None) => {
             format!("still running the old revision: pulling the image for revision {to}")

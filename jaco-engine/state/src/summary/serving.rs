@@ -59,10 +59,14 @@ pub fn to_serve(state: &State, node: &Node, domain: &str) -> ToServe {
     let meshed = node.facts.mesh.is_some();
     let mut desired = ToServe::default();
     for (deployment, route) in state.routes_of_domain(domain) {
-        let backends = assignment::backends(state, deployment, &route.service).into_iter();
-        let reached = backends.filter(|backend| meshed || backend.node == node.name);
+        let (finder, entrance) = (
+            assignment::BackendFinder::new(state, deployment),
+            assignment::Entrance::from_route(route),
+        );
+        let backends = finder.find(&entrance, &route.service, route.port).into_iter();
+        let reached = backends.filter(|(backend, _)| meshed || backend.node == node.name);
         let replicas = reached
-            .map(|b| (b.replica, (SocketAddr::new(b.address, route.port), b.draining)))
+            .map(|(b, port)| (b.replica, (SocketAddr::new(b.address, port), b.draining)))
             .collect();
         let (deployment, service) = (deployment.clone(), route.service.clone());
         let to_serve = RouteToServe { deployment, service, replicas };

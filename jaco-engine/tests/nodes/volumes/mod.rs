@@ -126,9 +126,10 @@ impl Site {
         self.nodes[0].client()
     }
 
-    /// Returns the node, the id and the mounts of the running container of a service such as `shop/db`.
+    /// Returns the node, the id and the mounts of the newest running container of a service such as `shop/db`. Its
+    /// predecessor may still be draining.
     fn container(&self, service: &str) -> (usize, String, Vec<Mount>) {
-        let mut found = self.nodes.iter().enumerate().flat_map(|(at, node)| {
+        let found = self.nodes.iter().enumerate().flat_map(|(at, node)| {
             let running = node
                 .runtime
                 .containers()
@@ -140,9 +141,13 @@ impl Site {
             let own = running.filter(move |c| {
                 format!("{}/{}", label(c, label::DEPLOYMENT), label(c, label::SERVICE)) == service
             });
-            own.map(move |container| (at, container.id.clone(), node.runtime.mounts(&container.id)))
+            own.map(move |container| (at, container))
         });
-        found.next().unwrap_or_else(|| panic!("{service} has no running container"))
+        let newest = found.max_by_key(|(_, container)| container.created_at);
+        let (at, container) =
+            newest.unwrap_or_else(|| panic!("{service} has no running container"));
+        let mounts = self.nodes[at].runtime.mounts(&container.id);
+        (at, container.id, mounts)
     }
 
     /// Returns the node of a service, and the volume or the path that it has at a path in its container.

@@ -36,7 +36,8 @@ impl WorkerMemory {
         }
         memory.end = match seen.state {
             ReplicaState::Completed => Some(End::Completed),
-            ReplicaState::Failed if is_retried(replica) => {
+            // The cluster counts a failed run as ended, and may have started the next one.
+            ReplicaState::Failed if is_retried(replica) && replica.tick.is_none() => {
                 memory.repeated_failure = seen.reason.clone();
                 None
             }

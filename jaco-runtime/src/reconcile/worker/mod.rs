@@ -5,7 +5,7 @@ mod steps;
 mod volumes;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -56,6 +56,8 @@ pub(crate) struct SharedWorkerState {
     pub(crate) wake: Notify,
     /// The containers as the worker saw them last.
     pub(crate) seen: Mutex<SeenContainers>,
+    /// The out-of-memory kills since the worker last looked, by container id.
+    pub(crate) oom_kills: Mutex<BTreeMap<String, u32>>,
 }
 
 /// The worker of one replica.
@@ -220,6 +222,13 @@ impl Worker {
             if let Some(run) = run.filter(|run| self.engine.marks.has(run)) {
                 memory.hooks.mark_already_ended(&run);
             }
+            let oom_kills = std::mem::take(&mut *self.shared.oom_kills.lock_anyway());
+            if let Some(c) = current {
+                memory.count_oom_kills(c, oom_kills.get(&c.id).copied().unwrap_or_default());
+                if self.is_listening(c, memory.awaited_ports(replica, c, now.at)).await {
+                    memory.listening = Some(run_of(c));
+                }
+            }
             memory.look(replica, current, main, now);
             if let Some(watch) = &mut self.dependencies {
                 let status = watch.borrow_and_update().clone();
@@ -241,6 +250,13 @@ impl Worker {
             return Ok(NextPass::Never);
         }
         self.execute(&assigned, desired, next, (&containers, main_container.as_ref())).await
+    }
+
+    /// Returns whether a container accepts connections on one of these ports.
+    async fn is_listening(&self, container: &Container, ports: BTreeSet<u16>) -> bool {
+        let attempts =
+            ports.into_iter().map(|port| self.engine.runtime.is_listening(&container.id, port));
+        futures::future::join_all(attempts).await.into_iter().any(|result| result.unwrap_or(false))
     }
 
     /// Returns all containers of the replica in full.

@@ -258,6 +258,15 @@ impl FakeRuntime {
         self.finish(id, None, 137, true);
         self
     }
+    /// Reports that the kernel has killed one of several processes of a container, which keeps running.
+    pub fn kill_process_for_memory(&self, id: &str) -> &Self {
+        let mut world = self.lock();
+        if let Some(id) = world.find_mut(id).map(|fake| fake.seen.id.clone()) {
+            world.emit(&id, EventAction::OutOfMemory);
+        }
+        drop(world);
+        self
+    }
     /// Sets the result of the health check of a running container.
     pub fn set_health(&self, id: &str, health: Health) -> &Self {
         let mut world = self.lock();

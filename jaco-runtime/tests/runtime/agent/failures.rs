@@ -222,3 +222,41 @@ async fn a_check_that_flaps_is_given_up_after_three_and_one_that_holds_is_not() 
         assert_eq!(seen.state, expected, "healthy for {healthy_for} s: {seen:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn each_process_that_runs_out_of_memory_is_reported_while_the_container_keeps_running() {
+    let engine = FakeRuntime::new();
+    let mut node = running(&engine).await;
+    for expected in
+        ["a process was killed: out of memory", "2 processes were killed: out of memory"]
+    {
+        engine.kill_process_for_memory(NAME);
+        node.pass(Duration::from_secs(1)).await;
+        let seen = node.seen(WEB).unwrap();
+        assert_eq!(
+            (seen.state, seen.reason.unwrap().message.as_str()),
+            (ReplicaState::Running, expected)
+        );
+    }
+    engine.exit(NAME, 1);
+    node.until_state(WEB, ReplicaState::Degraded).await;
+    assert_eq!(node.until_state(WEB, ReplicaState::Running).await.reason, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_scheduled_run_that_an_earlier_agent_has_reported_as_failed_never_starts_again() {
+    let engine = FakeRuntime::new();
+    let mut run = sample::replica_of(WEB, 1, sample::spec("app:1"));
+    (run.tick, run.mode, run.restart.condition) =
+        (Some(Timestamp(1)), Mode::Job, RestartCondition::OnFailure);
+    let reason =
+        Some(Reason { code: Some(ErrorCode::ContainerExited), message: "next try".into() });
+    run.observed = Observation {
+        generation: 1,
+        state: ReplicaState::Failed,
+        reason,
+        ..Observation::default()
+    };
+    Node::start(&engine, sample::assignment([run])).pass(Duration::from_secs(300)).await;
+    assert_eq!(engine.count(Op::Start), 0);
+}

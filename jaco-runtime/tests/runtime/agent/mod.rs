@@ -11,6 +11,7 @@ use crate::sent;
 mod sent_directories;
 mod sent_files;
 mod sidecars;
+mod start_checks;
 mod volume_waits;
 
 use std::{

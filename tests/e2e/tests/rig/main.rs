@@ -42,7 +42,7 @@ use fleet::{
     instruments, issuers, jobs, joining, leadership, membership, minority, months, networks,
     non_members, operators, ordinary, outages, own_certificates, ports, power, private_images,
     protocols, recovery, rejoining, route_options, secrecy, sidecars, singleton, spread, tags,
-    teams, updates, upgrades, volumes, week, wire,
+    teams, updates, upgrades, volumes, week, wire, zero_downtime,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -108,6 +108,8 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
 const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     // The longest ones begin first, so that all fleets end at about the same time.
     week::a_week_loses_nothing,
+    zero_downtime::updates_of_every_kind_fail_no_request_by_route_port_or_name,
+    zero_downtime::jobs_end_runs_give_up_and_killed_processes_are_events,
     data::a_database_moves_from_compose_and_keeps_its_rows,
     rejoining::hosts_bring_their_containers_into_the_restored_cluster,
     certificates::a_certificate_is_renewed_while_it_serves,

@@ -217,7 +217,7 @@ fn has_moved(before: &str, now: &TagMeaning, nodes: &BTreeSet<NodeId>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::Source;
+    use jaco_api::{manifest::Source, model::Span};
 
     use super::*;
     use crate::{
@@ -277,6 +277,9 @@ mod tests {
             let warnings: Vec<String> =
                 admitted.warnings.iter().map(|warning| warning.message.clone()).collect();
             self.world.command(admitted.into_command());
+            self.world.settle(&[]);
+            // The rollout watches the new replica.
+            self.world.pass_time(Span::secs(10));
             self.world.settle(&[]);
             let services = self.in_force().unwrap().services;
             Applied {

@@ -10,7 +10,7 @@ use jaco_api::{
     pb,
 };
 
-use super::{host_paths, revision};
+use super::{host_paths, jobs, revision};
 use crate::{
     admission::{self, Admitted, RequestedManifest, StorageFacts, VolumeQuery},
     command::STORAGE_CHANGED,
@@ -102,8 +102,15 @@ async fn try_apply(
     let services = admitted.document.services.values();
     let needed = services.flat_map(|(schedule, _)| schedule.contents()).collect();
     contents::require(api, membership, needed).await?;
+    let deployment = admitted.document.deployment.clone();
     let outcome = membership.submit(who, &message.request_id, admitted.into_command()).await?;
     (answer.revision, answer.changed) = revision(&outcome)?;
+    if allowed.0.contains(&Hazard::JobInterrupted) {
+        jobs::interrupt(membership, who, &deployment).await?;
+    }
+    answer
+        .warnings
+        .extend(jobs::warn_about_waits(&membership.state.newest(), &deployment).map(Into::into));
     Ok(answer)
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod apply;
 pub(super) mod host_paths;
+mod jobs;
 pub(super) mod port_reports;
 
 use std::sync::Arc;

@@ -26,7 +26,7 @@ pub trait OwnServing: Send + Sync {
     /// Returns what it serves for a domain. The empty domain has the routes for every name.
     fn domain(&self, domain: &str) -> ServedDomain;
     /// Returns true if these addresses are drained: a state of this index or a later one is in force that sends no
-    /// clients to them, and none of their requests is in progress there. Tunnels and layer 4 connections are not waited
+    /// clients to them, by a route, a port or a name, and none of their requests is in progress there. Tunnels and layer 4 connections are not waited
     /// for: they end when one of their ends closes them.
     fn led_away(&self, addresses: &[IpAddr], index: u64) -> bool;
 }

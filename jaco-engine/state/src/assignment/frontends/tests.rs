@@ -5,7 +5,7 @@ use jaco_model::model::{
     PublishedPort, ReplicaState, RouteOptions, RouteSpec, TlsMode,
 };
 
-use super::frontends;
+use super::{frontends, served_frontends};
 use crate::testing::world::{World, name, seen, service};
 
 /// Builds a cluster with `shop/web` on both nodes, one route, and three ports of which two are published.
@@ -96,4 +96,36 @@ fn an_ill_replica_is_better_than_none() {
     assert_eq!(answering(&world), [one, other.clone()], "it has only just started");
     runs_at(&mut world, "shop.web.2", "10.244.1.2");
     assert_eq!(answering(&world), [other], "once one is healthy, only healthy ones are used");
+}
+
+#[test]
+fn each_replica_is_reached_as_its_own_revision_defines_it() {
+    let route = of(&world()).routes.remove(0).spec;
+    for (next, new_replica) in [("web", "shop.web.2"), ("www", "shop.www.1")] {
+        let mut world = World::with_current_version(&["a"]);
+        let deploy = |world: &mut World, service_name: &str, image, port| {
+            let mut schedule = service(1);
+            schedule.ports = vec![PublishedPort {
+                published: Some(81),
+                target: port,
+                protocol: Protocol::Tcp,
+                proxy_protocol: None,
+            }];
+            let route = RouteSpec { service: name(service_name), port, ..route.clone() };
+            world.deploy_with("shop", &[(service_name, schedule, image)], vec![route]);
+            while world.step() {}
+        };
+        deploy(&mut world, "web", "web:1", 1);
+        runs_at(&mut world, "shop.web.1", "10.244.0.2");
+        // A corrected port applies to the replica that already runs.
+        deploy(&mut world, "web", "web:1", 8080);
+        deploy(&mut world, next, "web:2", 9090);
+        assert_eq!(answering(&world), [("shop.web.1 10.244.0.2".to_owned(), false)]);
+        runs_at(&mut world, new_replica, "10.244.0.3");
+        let served = served_frontends(world.state(), NodeId(1)).unwrap();
+        let port = &served.frontends.ports[&(81, Protocol::Tcp)];
+        assert_eq!((answering(&world).len(), port.backends.len(), port.target), (2, 2, 9090));
+        let old = BTreeMap::from([(name("shop.web.1"), 8080)]);
+        assert_eq!(Vec::from_iter(served.earlier_ports.values()), [&old, &old]);
+    }
 }

@@ -151,6 +151,10 @@ impl<'a> Steps<'_, 'a> {
     /// Decides the next step for a replica with old content.
     fn next_step(&mut self, pass: &mut Pass<'a>, outgoing: &OutgoingReplica<'_>) -> NextStep {
         let (replica, planned) = (outgoing.replica, self.service.planned);
+        if pass.state.is_awaited_job(replica) && !outgoing.lost && !outgoing.forced {
+            self.waiting = true;
+            return NextStep::Wait;
+        }
         let lacks_volume = pass.lacks_volume(replica);
         // The replica that is created next needs room on a node, too. Replicas that operators give
         // up with their node do not wait for that, because it may take long.

@@ -19,3 +19,4 @@ mod sidecars;
 mod spreading;
 mod successors;
 mod volumes;
+mod watched;

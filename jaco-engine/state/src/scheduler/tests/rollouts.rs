@@ -188,6 +188,8 @@ fn the_next_apply_fetches_an_image_again_that_could_not_be_fetched() {
     assert_eq!(phase(&world), RolloutPhase::Failed);
     deploy(&mut world, &services, 2);
     world.settle(&[]);
+    world.pass_time(Span::secs(10));
+    world.settle(&[]);
     assert_eq!(phase(&world), RolloutPhase::Completed, "{}", world.transcript());
 }
 

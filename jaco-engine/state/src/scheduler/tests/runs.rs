@@ -475,3 +475,22 @@ fn check(world: &World, schedule: &ServiceSchedule) {
         assert!(state.is_kept_run(row, replica), "{} belongs to no run", replica.id);
     }
 }
+
+#[test]
+fn a_run_has_three_attempts_and_its_failure_shows_until_another_run_succeeds() {
+    let mut schedule = every_minute();
+    schedule.restart.max_attempts = 0;
+    let mut world = deployed(&[("dump", schedule.clone(), "dump:1")]);
+    for (minute, replica, code) in [(17, "shop.dump.1", 1), (18, "shop.dump.2", 0)] {
+        at(&mut world, minute, 0);
+        ends(&mut world, replica, code);
+        let run = world.state().replica(&name(replica)).unwrap();
+        assert!(schedule.restart_of(run).max_attempts == 3 && schedule.has_ended(run));
+        let reason = summary::deployment(world.state(), &name("shop")).unwrap().reason;
+        assert_eq!(reason.is_some_and(|reason| reason.contains("failed: exited badly")), code != 0);
+        assert_eq!(
+            Vec::from_iter(summary::last_run_failures(world.state()).into_values()),
+            [code != 0]
+        );
+    }
+}

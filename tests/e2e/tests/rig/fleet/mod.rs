@@ -55,3 +55,4 @@ pub(crate) mod upgrades;
 pub(crate) mod volumes;
 pub(crate) mod week;
 pub(crate) mod wire;
+pub(crate) mod zero_downtime;

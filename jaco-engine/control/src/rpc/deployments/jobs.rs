@@ -1,0 +1,64 @@
+//! Handles the running jobs that an apply has changed: reports that the rollout waits for them, or interrupts them.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    manifest::Diagnostic,
+    model::{DeploymentName, Principal, ReplicaId},
+};
+
+use crate::{
+    command::{Action, Command, Reconcile},
+    rpc::Membership,
+    state::State,
+};
+
+/// Number of attempts to interrupt jobs while the scheduler changes the same deployment.
+const MAX_ATTEMPTS: u32 = 10;
+
+fn list_awaited<'a>(
+    state: &'a State,
+    deployment: &'a DeploymentName,
+) -> impl Iterator<Item = &'a ReplicaId> {
+    state
+        .replicas_of(deployment)
+        .filter(|replica| state.is_awaited_job(replica))
+        .map(|replica| &replica.id)
+}
+
+/// Returns a warning for each job that the rollout waits for.
+pub(super) fn warn_about_waits<'a>(
+    state: &'a State,
+    deployment: &'a DeploymentName,
+) -> impl Iterator<Item = Diagnostic> {
+    list_awaited(state, deployment).map(|job| {
+        let message = format!("the job {job} is still running, and its new version waits for it");
+        Diagnostic::of_data(
+            message,
+            Some("to stop it now, apply again with `--allow job-interrupted`".to_owned()),
+        )
+    })
+}
+
+/// Replaces the jobs that the rollout waits for with their new versions.
+pub(super) async fn interrupt(
+    membership: &Membership,
+    who: &Principal,
+    deployment: &DeploymentName,
+) -> Result<(), ApiError> {
+    let mut attempt = 1;
+    loop {
+        let state = membership.state.newest();
+        let advance = |job: &ReplicaId| Action::Advance { replica: job.clone() };
+        let actions: Vec<_> = list_awaited(&state, deployment).map(advance).collect();
+        let Some(row) = state.deployment(deployment).filter(|_| !actions.is_empty()) else {
+            return Ok(());
+        };
+        let batch = Reconcile { deployment: deployment.clone(), version: row.version, actions };
+        match membership.submit(who, "", Command::Reconcile(batch)).await {
+            Err(error) if error.code == ErrorCode::Conflict && attempt < MAX_ATTEMPTS => {
+                attempt += 1
+            }
+            result => return result.map(drop),
+        }
+    }
+}

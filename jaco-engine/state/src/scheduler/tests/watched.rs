@@ -1,0 +1,109 @@
+//! Tests that a rollout watches new versions and added services, and waits for running jobs.
+
+use jaco_model::{
+    error::ErrorCode,
+    model::{
+        Health, Intent, Mode, Observation, Placement, Reason, ReplicaState, RolloutPhase,
+        ServiceSchedule, Span,
+    },
+};
+
+use crate::testing::world::{World, name, seen, service};
+
+type Services<'a> = &'a [(&'a str, ServiceSchedule, &'a str)];
+
+/// Builds a cluster that runs some services and has begun to update them.
+fn updating(old: Services<'_>, new: Services<'_>) -> World {
+    let mut world = World::with_current_version(&["a", "b"]);
+    for services in [old, new] {
+        world.deploy("shop", services);
+        world.settle(&[]);
+    }
+    world
+}
+
+fn phase_after(world: &mut World, seconds: u64) -> Option<RolloutPhase> {
+    world.pass_time(Span::secs(seconds));
+    world.settle(&[]);
+    Some(world.state().deployment(&name("shop"))?.rollout.as_ref()?.phase.clone())
+}
+
+fn list_wanted(world: &World) -> Vec<String> {
+    world.state().replicas().filter(|r| r.intent == Intent::Run).map(|r| r.id.to_string()).collect()
+}
+
+fn crash(world: &mut World, replica: &str) {
+    let reason = Some(Reason { code: Some(ErrorCode::ContainerExited), message: "exited".into() });
+    world.observe(replica, Observation { reason, ..seen(ReplicaState::Degraded, "") });
+}
+
+#[test]
+fn services_are_watched_once_and_in_parallel() {
+    for (monitor, seconds) in [(0, 10), (30, 30)] {
+        let mut schedule = service(5);
+        schedule.update.monitor = Span::secs(monitor);
+        let both = |image| [("web", schedule.clone(), image), ("worker", schedule.clone(), image)];
+        let mut world = updating(&both("app:1"), &both("app:2"));
+        assert_eq!(world.plan().wake_at(), Some(world.now().after(Span::secs(seconds).to_std())));
+        assert_eq!(phase_after(&mut world, seconds - 1), Some(RolloutPhase::Rolling));
+        assert_eq!(
+            list_wanted(&world).len(),
+            12,
+            "one new replica of each runs beside the old ones"
+        );
+        assert_eq!(phase_after(&mut world, 1), Some(RolloutPhase::Completed));
+    }
+}
+
+#[test]
+fn a_health_check_needs_no_watch() {
+    let mut world = updating(&[("web", service(1), "app:1")], &[("web", service(1), "app:2")]);
+    world.observe(
+        "shop.web.2",
+        Observation { health: Health::Healthy, ..seen(ReplicaState::Running, "") },
+    );
+    assert_eq!(phase_after(&mut world, 0), Some(RolloutPhase::Completed));
+}
+
+#[test]
+fn a_crash_during_the_watch_rolls_back_an_update_or_a_rename() {
+    for (next, replica) in [("web", "shop.web.2"), ("front", "shop.front.1")] {
+        for seconds in [1, 4, 9] {
+            let mut world =
+                updating(&[("web", service(1), "app:1")], &[(next, service(1), "app:2")]);
+            assert_eq!(phase_after(&mut world, seconds), Some(RolloutPhase::Rolling));
+            crash(&mut world, replica);
+            assert_eq!(phase_after(&mut world, 0), Some(RolloutPhase::Failed));
+            assert_eq!(list_wanted(&world), ["shop.web.1"], "the old replica was never touched");
+        }
+    }
+}
+
+#[test]
+fn a_renamed_service_stays_until_its_successor_has_a_node_and_has_settled() {
+    let placement = Some(Placement::Hosts([name("c")].into()));
+    let front = ServiceSchedule { placement, ..service(1) };
+    let mut world = updating(&[("web", service(1), "app:1")], &[("front", front, "app:1")]);
+    assert_eq!(phase_after(&mut world, 600), Some(RolloutPhase::Rolling));
+    world.add_node("c");
+    world.set_node("c", |row| env!("CARGO_PKG_VERSION").clone_into(&mut row.facts.version));
+    world.settle(&[]);
+    assert_eq!(list_wanted(&world), ["shop.front.1", "shop.web.1"]);
+    assert_eq!(phase_after(&mut world, 10), Some(RolloutPhase::Completed));
+    assert_eq!(list_wanted(&world), ["shop.front.1"]);
+}
+
+#[test]
+fn the_next_version_of_a_job_waits_for_the_running_one() {
+    let job = |image| [("migrate", ServiceSchedule { mode: Mode::Job, ..service(1) }, image)];
+    let mut world = updating(&job("app:1"), &job("app:2"));
+    let generation =
+        |world: &World| world.state().replica(&name("shop.migrate.1")).unwrap().generation;
+    assert_eq!(
+        (phase_after(&mut world, 600), generation(&world)),
+        (Some(RolloutPhase::Rolling), 1)
+    );
+    world.enter("shop.migrate.1", ReplicaState::Completed, "");
+    world.settle(&[]);
+    assert_eq!(generation(&world), 2);
+}

@@ -1,0 +1,160 @@
+//! Tests updates of gunicorn and a worker, which have no health checks, and the ends of jobs and scheduled runs.
+
+use std::time::Instant;
+
+use jaco_e2e::{Fleet, Outcome};
+use jaco_harness::{ApplicationImage, Load, Target, Targets, Timeout, until};
+
+use crate::stacks::{QUIET, named, shell};
+
+/// Requests per second on each way.
+const PER_SECOND: u32 = 20;
+/// The ways to the application, with their ports on the hosts.
+const WAYS: [(&str, u16); 3] = [("route", 80), ("published port", 18081), ("service name", 18082)];
+
+/// The application takes three seconds until it listens.
+const COMPOSE: &str = r#"
+services:
+  web:
+    image: python:3-slim
+    command: [sh, -c, "sleep 3; exec gunicorn -b :7000 -b :8000 wsgiref.simple_server:demo_app"]
+    environment: {VERSION: one}
+    ports: ["80:8000", "18081:8000"]
+    networks: {default: {aliases: [application]}}
+    deploy: {replicas: 2}
+  nginx:
+    image: nginx:stable
+    ports: ["18082:80"]
+    configs: [{source: nginx, target: /etc/nginx/nginx.conf}]
+  worker:
+    image: busybox:rig
+    command: [sh, -c, "sleep 86400; echo worker dies; exit 1"]
+    stop_grace_period: 1s
+networks: {added: {}}
+configs:
+  nginx:
+    content: |
+      events {}
+      http {
+        resolver 127.0.0.11 valid=1s ipv6=off;
+        server { listen 80; location / { set $$web application:7000; proxy_pass http://$$web; } }
+      }
+"#;
+
+/// The name of an update, its replacements in the compose file, and a part of its error if it is broken.
+type Update = (&'static str, &'static [(&'static str, &'static str)], Option<&'static str>);
+
+const UPDATES: [Update; 9] = [
+    ("environment", &[("VERSION: one", "VERSION: two")], None),
+    ("port", &[(":8000", ":9000")], None),
+    ("service name", &[("  web:", "  front:")], None),
+    (
+        "network and proxy",
+        &[("{default:", "{added: {}, default:"), ("listen 80", "listen  80")],
+        None,
+    ),
+    ("wrong port", &[("-b :9000", "-b :9001")], Some("accepts no connections on port 9000")),
+    ("broken rename", &[("  front:", "  site:"), ("sleep 3", "exit 7")], Some("code 7")),
+    ("worker dies after 1 s", &[("86400", "1")], Some("worker dies")),
+    ("worker dies after 4 s", &[("86400", "4")], Some("worker dies")),
+    ("worker dies after 9 s", &[("86400", "9")], Some("worker dies")),
+];
+
+pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
+    fleet: &mut Fleet,
+) -> Outcome {
+    fleet.form()?;
+    fleet
+        .cluster()
+        .rig()
+        .load_applications(&[ApplicationImage::Python, ApplicationImage::Nginx])?;
+    let (stack, cli) = (fleet.stack(&named("shop"), COMPOSE)?, fleet.cli(0));
+    let apply = ["apply", &stack.manifest(), "--wait=2m"];
+    cli.run(&["cluster", "set", "rollout_step_timeout", "25s"])?;
+    cli.run(&apply)?;
+    let (hosts, targets, mut all) = (fleet.cluster().rig().hosts(), Targets::default(), Vec::new());
+    for (host, (way, port)) in hosts.iter().flat_map(|host| WAYS.map(|way| (host, way))) {
+        let url = format!("http://{}:{port}/", host.address());
+        let get_often = || (0..8).try_for_each(|_| host.http_get(&url).map(drop));
+        until(Timeout::NORMAL, way, || get_often().map_err(|error| error.to_string()))?;
+        all.push(Target::on(host, way, &url));
+    }
+    targets.set(all);
+    let (mut good, mut wrong) = (COMPOSE.to_owned(), Vec::new());
+    for (update, replacements, cause) in UPDATES {
+        let next =
+            replacements.iter().fold(good.clone(), |text, (old, new)| text.replace(old, new));
+        assert_ne!(next, good, "{update}");
+        stack.put("compose.yml", &next)?;
+        let (began, load) = (Instant::now(), Load::start(PER_SECOND * 3, &targets));
+        let output = cli.try_run(&apply)?;
+        fleet.wait_replicas(0, Timeout::NORMAL, "the old replicas to go", |all| all.len() == 4)?;
+        let requests = load.finish();
+        let (seconds, failed) = (began.elapsed().as_secs(), requests.failed.len());
+        fleet.record(
+            update,
+            format!(
+                "{seconds} s, exit {}, {} answered, {failed} failed",
+                output.code, requests.answered
+            ),
+        );
+        wrong.extend(requests.failed.first().map(|first| format!("{update}: {first}")));
+        match (cause, output.code) {
+            (None, 0) => good = next,
+            (Some(cause), 1)
+                if output.stderr.contains(cause) && output.stderr.contains("restores") => {}
+            _ => wrong.push(format!("{update}: {output:?}")),
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    Ok(())
+}
+
+pub(crate) fn jobs_end_runs_give_up_and_killed_processes_are_events(fleet: &mut Fleet) -> Outcome {
+    fleet.form()?;
+    let cli = fleet.cli(1);
+    let shows = |arguments: &[&str], text: &str| {
+        until(Timeout::NORMAL, text, || {
+            let shown = cli.run(arguments).map_err(|error| error.to_string())?.stdout;
+            shown.contains(text).then_some(()).ok_or(shown)
+        })
+    };
+    let schedule = "deployment: mail\nservices: [{name: app, schedule: '*/10 * * * * *'}]\n";
+    cli.run(&["apply", &fleet.stack(schedule, &shell("exit 3", ""))?.manifest()])?;
+
+    let job = |version: u32| {
+        let script = format!("echo begin {version}; until [ -e /done ]; do sleep 1; done");
+        shell(&script, "    deploy: {mode: replicated-job}\n")
+    };
+    let stack = fleet.stack(&named("shop"), &job(1))?;
+    cli.run(&["apply", &stack.manifest()])?;
+    shows(&["events", "shop"], "RUNNING")?;
+    stack.put("compose.yml", job(2))?;
+    assert!(cli.run(&["apply", &stack.manifest()])?.stderr.contains("--allow job-interrupted"));
+    shows(&["status", "shop"], "waits for this job")?;
+    cli.run(&["exec", "shop.app.1", "--", "busybox", "touch", "/done"])?;
+    shows(&["events", "shop"], "COMPLETED")?;
+    shows(&["logs", "shop"], "begin 2")?;
+    stack.put("compose.yml", job(3))?;
+    cli.run(&["apply", &stack.manifest(), "--allow", "job-interrupted"])?;
+    shows(&["logs", "shop"], "begin 3")?;
+
+    let small = fleet
+        .stack(&named("small"), &shell(QUIET, "    mem_limit: 16m\n    memswap_limit: 16m\n"))?;
+    cli.run(&["apply", &small.manifest(), "--wait=60s"])?;
+    cli.try_run(&[
+        "exec",
+        "small/app",
+        "--",
+        "busybox",
+        "dd",
+        "if=/dev/zero",
+        "of=/dev/null",
+        "bs=100M",
+        "count=1",
+    ])?;
+    shows(&["events", "small"], "out of memory")?;
+
+    shows(&["get", "deployments"], "restart_exhausted: failed 3 times in a row")?;
+    Ok(())
+}
