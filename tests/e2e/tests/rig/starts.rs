@@ -41,7 +41,7 @@ pub(crate) fn jobs_run_once_for_each_version_and_never_two_at_once(bench: &mut B
     let runs = "the migration to run";
     bench.wait_replica(Timeout::NORMAL, "jobs.migrate.1", runs, |r| r["state"] == "running")?;
     stack.edit("compose.yml", "sleep 60", "echo last")?;
-    bench.cli().run(&["apply", &stack.manifest(), "--wait=60s"])?;
+    bench.cli().run(&["apply", &stack.manifest(), "--allow=job-interrupted", "--wait=60s"])?;
     let happened = timeline.events()?;
     let (starts, ends) =
         (of(&happened, "migrate", EventKind::Started), of(&happened, "migrate", EventKind::Ended));
