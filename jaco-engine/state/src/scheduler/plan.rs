@@ -80,8 +80,9 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         let deleting = matches!(deployment.phase, DeploymentPhase::Deleting { .. });
         let stays = |r: &Replica| !deleting && r.has_ended() && state.is_kept_run(deployment, r);
         let replicas = state.replicas_of(name).map(|r| &**r).filter(|r| !stays(r));
-        let mut actions = replace::remove_all(state, replicas);
-        actions.extend(deployment.unplaced.keys().map(placed));
+        // Removals come last: on a removed node they take effect at once, and may finish the deletion.
+        let mut actions: Vec<_> = deployment.unplaced.keys().map(placed).collect();
+        actions.extend(replace::remove_all(state, replicas));
         if !deleting {
             actions.extend(runs::steps_of_stopped(state, deployment));
         }

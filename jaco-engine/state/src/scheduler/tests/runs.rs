@@ -8,7 +8,7 @@ use jaco_model::model::{
 use proptest::prelude::*;
 
 use crate::{
-    command::{Command, Outcome, SetStopped},
+    command::{Command, DeleteDeployment, Outcome, SetStopped},
     scheduler::{cron::due, drain},
     summary,
     testing::world::{World, name, seen, service, stateful},
@@ -212,6 +212,26 @@ fn what_a_lost_node_has_finished_stays_finished() {
     world.remove_node(&node);
     world.settle(&[]);
     assert_eq!(runs(&world), ["00:17 Failed shop.backup.1 exited badly"]);
+}
+
+#[test]
+fn a_deployment_is_deleted_although_its_runs_ended_on_removed_nodes_and_the_next_has_no_node() {
+    let mut world = deployed(&[("backup", every_minute(), "backup:1")]);
+    at(&mut world, 17, 0);
+    ends(&mut world, "shop.backup.1", 0);
+    let node = home(&world, "shop.backup.1");
+    world.node_availability(&node, Availability::Leaving, true);
+    world.remove_node(&node);
+    let others: Vec<_> = world.state().members().map(|node| node.name.to_string()).collect();
+    for other in others {
+        world.node_availability(&other, Availability::Cordoned, false);
+    }
+    at(&mut world, 18, 0);
+    assert!(!world.state().deployment(&name("shop")).unwrap().unplaced.is_empty());
+    let delete = DeleteDeployment { deployment: name("shop"), volumes: false };
+    world.command(Command::DeleteDeployment(delete));
+    world.settle(&[]);
+    assert!(world.state().deployment(&name("shop")).is_none(), "{}", world.transcript());
 }
 
 #[test]
