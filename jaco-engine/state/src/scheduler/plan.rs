@@ -80,7 +80,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         let deleting = matches!(deployment.phase, DeploymentPhase::Deleting { .. });
         let stays = |r: &Replica| !deleting && r.has_ended() && state.is_kept_run(deployment, r);
         let replicas = state.replicas_of(name).map(|r| &**r).filter(|r| !stays(r));
-        // Removals come last: on a removed node they take effect at once, and may finish the deletion.
+        // Removals come last: on a removed node they are immediate, and may finish the deletion.
         let mut actions: Vec<_> = deployment.unplaced.keys().map(placed).collect();
         actions.extend(replace::remove_all(state, replicas));
         if !deleting {
@@ -135,7 +135,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     actions
 }
 
-/// Removes the replicas of services that the revision in force does not have. Most stay until the rollout that
+/// Removes the replicas of services that the active revision does not have. Most stay until the rollout that
 /// removes them has ended: if it fails, nothing that served is missing.
 fn dropped<S>(
     state: &State,
