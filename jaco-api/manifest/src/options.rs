@@ -44,7 +44,7 @@ pub struct ResolveOptions {
 }
 
 impl ResolveOptions {
-    /// Returns the variables that the caller has specified: those of the shell and of `variable_files`. Skips invalid files,
+    /// Returns the variables that the caller has set in the shell or in `variable_files`. Skips invalid files,
     /// which resolving the manifest reports.
     #[must_use]
     pub fn explicit_variables(&self) -> BTreeMap<String, String> {
