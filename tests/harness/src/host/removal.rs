@@ -40,16 +40,17 @@ pub(crate) fn remove(record: &HostRecord) -> Result<()> {
     }
 }
 
-/// Removes an interface. The kernel also removes it some time after the namespace of its other end.
+/// Removes an interface.
+///
+/// The kernel also removes it some time after the namespace of its other end. While it does, `ip` no longer finds the
+/// interface although sysfs still lists it, so a failure counts only if the interface stays.
 pub(crate) fn remove_link(link: &str) -> Result<()> {
-    let exists = || Path::new("/sys/class/net").join(link).exists();
-    if !exists() {
-        return Ok(());
-    }
-    match run("ip", &["link", "del", link]) {
-        Err(error) if exists() => Err(error),
-        _ => Ok(()),
-    }
+    until(Timeout::SHORT, "an interface to be removed", || {
+        if !Path::new("/sys/class/net").join(link).exists() {
+            return Ok(());
+        }
+        run("ip", &["link", "del", link]).map(drop).map_err(|error| error.to_string())
+    })
 }
 
 /// Kills the remaining processes in the host's network and in the control groups of its containers.
