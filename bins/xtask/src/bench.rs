@@ -55,7 +55,7 @@ pub(crate) enum Bench {
         #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
         seconds: u8,
     },
-    /// Compares JACO and Docker Swarm: thirty replicas on three hosts, one of which then fails.
+    /// Compares JACO and Docker Swarm: thirty replicas on three hosts start, are updated, and lose a host.
     Swarm {
         /// Number of rounds; results are medians.
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
@@ -153,6 +153,7 @@ fn swarm(rounds: u8) -> Result<()> {
     rig.down()?;
     say::step("Medians");
     compare("30 replicas start", &ours, &theirs, |times| times.start);
+    compare("30 are updated, 3 at a time", &ours, &theirs, |times| times.update);
     compare("30 run again on 2 of 3 hosts", &ours, &theirs, |times| times.recovery);
     Ok(())
 }
@@ -212,8 +213,9 @@ fn timed(contender: &mut dyn Contender, rig: &Rig) -> Result<Times> {
     let times = race(contender, rig, REPLICAS)?;
     let (start, recovery) = (times.start.as_secs_f64(), times.recovery.as_secs_f64());
     say::note(&format!(
-        "{}: start {start:.1} s, recovery after the loss of a host {recovery:.1} s",
-        contender.name()
+        "{}: start {start:.1} s, update {:.1} s, recovery after the loss of a host {recovery:.1} s",
+        contender.name(),
+        times.update.as_secs_f64()
     ));
     Ok(times)
 }

@@ -20,6 +20,13 @@ pub trait Contender {
     /// Fails if the request is refused.
     fn deploy(&mut self, rig: &Rig, replicas: usize) -> Result<()>;
 
+    /// Requests a rolling update that gives the containers the label `updated`: three replicas at a time, the new ones first,
+    /// monitored for 100 ms. Returns as soon as the request is accepted.
+    ///
+    /// # Errors
+    /// Fails if the request is refused.
+    fn update(&mut self, rig: &Rig) -> Result<()>;
+
     /// Returns the label that the containers of the service have.
     fn label(&self) -> &'static str;
 

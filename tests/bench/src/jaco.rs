@@ -13,13 +13,20 @@ pub struct Jaco {
     binaries: Binaries,
     nodes: Vec<Node>,
     rounds: u32,
+    compose: String,
 }
 
 impl Jaco {
     /// Creates a contender that starts these programs.
     #[must_use]
     pub fn new(binaries: Binaries) -> Self {
-        Self { binaries, nodes: Vec::new(), rounds: 0 }
+        Self { binaries, nodes: Vec::new(), rounds: 0, compose: String::new() }
+    }
+
+    fn apply(&self, rig: &Rig) -> Result<()> {
+        let stack =
+            Stack::write(rig.directory().join("bench"), "deployment: bench\n", &self.compose)?;
+        self.nodes[0].cli().run(&["apply", &stack.manifest()]).map(drop)
     }
 }
 
@@ -49,13 +56,17 @@ impl Contender for Jaco {
 
     fn deploy(&mut self, rig: &Rig, replicas: usize) -> Result<()> {
         let script = SCRIPT.replace('$', "$$");
-        let compose = format!(
+        self.compose = format!(
             "services:\n  app:\n    image: {IMAGE}\n    pull_policy: never\n    \
              stop_grace_period: 1s\n    command: [\"sh\", \"-c\", {script:?}]\n    deploy:\n      \
              replicas: {replicas}\n"
         );
-        let stack = Stack::write(rig.directory().join("bench"), "deployment: bench\n", &compose)?;
-        self.nodes[0].cli().run(&["apply", &stack.manifest()]).map(drop)
+        self.apply(rig)
+    }
+
+    fn update(&mut self, rig: &Rig) -> Result<()> {
+        self.compose += "      update_config: {parallelism: 3, order: start-first, monitor: 100ms}\n    labels: [updated]\n";
+        self.apply(rig)
     }
 
     fn label(&self) -> &'static str {

@@ -9,11 +9,16 @@ use jaco_harness::{Engine, Result, Rig, Timeout, until};
 
 use crate::Contender;
 
+/// The pause between two measurements.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
+
 /// The times of one contender.
 #[derive(Debug, Clone, Copy)]
 pub struct Times {
     /// From the request until the last container runs.
     pub start: Duration,
+    /// From the request for a rolling update until only new containers run.
+    pub update: Duration,
     /// From the loss of a host until all replicas run on the other hosts.
     pub recovery: Duration,
 }
@@ -41,10 +46,11 @@ fn wait(rig: &Rig, hosts: &[usize], label: &str, replicas: usize) -> Result<()> 
     })
 }
 
-/// Forms a cluster, starts replicas, disconnects a host, and removes everything.
+/// Forms a cluster, starts and updates replicas, disconnects a host, and removes everything.
 ///
 /// # Errors
 /// Fails if the contender refuses a request or is not ready in time.
+#[expect(clippy::disallowed_methods, reason = "the pauses separate measurements")]
 pub fn race(contender: &mut dyn Contender, rig: &Rig, replicas: usize) -> Result<Times> {
     contender.form(rig)?;
     let all: Vec<usize> = (0..rig.hosts().len()).collect();
@@ -52,6 +58,20 @@ pub fn race(contender: &mut dyn Contender, rig: &Rig, replicas: usize) -> Result
     contender.deploy(rig, replicas)?;
     wait(rig, &all, contender.label(), replicas)?;
     let start = asked.elapsed();
+
+    // Both contenders must have noticed that their replicas run.
+    thread::sleep(SETTLING_TIME);
+    let asked = Instant::now();
+    contender.update(rig)?;
+    wait(rig, &all, "updated", replicas)?;
+    until(Timeout::LONG, "the old containers to stop", || {
+        match running(rig, &all, contender.label()) {
+            count if count == replicas => Ok(()),
+            count => Err(format!("{count} run")),
+        }
+    })?;
+    let update = asked.elapsed();
+    thread::sleep(SETTLING_TIME);
 
     let lost = contender.choose_follower(rig)?;
     let rest: Vec<usize> = all.into_iter().filter(|n| *n != lost).collect();
@@ -63,7 +83,7 @@ pub fn race(contender: &mut dyn Contender, rig: &Rig, replicas: usize) -> Result
     recovered?;
     contender.wait_ready(rig)?;
     contender.remove(rig)?;
-    Ok(Times { start, recovery })
+    Ok(Times { start, update, recovery })
 }
 
 /// Returns the median.

@@ -51,6 +51,18 @@ impl Contender for Swarm {
         rig.host(0).engine().docker(&[&create[..], &how, &what].concat()).map(drop)
     }
 
+    fn update(&mut self, rig: &Rig) -> Result<()> {
+        let update =
+            ["service", "update", "-d", "--no-resolve-image", "--container-label-add=updated"];
+        let how = [
+            "--update-parallelism=3",
+            "--update-order=start-first",
+            "--update-monitor=100ms",
+            SERVICE,
+        ];
+        rig.host(0).engine().docker(&[&update[..], &how].concat()).map(drop)
+    }
+
     fn label(&self) -> &'static str {
         "com.docker.swarm.service.name=bench"
     }
