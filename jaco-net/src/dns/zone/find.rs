@@ -7,6 +7,9 @@ use jaco_model::model::Slot;
 use super::{NameOwner, Zone, ZoneNetwork};
 use crate::dns::labels::{Labels, key};
 
+/// The text before the index in a replica's reverse name. MariaDB and MySQL reject host names that begin with a number.
+pub(super) const REPLICA_PREFIX: &str = "replica-";
+
 /// The owners of a name, each with the index of its network.
 #[derive(Debug)]
 pub(super) enum NameMatch {
@@ -97,6 +100,8 @@ impl ZoneNetwork {
         let services = self.services(service_name);
         services.filter(|s| *self.services[*s].name == *service_name).flat_map(move |service| {
             let replicas = &self.services[service].replicas;
+            let is_numbered = replicas.first().is_some_and(|r| r.slot.index().is_some());
+            let slot = slot.strip_prefix(REPLICA_PREFIX).filter(|_| is_numbered).unwrap_or(slot);
             let from = replicas.partition_point(|r| compare(&r.slot, slot) == Ordering::Less);
             let same = replicas[from..].iter().take_while(|r| compare(&r.slot, slot).is_eq());
             (from..).zip(same).map(move |(replica, _)| NameOwner::Replica(service, replica))

@@ -9,7 +9,8 @@ use hickory_proto::rr::{
 use jaco_model::model::Slot;
 
 use super::{
-    APEX, ClientView, NameOwner, QueryContext, Zone, ZoneAnswer, find::NameMatch, order::shuffle,
+    APEX, ClientView, NameOwner, QueryContext, Zone, ZoneAnswer, find::NameMatch,
+    find::REPLICA_PREFIX, order::shuffle,
 };
 use crate::dns::labels::labels_of;
 
@@ -201,7 +202,9 @@ impl Zone {
                 NameOwner::Service(service) => (&network.services[service], None),
                 NameOwner::Replica(service, replica) => {
                     let service = &network.services[service];
-                    (service, Some(&service.replicas[replica].slot))
+                    let slot = &service.replicas[replica].slot;
+                    let prefix = slot.index().map_or("", |_| REPLICA_PREFIX);
+                    (service, Some(format!("{prefix}{slot}")))
                 }
             };
             (!service.name.is_empty()).then(|| canonical(&network.deployment, &service.name, slot))
@@ -212,13 +215,12 @@ impl Zone {
 impl CandidateRecord<'_> {
     fn name(&self) -> Name {
         let (deployment, service, slot) = self.identity;
-        canonical(deployment, service, slot)
+        canonical(deployment, service, slot.map(ToString::to_string))
     }
 }
 
 /// Returns `[<slot>.]<service>.<deployment>.jaco.internal`.
-fn canonical(deployment: &[u8], service: &[u8], slot: Option<&Slot>) -> Name {
-    let slot = slot.map(ToString::to_string);
+fn canonical(deployment: &[u8], service: &[u8], slot: Option<String>) -> Name {
     let slot = slot.as_deref().map(str::as_bytes);
     name(slot.into_iter().chain(labels_of(service)).chain(labels_of(deployment)), APEX)
 }

@@ -125,6 +125,7 @@ fn every_form_of_a_name_leads_to_the_healthy_replicas() {
         ("web-host", &["10.244.0.2"]),
         ("2.web", &["10.244.5.2"]),
         ("2.web.shop", &["10.244.5.2"]),
+        ("replica-2.web.shop.jaco.internal", &["10.244.5.2"]),
         ("2.web.shop.jaco.internal", &["10.244.5.2"]),
         ("api", &["10.244.200.1"]),
         ("1.api", &["10.244.0.9"]),
@@ -296,7 +297,7 @@ fn a_container_finds_itself_by_every_name_of_its_service() {
     assert_eq!(asks("10.244.0.7", "api"), "10.244.200.1");
     let own = ask_as(&zone, "10.244.0.1", "10.244.0.9", "9.0.244.10.in-addr.arpa", RecordType::PTR);
     assert!(
-        matches!(&own, ZoneAnswer::Records { data, .. } if data[0].to_string() == "1.api.shop.jaco.internal.")
+        matches!(&own, ZoneAnswer::Records { data, .. } if data[0].to_string() == "replica-1.api.shop.jaco.internal.")
     );
 }
 
@@ -372,11 +373,11 @@ fn addresses_of_the_pools_have_names_here_or_none_at_all() {
         ZoneAnswer::Records { data, .. } => data[0].to_string(),
         other => format!("{other:?}"),
     };
-    assert_eq!(pointer("2.5.244.10.in-addr.arpa"), "2.web.shop.jaco.internal.");
+    assert_eq!(pointer("2.5.244.10.in-addr.arpa"), "replica-2.web.shop.jaco.internal.");
     assert_eq!(pointer("20.0.244.10.in-addr.arpa"), "node-a.agent.shop.jaco.internal.");
     assert_eq!(pointer("1.200.244.10.in-addr.arpa"), "api.shop.jaco.internal.");
     let nibbles = format!("2.{}5.0.0.0.1.0.0.0.0.0.d.f.ip6.arpa", "0.".repeat(19));
-    assert_eq!(pointer(&nibbles), "2.web.shop.jaco.internal.");
+    assert_eq!(pointer(&nibbles), "replica-2.web.shop.jaco.internal.");
     for hidden in [
         "2.1.244.10.in-addr.arpa",
         "2.2.244.10.in-addr.arpa",

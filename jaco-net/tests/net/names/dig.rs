@@ -33,7 +33,7 @@ async fn dig_understands_every_answer() {
         (&["web.shop.jaco.internal", "+short"][..], "10.244.0.2\n"),
         (&["WEB", "+tcp", "+short"], "10.244.0.2\n"),
         (&["web", "+noedns", "+short"], "10.244.0.2\n"),
-        (&["-x", "10.244.0.2", "+short"], "1.web.shop.jaco.internal.\n"),
+        (&["-x", "10.244.0.2", "+short"], "replica-1.web.shop.jaco.internal.\n"),
         (&["_http._tcp.web", "SRV", "+short"], "0 1 80 1.web.shop.jaco.internal.\n"),
         (&["web", "ANY", "+short"], "\"RFC8482\" \"\"\n"),
         (&["www.example.com", "+short"], "192.0.2.1\n"),

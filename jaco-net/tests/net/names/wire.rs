@@ -39,7 +39,7 @@ async fn every_form_of_a_name_is_answered_over_udp_and_tcp() {
         }
     }
     let pointer = ask("2.0.244.10.in-addr.arpa.", RecordType::PTR).await;
-    assert_eq!(texts(&pointer), ["1.web.shop.jaco.internal."]);
+    assert_eq!(texts(&pointer), ["replica-1.web.shop.jaco.internal."]);
     let services = ask("_http._tcp.web.shop.", RecordType::SRV).await;
     assert_eq!(services.answers.len(), 2);
     assert_eq!(services.additionals.len(), 2);
