@@ -147,7 +147,9 @@ impl TryFrom<pb::ApplyResponse> for Applied {
 }
 
 /// Decodes the cluster's warnings. Hazards get their error code here, because older clients cannot decode that code.
-fn decode_warnings(warnings: Vec<pb::Diagnostic>) -> Result<Vec<Diagnostic>, InvalidMessage> {
+pub(crate) fn decode_warnings(
+    warnings: Vec<pb::Diagnostic>,
+) -> Result<Vec<Diagnostic>, InvalidMessage> {
     let decode = |warning: pb::Diagnostic| {
         let mut warning = Diagnostic::try_from(warning)?;
         if Hazard::from_warning(&warning).is_some() {
@@ -156,6 +158,21 @@ fn decode_warnings(warnings: Vec<pb::Diagnostic>) -> Result<Vec<Diagnostic>, Inv
         Ok(warning)
     };
     warnings.into_iter().map(decode).collect()
+}
+
+pub(crate) fn encode_apply(apply: Apply, context: ApplyContext) -> pb::ApplyRequest {
+    pb::ApplyRequest {
+        jaco: apply.jaco,
+        compose: apply.compose,
+        jaco_name: apply.jaco_name,
+        compose_name: apply.compose_name,
+        dry_run: apply.dry_run,
+        show_secrets: apply.show_secrets,
+        request_id: request_id(),
+        allow: context.allowed.iter().map(ToString::to_string).collect(),
+        compose_project: context.compose_project,
+        named_after_directory: context.is_named_after_directory,
+    }
 }
 
 impl TryFrom<pb::RevisionSummary> for RevisionSummary {
@@ -209,18 +226,7 @@ impl Client {
         apply: Apply,
         context: ApplyContext,
     ) -> Result<Applied, Error> {
-        let request = pb::ApplyRequest {
-            jaco: apply.jaco,
-            compose: apply.compose,
-            jaco_name: apply.jaco_name,
-            compose_name: apply.compose_name,
-            dry_run: apply.dry_run,
-            show_secrets: apply.show_secrets,
-            request_id: request_id(),
-            allow: context.allowed.iter().map(ToString::to_string).collect(),
-            compose_project: context.compose_project,
-            named_after_directory: context.is_named_after_directory,
-        };
+        let request = encode_apply(apply, context);
         self.call(Idempotent::Yes, &request, |c, r| async move { service(c).apply(r).await })
             .await?
             .try_into()

@@ -181,8 +181,16 @@ impl Client {
     /// `replica_not_found`, `replica_not_running`, `permission_denied`, `node_unreachable`. When the command cannot be
     /// started, its output has the error.
     pub async fn exec(&self, target: &ReplicaTarget, command: &ExecCommand) -> Result<Exec, Error> {
-        let start =
-            pb::ExecStart { target: Some(target.into()), command: Some(command.clone().into()) };
+        self.open_streams(target, Some(command.clone().into())).await
+    }
+
+    /// Runs a command or, without one, attaches to a task.
+    pub(crate) async fn open_streams(
+        &self,
+        target: &ReplicaTarget,
+        command: Option<pb::ExecCommand>,
+    ) -> Result<Exec, Error> {
+        let start = pb::ExecStart { target: Some(target.into()), command };
         let first = pb::ExecInput { input: Some(exec_input::Input::Start(start)) };
         let (sender, mut outputs) = self
             .call(Idempotent::No, &first, |c, r| async move {

@@ -33,6 +33,7 @@ mod node;
 mod retry;
 mod routes;
 mod status_view;
+mod tasks;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(feature = "tls")]
@@ -77,6 +78,7 @@ pub use logs::{LogBatch, LogGap, LogLine, LogQuery};
 pub use manifest::{Manifest, ManifestError, ManifestOptions, NameConflict, ResolvedManifest};
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
 pub use status_view::StatusView;
+pub use tasks::{CreatedTask, TaskOptions};
 pub use token::{IssueToken, IssuedToken};
 pub use top::{NodeTop, ReplicaTop, Top};
 pub use trust::{InvalidFingerprint, Trust};

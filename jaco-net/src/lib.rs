@@ -20,7 +20,7 @@ pub use compat::*;
 pub use error::NetError;
 pub use firewall::{
     Bridge, Contradiction, Firewall, IngressPort, InterfaceName, InvalidInterfaceName, Loaded,
-    MeshLink, NoFirewall, Packet, Path, Payload, Ruleset, Seen, Verdict,
+    MeshLink, NoFirewall, Packet, Path, Payload, PortTargets, Ruleset, Seen, Verdict,
 };
 #[cfg(feature = "kernel")]
 pub use firewall::{EngineChains, NftFirewall};

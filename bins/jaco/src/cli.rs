@@ -202,6 +202,8 @@ pub enum Command {
     Top(commands::top::TopArgs),
     /// Diagnose and repair container networking on the nodes.
     Doctor(commands::doctor::DoctorArgs),
+    /// Run a one-off task in a new container of a service.
+    Run(commands::run::RunArgs),
     /// Run a command in a running container.
     Exec(commands::exec::ExecArgs),
     /// Copy files between a container and the local filesystem.

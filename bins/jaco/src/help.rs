@@ -24,8 +24,15 @@ const GROUPS: [(&str, &[&str]); 7] = [
 ];
 
 /// Compose's commands and options, and their replacements.
-const ALTERNATIVES: [(&[&str], &str); 16] = [
-    (&["run"], "`jaco exec SERVICE COMMAND` runs a command in a running container"),
+const ALTERNATIVES: [(&[&str], &str); 17] = [
+    (
+        &["run --service-ports", "run --publish", "run -P", "run -p"],
+        "`jaco port-forward TASK PORT` reaches a task",
+    ),
+    (
+        &["run --volume"],
+        "pass data on standard input, or add the volume to a service with a profile",
+    ),
     (&["build"], "`jaco up -d --build` builds and deploys; `jaco diff --build` only builds"),
     (&["push"], "`jaco image push IMAGE` sends an image to the cluster"),
     (&["create"], "`jaco diff` previews a deployment, and `jaco up -d` creates it"),

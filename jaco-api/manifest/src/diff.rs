@@ -335,7 +335,7 @@ fn schedule_effect(old: Option<&Service>, new: Option<&Service>) -> Option<Strin
     }
     let mut parts = Vec::new();
     if old.digest() != spec.digest() {
-        parts.push("from the next run on".to_owned());
+        parts.push("the change applies from its next run".to_owned());
     }
     match (before.replicas, after.replicas) {
         (1.., 0) => parts.push("suspended".to_owned()),

@@ -4,7 +4,7 @@
 //! In: the tree of the compose file. Out: the same tree, changed. This runs exactly once, on the client: replacing
 //! variables twice would change values with a `$`.
 
-mod built;
+pub(crate) mod built;
 mod client_mounts;
 mod contents;
 mod env_files;
@@ -16,7 +16,7 @@ mod load;
 mod modes;
 mod overlay;
 pub(super) mod paths;
-mod profiles;
+pub(crate) mod profiles;
 mod project;
 mod sent;
 mod variables;
@@ -113,6 +113,9 @@ fn merge_files<'f>(
     }
     *root = folding.model(&all, &scope, report);
     folding.finish(root, &scope, report);
+    if let Some(service) = &options.task {
+        profiles::enable_for_task(root, service.as_str());
+    }
     (folding, scope)
 }
 

@@ -48,6 +48,7 @@ pub use diff::{diff, mask, mask_for_viewers, mask_passwords};
 pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
 pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files, find_compose_files_with};
+pub use fold::built::UNBUILT_IMAGE;
 pub use jaco_model::{
     diagnostic::{Diagnostic, Severity},
     model::is_time_zone,
@@ -349,6 +350,17 @@ fn check_resolved(
         problem.source.clear();
     }
     result
+}
+
+/// Returns a resolved compose file in which a service of an inactive profile is enabled for a one-off task.
+#[must_use]
+pub fn enable_for_task(compose: &Source, service: &str) -> Source {
+    let text = without_bom(&compose.text);
+    let Some(mut root) = yaml::read(text, &mut ProblemList::new(&compose.name, text)) else {
+        return compose.clone();
+    };
+    fold::profiles::enable_for_task(&mut root, service);
+    Source { name: compose.name.clone(), text: yaml::to_json(&root) }
 }
 
 /// Reports the hosts in `jaco.yaml` that are not members of the cluster.

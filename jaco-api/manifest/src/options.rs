@@ -6,7 +6,7 @@ use super::{
     Source,
     dotenv::{self, Entries, OuterVariables},
 };
-use jaco_model::model::{BindAllowlist, NodeName, VolumeDetails};
+use jaco_model::model::{BindAllowlist, NodeName, ServiceName, VolumeDetails};
 
 /// Options for [`resolve_with`](super::resolve_with): further files, the variables of the shell, and the cluster.
 ///
@@ -35,6 +35,8 @@ pub struct ResolveOptions {
     pub node: Option<NodeName>,
     /// The images that the client has built and sent to the cluster, by service. They replace `image` and `build`.
     pub images: BTreeMap<String, String>,
+    /// The service of a one-off task. It is enabled whatever its profiles are.
+    pub task: Option<ServiceName>,
     /// True if the manifest is only checked, not sent. Then files that an apply needs may be missing, images need not be
     /// built, and warnings list the rights that the manifest requires.
     pub checks_only: bool,
@@ -70,6 +72,7 @@ impl fmt::Debug for ResolveOptions {
             .field("bind_allowlist", &self.bind_allowlist)
             .field("node", &self.node)
             .field("images", &self.images)
+            .field("task", &self.task)
             .field("checks_only", &self.checks_only)
             .field("volumes", &self.volumes)
             .finish()

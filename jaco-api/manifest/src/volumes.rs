@@ -21,6 +21,10 @@ pub struct StorageRequest {
     pub paths: Vec<PathMount>,
     /// The names in the cluster of the networks that are declared as external.
     pub external_networks: BTreeSet<NetworkName>,
+    /// The services of inactive profiles, each with its image.
+    pub inactive_services: BTreeMap<ServiceName, String>,
+    /// The sent files and directories that these services mount.
+    pub inactive_contents: BTreeSet<Digest>,
 }
 
 /// A volume that the compose file declares.
@@ -146,8 +150,9 @@ pub(super) fn request(compose: &ComposeDraft, document: &ManifestDocument) -> St
     let external_networks = compose.external_networks.clone();
     let mut request = StorageRequest { external_networks, ..StorageRequest::default() };
     for (service, draft) in &compose.services {
-        if !document.services.contains_key(service) {
-            continue;
+        let is_active = document.services.contains_key(service);
+        if !is_active {
+            request.inactive_services.insert(service.clone(), draft.spec.image.clone());
         }
         // As in Compose, the last mount at a path replaces the others.
         let mounts: BTreeMap<&str, &MountDraft> =
@@ -155,6 +160,13 @@ pub(super) fn request(compose: &ComposeDraft, document: &ManifestDocument) -> St
         for mount in mounts.into_values() {
             let declared = mount.key.as_deref().and_then(|key| compose.volumes.get_key_value(key));
             let path = path_mount(service, mount, declared);
+            if !is_active {
+                let copy = mount.mount.as_content().filter(|copy| *copy != no_content());
+                request
+                    .inactive_contents
+                    .extend(copy.into_iter().chain(path.and_then(|p| p.content)));
+                continue;
+            }
             if let Some((key, volume)) = declared
                 && let Some(spec) = document.volumes.get(key)
                 && path.as_ref().is_none_or(|path| path.declared_as.is_some())

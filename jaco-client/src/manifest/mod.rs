@@ -12,7 +12,7 @@ use std::{collections::BTreeMap, fmt, path::Path};
 use bytes::Bytes;
 use jaco_api::{
     manifest::{ResolveOptions, Resolved, Source, normalize, read_variable, resolve_with},
-    model::{BindAllowlist, Digest, Hazard, NodeName, VolumeDetails},
+    model::{BindAllowlist, Digest, Hazard, NodeName, ServiceName, VolumeDetails},
 };
 
 use self::local_files::{Directories, LocalFiles};
@@ -105,6 +105,11 @@ impl Manifest {
     /// registry: [`Client::push_image`](crate::Client::push_image) sends them.
     pub fn set_images(&mut self, images: BTreeMap<String, String>) {
         self.options.images = images;
+    }
+
+    /// Enables a service whatever its profiles are, for [`TaskOptions::manifest`](crate::TaskOptions::manifest).
+    pub fn enable_for_task(&mut self, service: ServiceName) {
+        self.options.task = Some(service);
     }
 
     /// Accepts a hazard, like `jaco apply --allow`. An apply that would harm data in any other way fails with

@@ -7,12 +7,15 @@ use jaco_api::{
     error::ErrorCode,
     manifest::Diagnostic,
     model::{DeploymentName, Digest, Hazard, NodeName, VolumeDetails, VolumeKind},
+    pb,
 };
 
 use super::{LocalResolution, Manifest};
 use crate::{
-    Applied, Apply, Client, Committed, Error, Goal, Wait, committed::WAIT_TIMEOUT,
-    deploy::ApplyContext, retry::is_transient,
+    Applied, Apply, Client, Committed, Error, Goal, Wait,
+    committed::WAIT_TIMEOUT,
+    deploy::{ApplyContext, encode_apply},
+    retry::is_transient,
 };
 
 /// Number of attempts to send the files of a manifest.
@@ -80,6 +83,12 @@ impl ResolvedManifest {
     pub async fn diff(mut self, client: &Client, show_secrets: bool) -> Result<Applied, Error> {
         (self.request.dry_run, self.request.show_secrets) = (true, show_secrets);
         self.send(client).await
+    }
+
+    /// Sends the files of the manifest, and returns the request that describes it.
+    pub(crate) async fn upload(self, client: &Client) -> Result<pb::ApplyRequest, Error> {
+        send_contents(self.contents, client).await?;
+        Ok(encode_apply(self.request, self.context))
     }
 
     /// Sends the files and the documents, and adds the warnings and problems that only the cluster finds. They have no position

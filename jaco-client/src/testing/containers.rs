@@ -47,6 +47,24 @@ async fn first_message<M>(request: &mut Request<Streaming<M>>) -> Result<M, Stat
     message.ok_or_else(|| Status::invalid_argument("no first message"))
 }
 
+/// The first replica of a service stands in for its tasks.
+#[tonic::async_trait]
+impl tasks_server::Tasks for FakeCluster {
+    async fn create(&self, r: Request<CreateTaskRequest>) -> Answer<CreateTaskResponse> {
+        let CreateTaskRequest { deployment, service, command, entrypoint, .. } =
+            r.get_ref().clone();
+        let words = [entrypoint.unwrap_or_default().words, command.unwrap_or_default().command];
+        let target = ReplicaTarget { deployment, service, replica: String::new() };
+        self.answer(&r, format!("create task {} {:?}", target_name(&target), words.concat()), |t| {
+            Ok(CreateTaskResponse { place: Some(find_place(t, &target)?), warnings: Vec::new() })
+        })
+    }
+
+    async fn stop(&self, r: Request<StopTaskRequest>) -> Answer<StopTaskResponse> {
+        self.answer(&r, format!("stop task {}", r.get_ref().replica), |_| Ok(StopTaskResponse {}))
+    }
+}
+
 #[tonic::async_trait]
 impl exec_server::Exec for FakeCluster {
     type RunStream = Rows<ExecOutput>;

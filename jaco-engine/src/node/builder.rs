@@ -16,7 +16,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{
     Node,
     config::{NodeConfig, host_name},
-    containers::{api::EngineContainers, logs::EngineLogs},
+    containers::{api::EngineContainers, logs::EngineLogs, tasks::TaskEngine},
     data_dir::{DataDirectory, MemberFile},
     dependencies::{IngressOptions, NodeDependencies},
     error::NodeError,
@@ -287,6 +287,8 @@ impl Builder {
         let advertised = Arc::new(watch::Sender::new(addresses));
         let refusal = watch::Sender::new(None);
         let stop = CancellationToken::new();
+        let task_engine = Arc::new(TaskEngine::new(runtime));
+        let runtime: Arc<dyn ContainerRuntime> = task_engine.clone();
         let (membership, watch) = watch::channel(None);
         let (request_sender, requests) = mpsc::channel(1);
         let tls = GrpcTransport::new();
@@ -342,7 +344,7 @@ impl Builder {
             }),
             logs: Arc::new(EngineLogs(Arc::clone(&runtime))),
             containers: Arc::new(EngineContainers {
-                runtime: Arc::clone(&runtime),
+                runtime: task_engine,
                 contents: Arc::clone(&contents),
                 own_images: Some(Arc::new(own_images)),
                 volumes: volumes_watch,

@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::{
     builder::Builder,
-    containers::{api::EngineContainers, logs::EngineLogs},
+    containers::{api::EngineContainers, logs::EngineLogs, tasks::TaskEngine},
     ingress::served::NodeIngress,
     network::{doctor::NodeDoctor, mesh_api::NodeMesh},
     sockets::SocketStore,
@@ -61,7 +61,7 @@ impl HostServices {
         Self {
             logs: Arc::new(EngineLogs(Arc::clone(&runtime))),
             containers: Arc::new(EngineContainers {
-                runtime: Arc::clone(&runtime),
+                runtime: Arc::new(TaskEngine::new(Arc::clone(&runtime))),
                 contents,
                 own_images: None,
                 volumes: watch::channel(std::sync::Weak::new()).1,

@@ -288,6 +288,9 @@ impl ContainerRuntime for EngineLink {
     async fn exec(&self, id: &str, request: &ExecCommand) -> Result<Exec, RuntimeError> {
         self.query(self.engine.exec(id, request)).await
     }
+    async fn attach(&self, id: &str) -> Result<Exec, RuntimeError> {
+        self.query(self.engine.attach(id)).await
+    }
     async fn path(&self, id: &str, path: &str) -> Result<PathInfo, RuntimeError> {
         self.query(self.engine.path(id, path)).await
     }

@@ -10,7 +10,7 @@ use jaco_model::model::{
 };
 
 use crate::{
-    command::{Command, Envelope, UpdateNode, add_member, keep_volumes},
+    command::{Command, Envelope, UpdateNode, add_member, keep_volumes, stop_tasks},
     state::{Cluster, State, Transaction, first_position, payload},
 };
 
@@ -55,6 +55,8 @@ pub fn begin_incarnation(
         ..Cluster::clone(cluster)
     });
     tx.clear_join_tokens();
+    // A task may have run since the backup, and must not run again.
+    backup.deployments().for_each(|deployment| stop_tasks(&mut tx, &deployment.name));
     keep_volumes(&mut tx);
     add_member(&mut tx, id, &host.name, &host.facts);
     tx.audit(

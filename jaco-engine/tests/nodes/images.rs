@@ -78,7 +78,8 @@ async fn a_sent_image_outlives_the_node_that_took_it_and_runs_where_it_is_needed
         view.replicas().any(|r| r.state == ReplicaState::Running).then_some(())
     })
     .await;
-    assert!(stored(&host.runtime, "shop.web:2").await.is_some());
+    let listed = client.images().await.unwrap().images;
+    assert!(listed.iter().any(|image| image.name == "shop.web:2" && image.nodes.contains(host.node.name())));
     assert_eq!(host.runtime.count(Op::Pull), 0);
 }
 

@@ -68,7 +68,9 @@ async fn a_sent_image_stays_until_no_rollback_can_need_it() {
     laptop.build_image("shop.web:1", &[b"one"]);
     assert_eq!(push(&client, &laptop, "shop.web:1").await.nodes.len(), 2);
     run_versions(&client, &["shop.web:1", "web:2", "web:3", "web:4", "web:5"]).await;
-    prune_to(&hosts, &["shop.web:1", "web:3", "web:4", "web:5"]).await;
+    let first = client.deployment(&shop(), Some(1), false).await.unwrap().document.services;
+    let pinned = &first.values().next().unwrap().1.image;
+    prune_to(&hosts, &["shop.web:1", pinned, "web:3", "web:4", "web:5"]).await;
     client.delete(&shop(), true).await.unwrap();
     reach(&client, Goal::Removed, None).await;
     prune_to(&hosts, &[]).await;

@@ -119,12 +119,16 @@ async fn an_image_that_a_client_sends_replaces_that_of_the_registry() {
     assert_eq!(apply(&client).await.1, reference("one"));
     laptop.build_image(IMAGE, &[b"fixed"]);
     push(&client, &laptop, IMAGE).await;
-    let (sent, image) = apply(&client).await;
-    assert_eq!((sent.revision, image.as_str()), (2, IMAGE));
+    let (sent, pinned) = apply(&client).await;
+    assert_eq!((sent.revision, pinned.split_once(".jaco-").unwrap().0), (2, IMAGE));
     // The registry is not asked about it.
     release(&hosts, "two");
     let (same, image) = apply(&client).await;
-    assert_eq!((same.changed, image.as_str()), (false, IMAGE));
+    assert_eq!((same.changed, &image), (false, &pinned));
+    laptop.build_image(IMAGE, &[b"fixed again"]);
+    push(&client, &laptop, IMAGE).await;
+    let (moved, image) = apply(&client).await;
+    assert!(image != pinned && effect(&moved).starts_with(&format!("{IMAGE} moved, ")), "{moved:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -52,7 +52,10 @@ async fn a_schedule_runs_shows_its_runs_and_keeps_their_output() {
     assert_eq!(text, ["done"]);
 
     let preview = client.apply(Apply { dry_run: true, ..every_second("other") }).await.unwrap();
-    assert_eq!(preview.differences[0].effect.as_deref(), Some("from the next run on"));
+    assert_eq!(
+        preview.differences[0].effect.as_deref(),
+        Some("the change applies from its next run")
+    );
     let later = |client: Client| async move {
         let view = client.status(&StatusQuery::default()).await.unwrap();
         let runs = &view.deployment(&shop())?.services[0].cron.as_ref()?.runs;

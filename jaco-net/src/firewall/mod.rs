@@ -43,7 +43,11 @@ mod verdict;
 #[cfg(feature = "kernel")]
 mod watch;
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use async_trait::async_trait;
 use tokio::sync::watch as channel;
@@ -68,6 +72,9 @@ use crate::NetError;
 #[cfg(feature = "kernel")]
 pub(crate) const PROBE_PORT: u16 = 51821;
 
+/// The replicas that have a TCP port, by virtual address and port, for the ports that not all replicas have.
+pub type PortTargets = BTreeMap<SocketAddr, Vec<IpAddr>>;
+
 /// Loads rulesets into the kernel of this node.
 #[async_trait]
 pub trait Firewall: Send + Sync {
@@ -82,6 +89,16 @@ pub trait Firewall: Send + Sync {
     /// # Errors
     /// The ruleset does not pass [`Ruleset::check`], the kernel refuses it, or the kernel has other rules afterwards.
     async fn apply(&self, ruleset: &Ruleset) -> Result<Option<Loaded>, NetError>;
+
+    /// Leads new connections to these ports of virtual addresses only to some replicas, instead of the previous `targets`. The
+    /// ruleset still decides which connections are allowed. By default, the targets are ignored.
+    ///
+    /// # Errors
+    /// The kernel refuses the rules.
+    async fn set_port_targets(&self, targets: &PortTargets) -> Result<(), NetError> {
+        let _ = targets;
+        Ok(())
+    }
 
     /// Reads the current rules and elements from the kernel; `None` if the table is not loaded.
     ///
@@ -110,6 +127,9 @@ impl<F: Firewall + ?Sized> Firewall for Arc<F> {
     }
     async fn apply(&self, ruleset: &Ruleset) -> Result<Option<Loaded>, NetError> {
         (**self).apply(ruleset).await
+    }
+    async fn set_port_targets(&self, targets: &PortTargets) -> Result<(), NetError> {
+        (**self).set_port_targets(targets).await
     }
     async fn read(&self) -> Result<Option<Loaded>, NetError> {
         (**self).read().await

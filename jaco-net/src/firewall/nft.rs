@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use tokio::sync::{Mutex, OnceCell, watch};
 
 use super::{
-    Firewall, Loaded, Ruleset,
+    Firewall, Loaded, PortTargets, Ruleset,
     change_log::ChangeLog,
     conntrack,
     last_listing::LastListing,
@@ -282,6 +282,10 @@ impl Firewall for NftFirewall {
         if differences.is_empty() { Ok(held) } else { Err(NetError::NotAsLoaded { differences }) }
     }
 
+    async fn set_port_targets(&self, targets: &PortTargets) -> Result<(), NetError> {
+        self.load(&render::port_targets(targets)).await
+    }
+
     async fn read(&self) -> Result<Option<Loaded>, NetError> {
         let mut known = self.known.lock().await;
         known.last = None;
@@ -292,7 +296,8 @@ impl Firewall for NftFirewall {
         let mut known = self.known.lock().await;
         known.last = None;
         let routes_neighbours = self.reference().await?.routes_neighbours;
-        self.load(&render::deletion(TABLE, routes_neighbours)).await
+        let ports = render::port_targets(&PortTargets::new());
+        self.load(&(render::deletion(TABLE, routes_neighbours) + &ports)).await
     }
 
     fn watch(&self) -> watch::Receiver<u64> {

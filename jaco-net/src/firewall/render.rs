@@ -10,7 +10,7 @@ use jaco_model::model::Protocol;
 use serde_json::Value;
 
 use super::{
-    Ruleset,
+    PortTargets, Ruleset,
     sets::{Column, Element, ElementPart, Elements, Family, SETS, SetSpec, elements, slot_counts},
 };
 
@@ -19,6 +19,9 @@ pub(super) const TABLE: &str = "jaco";
 
 /// The name of the table without hooks that shows how `nft` prints the rules.
 pub(super) const REFERENCE: &str = "jaco_reference";
+
+/// The name of the table that exists while the replicas of a service have different ports.
+const PORTS: &str = "jaco_ports";
 
 /// The prefix of the chains that pick a replica.
 pub(super) const PICK_CHAIN_PREFIX: &str = "one_of_";
@@ -101,6 +104,32 @@ pub(super) fn hook_fields(chain: &str) -> Option<[(&'static str, Value); 4]> {
 /// Builds the script that deletes the tables of this name, if they exist.
 pub(super) fn deletion(name: &str, routes_neighbours: bool) -> String {
     families(routes_neighbours).iter().map(|family| deletion_of(*family, name)).collect()
+}
+
+/// Builds the script that replaces the table of port targets, or deletes it. Its chain translates just before that of the
+/// virtual addresses.
+pub(super) fn port_targets(targets: &PortTargets) -> String {
+    let mut out = deletion_of(Family::Inet, PORTS);
+    if targets.is_empty() {
+        return out;
+    }
+    let _ = writeln!(
+        out,
+        "table inet {PORTS} {{\nchain ports {{ type nat hook prerouting priority -101;"
+    );
+    out.push_str("  iifname != \"jaco-*\" accept\n");
+    for (target, replicas) in targets {
+        let ip = if target.is_ipv4() { "ip" } else { "ip6" };
+        let matches = format!("{ip} daddr {} tcp dport {}", target.ip(), target.port());
+        for (others, replica) in replicas.iter().enumerate().rev() {
+            let _ = writeln!(
+                out,
+                "  {matches} numgen random mod {} 0 dnat {ip} to {replica}",
+                others + 1
+            );
+        }
+    }
+    out + "}\n}\n"
 }
 
 /// Deletes a table. The first line creates it if necessary, so that the second one cannot fail.

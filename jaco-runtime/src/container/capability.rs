@@ -68,6 +68,8 @@ capabilities! {
     /// `volumes` lists all volumes, and `running_mounts` distinguishes writable mounts from read-only ones. Without it, the
     /// node does not find existing volumes, and a sent directory is copied into its volume only once.
     ListVolumes = "list volumes",
+    /// `attach` works. Without it, `jaco run` needs `--detach`.
+    Attach = "attach to containers",
 }
 
 impl Capability {
@@ -83,7 +85,11 @@ impl Capability {
         let is_newer = |capability: &Self| {
             matches!(
                 capability,
-                Self::ListImages | Self::ListVolumes | Self::MountedVolumes | Self::SaveImages
+                Self::Attach
+                    | Self::ListImages
+                    | Self::ListVolumes
+                    | Self::MountedVolumes
+                    | Self::SaveImages
             )
         };
         Self::ALL.iter().copied().filter(|capability| !is_newer(capability)).collect()

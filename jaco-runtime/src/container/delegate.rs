@@ -82,6 +82,7 @@ macro_rules! for_all_methods {
             async stats(id: &str) -> Stats;
 
             async exec(id: &str, request: &ExecCommand) -> Exec;
+            async attach(id: &str) -> Exec;
             async path(id: &str, path: &str) -> PathInfo;
             async copy_out(id: &str, path: &str) -> TarStream;
             async copy_in(id: &str, path: &str, tar: TarSource) -> ();

@@ -265,6 +265,12 @@ pub trait ContainerRuntime: Send + Sync + 'static {
         let _ = (id, request);
         Err(RuntimeError::Unsupported { operation: "run commands in containers" })
     }
+    /// Connects to the standard streams of a container that has not started yet, so that no output is lost. The
+    /// [`ExecControl`] acts on the main process, and may be used once the container has started.
+    async fn attach(&self, id: &str) -> Result<Exec, RuntimeError> {
+        let _ = id;
+        Err(RuntimeError::Unsupported { operation: "attach to containers" })
+    }
     /// Describes the file at an absolute path of a container, running or not. Links are not followed. Returns
     /// [`RuntimeError::NoSuchPath`] when the path does not exist.
     async fn path(&self, id: &str, path: &str) -> Result<PathInfo, RuntimeError> {

@@ -62,6 +62,8 @@ pub(super) fn container(
         exposed_ports: list(&spec.expose),
         tty: Some(spec.tty),
         open_stdin: Some(spec.stdin_open),
+        // Without this, the engine does not pass on the end of the input.
+        stdin_once: set(spec.labels.contains_key(ContainerSpec::ATTACHED_LABEL)),
         env: Some(environment.collect::<Vec<_>>()).filter(|e| !e.is_empty()),
         cmd: spec.command.clone(),
         entrypoint: spec.entrypoint.clone(),

@@ -13,12 +13,13 @@ use bollard::{
 };
 use futures::{Stream, StreamExt, stream};
 use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
+use tokio::io::ReadHalf;
 use tokio_util::{codec::FramedRead, io::ReaderStream};
 
 use super::{
     DockerRuntime,
     error::EngineResult as _,
-    hijack::{FrameDecoder, hijack},
+    hijack::{FrameDecoder, RawStream, hijack},
 };
 use crate::container::{
     Exec, ExecCommand, ExecControl, ExecOutput, ExecStream, RuntimeError, Signal, TerminalSize,
@@ -62,21 +63,26 @@ impl DockerRuntime {
         if let Some(size) = request.terminal {
             running.set_initial_size(size).await;
         }
-        let lost = self.clone();
+        let pieces = self.decode_output(reader, terminal);
+        let output = Arc::clone(&running).without_refusal(pieces);
+        Ok(Exec { input: Box::pin(writer), output, control: running })
+    }
+
+    /// Decodes the output of a process. The engine sends a terminal's output without frames.
+    pub(super) fn decode_output(&self, reader: ReadHalf<RawStream>, terminal: bool) -> ExecStream {
+        let endpoint = self.socket().display().to_string();
         let broken = move |e: std::io::Error| RuntimeError::Unreachable {
-            endpoint: lost.socket().display().to_string(),
+            endpoint: endpoint.clone(),
             source: e.into(),
         };
-        let pieces = if terminal {
+        if terminal {
             let plain = |bytes| ExecOutput { stderr: false, bytes };
             ReaderStream::new(reader).map(move |b| b.map(plain).map_err(&broken)).boxed()
         } else {
             FramedRead::new(reader, FrameDecoder::default())
                 .map(move |f| f.map_err(&broken))
                 .boxed()
-        };
-        let output = Arc::clone(&running).without_refusal(pieces);
-        Ok(Exec { input: Box::pin(writer), output, control: running })
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! call of [`version`](ContainerRuntime::version), so the engine may be replaced while a node runs. The driver makes no
 //! decisions and remembers nothing else.
 
+mod attach;
 mod body;
 mod check;
 mod configuration;
@@ -371,6 +372,9 @@ impl ContainerRuntime for DockerRuntime {
 
     async fn exec(&self, id: &str, request: &ExecCommand) -> Result<Exec, RuntimeError> {
         self.run_command(id, request).await
+    }
+    async fn attach(&self, id: &str) -> Result<Exec, RuntimeError> {
+        self.attach_streams(id).await
     }
     async fn path(&self, id: &str, path: &str) -> Result<PathInfo, RuntimeError> {
         self.stat_path(id, path).await

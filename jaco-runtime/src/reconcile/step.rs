@@ -175,6 +175,12 @@ fn step_with_container(
         return step;
     }
     if current.status.is_alive() {
+        // The connection to the client of this task has ended with the daemon that started it.
+        let is_attached =
+            replica.tick.is_some() && current.labels.contains_key(ContainerSpec::ATTACHED_LABEL);
+        if is_attached && !memory.made.contains(&current.id) {
+            return WorkerStep::Stop(id());
+        }
         return match memory.verdict(replica, current, at) {
             // The failure is counted. The container is stopped now and started after the delay.
             Verdict::Unhealthy if memory.is_counted(current) => {

@@ -66,7 +66,7 @@ impl Source {
         match self {
             Self::Of(Target { deployment, service }) => {
                 replica.deployment == *deployment
-                    && service.as_ref().is_none_or(|service| replica.service == *service)
+                    && service.as_ref().is_none_or(|service| replica.belongs_to(service))
             }
             Self::Replica(id) => replica == id,
         }

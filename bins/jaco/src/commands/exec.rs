@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use clap::Args;
 use futures::StreamExt as _;
 use jaco_api::model::{ExecCommand, Signal, TerminalSize};
-use jaco_client::{Client, Deaf, ExecEvent, ExecInput, ExecOutput};
+use jaco_client::{Client, Deaf, Exec, ExecEvent, ExecInput, ExecOutput};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _},
     signal::unix::{SignalKind, signal},
@@ -45,6 +45,17 @@ pub struct ExecArgs {
     /// Pass standard input without a pseudo-terminal, like `docker compose exec -T`.
     #[arg(short = 'T', long, alias = "no-TTY", conflicts_with = "tty")]
     pub no_tty: bool,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub process: ProcessArgs,
+    /// Command to run, followed by its arguments.
+    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
+    pub command: Vec<String>,
+}
+
+/// The options that `jaco exec` and `jaco run` share.
+#[derive(Debug, Args)]
+pub struct ProcessArgs {
     /// Set an environment variable. If VALUE is omitted, the local value is used.
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     pub env: Vec<String>,
@@ -54,9 +65,18 @@ pub struct ExecArgs {
     /// Working directory for the command (default: the container's working directory).
     #[arg(short, long, value_name = "PATH")]
     pub workdir: Option<String>,
-    /// Command to run, followed by its arguments.
-    #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]
-    pub command: Vec<String>,
+}
+
+impl ProcessArgs {
+    pub(super) fn to_command(&self, command: &[String]) -> ExecCommand {
+        ExecCommand {
+            command: command.to_vec(),
+            environment: environment(&self.env, |name| std::env::var(name).ok()),
+            user: self.user.clone(),
+            working_dir: self.workdir.clone(),
+            ..ExecCommand::default()
+        }
+    }
 }
 
 /// Runs the command until it ends. Its exit code becomes the exit code of this program.
@@ -71,49 +91,52 @@ pub async fn run(
 ) -> Result<(), Error> {
     let container: Container = project.resolve(&args.container, client).await?;
     let interactive = args.interactive || args.no_tty;
-    let terminal = args.tty.then(|| size().unwrap_or(DEFAULT_TERMINAL_SIZE));
-    let command = ExecCommand {
-        command: args.command.clone(),
-        environment: environment(&args.env, |name| std::env::var(name).ok()),
-        user: args.user.clone(),
-        working_dir: args.workdir.clone(),
-        privileged: false,
-        terminal,
-        stdin: interactive,
-    };
+    let terminal = args.tty.then(terminal_size);
+    let command =
+        ExecCommand { terminal, stdin: interactive, ..args.process.to_command(&args.command) };
     let exec = client.exec(&container.target(), &command).await?;
-    let raw = match (args.tty, args.interactive) {
-        (true, true) => {
-            Some(TerminalMode::raw().map_err(Error::Terminal)?.ok_or(Error::NoTerminal)?)
-        }
-        _ => None,
-    };
-    let typing = async {
-        // If the command no longer accepts input, it has ended, and its output tells how.
-        let _ = forward_input(interactive, tokio::io::stdin(), &exec.input).await;
-        std::future::pending::<()>().await;
-    };
-    let mut is_silent = true;
-    let ended = tokio::select! {
-        ended = print_output(exec.output, &mut is_silent, out) => ended,
-        end = forward_signals(args.tty, &exec.input) => end,
-        () = typing => Err(Error::ConnectionLost),
-    };
-    drop(raw);
+    let ended = connect(exec, interactive, args.tty, out).await;
     // By now, a caller that has no input has closed its pipe.
     if !interactive && (out.has_redirected_input)() {
         out.warn("standard input was not passed to the command; add -i to pass it");
     }
     match ended? {
-        0 => {
+        (0, is_silent) => {
             // A shell or database client without input ends like this.
             if is_silent && !interactive && out.can_ask() {
                 out.hint("the command ended without output; for an interactive session, add -it");
             }
             Ok(())
         }
-        code => Err(Error::Exited(code)),
+        (code, _) => Err(Error::Exited(code)),
     }
+}
+
+pub(super) fn terminal_size() -> TerminalSize {
+    size().unwrap_or(DEFAULT_TERMINAL_SIZE)
+}
+
+/// Connects a command to this process until it ends. Returns its exit code, and true if it printed nothing.
+pub(super) async fn connect(
+    exec: Exec,
+    interactive: bool,
+    tty: bool,
+    out: &mut Output,
+) -> Result<(i32, bool), Error> {
+    let raw = || TerminalMode::raw().map_err(Error::Terminal)?.ok_or(Error::NoTerminal);
+    let _raw = (tty && interactive).then(raw).transpose()?;
+    let typing = async {
+        // If the command no longer accepts input, it has ended, and its output tells how.
+        let _ = forward_input(interactive, tokio::io::stdin(), &exec.input).await;
+        std::future::pending::<()>().await;
+    };
+    let mut is_silent = true;
+    let code = tokio::select! {
+        ended = print_output(exec.output, &mut is_silent, out) => ended,
+        end = forward_signals(tty, &exec.input) => end,
+        () = typing => Err(Error::ConnectionLost),
+    };
+    Ok((code?, is_silent))
 }
 
 /// Parses environment variables as `docker exec` does.

@@ -29,6 +29,7 @@ pub mod registry;
 pub mod restart;
 pub mod restore;
 pub mod rollback;
+pub mod run;
 pub mod scale;
 pub mod self_upgrade;
 pub mod start;
@@ -79,6 +80,7 @@ pub async fn run(
         Command::Logs(args) => logs::run(&args, project, client, out).await,
         Command::Top(args) => top::run(&args, project, client, out).await,
         Command::Doctor(args) => doctor::run(&args, client, out).await,
+        Command::Run(args) => Box::pin(run::run(&args, project, client, out)).await,
         Command::Exec(args) => exec::run(&args, project, client, out).await,
         Command::Cp(args) => cp::run(&args, project, client, out).await,
         Command::PortForward(args) => port_forward::run(&args, project, client, out).await,

@@ -1,8 +1,8 @@
 //! Builds the tables of deployments, services and replicas.
 
 use jaco_api::model::{
-    DeploymentStatus, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus, ServiceName,
-    ServiceStatus, Timestamp,
+    DeploymentState, DeploymentStatus, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
+    ServiceName, ServiceStatus, Timestamp,
 };
 use jaco_client::{ErrorCode, StatusView};
 
@@ -40,7 +40,7 @@ pub(crate) fn deployment_table<'a>(
             Field::state(upper(&d.state)),
             d.services.len().to_string().into(),
             format!("{running}/{desired}").into(),
-            d.rollout.as_ref().map(rollout).unwrap_or_default().into(),
+            d.rollout.as_ref().map(|r| rollout(d, r)).unwrap_or_default().into(),
             age(now, d.updated_at).into(),
             deployment_reason(d).into(),
         ]);
@@ -48,8 +48,13 @@ pub(crate) fn deployment_table<'a>(
     table
 }
 
-fn rollout(r: &RolloutStatus) -> String {
+fn rollout(d: &DeploymentStatus, r: &RolloutStatus) -> String {
+    // An active deployment repeats the cause of a failed rollout only if that was rolled back.
+    let reasons = d.reason.as_ref().zip(r.reason.as_ref());
+    let is_restored = d.state == DeploymentState::Active
+        && reasons.is_some_and(|(own, cause)| own.ends_with(cause));
     match r.from {
+        failed if is_restored => format!("{failed} ROLLED_BACK"),
         0 => format!("{} {}", r.to, upper(&r.phase)),
         from => format!("{from}→{} {}", r.to, upper(&r.phase)),
     }

@@ -1,14 +1,15 @@
 //! Gives services the images that the client has built for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::profiles;
 use crate::{
     ResolveOptions,
-    yaml::{MappingEntry, Value, YamlNode},
+    yaml::{MappingEntry, Value, YamlNode, to_json},
 };
 
-/// Stands for the image of a service that is only checked, before anything is built.
-const UNBUILT: &str = "built-by-apply";
+/// Stands for the image of a service that is not built, because it is only checked or its profile is not active.
+pub const UNBUILT_IMAGE: &str = "built-by-apply";
 /// The attributes that say from where a service gets its image.
 const REPLACED: [&str; 4] = ["image", "build", "pull_policy", "pull_refresh_after"];
 
@@ -19,10 +20,21 @@ pub(super) fn set_images(model: &mut YamlNode, options: &ResolveOptions) {
     let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) else {
         return;
     };
+    let builds: BTreeMap<String, &String> = services
+        .iter()
+        .filter_map(|service| {
+            Some((list_sources(&service.value), options.images.get(&service.key)?))
+        })
+        .flat_map(|(sources, image)| sources.map(move |source| (source, image)))
+        .collect();
     for MappingEntry { key, mark, value } in services {
-        let unbuilt = options.checks_only && needs_build(value);
-        let built = options.images.get(key).map(String::as_str);
-        let Some(image) = built.or(unbuilt.then_some(UNBUILT)) else { continue };
+        // An inactive service is not built, but often has the same `build` or `image` as one that is.
+        let is_inactive = !profiles::is_active(value, None);
+        let source = list_sources(value).next().filter(|_| is_inactive);
+        let shared = source.and_then(|source| builds.get(&source).copied());
+        let unbuilt = (options.checks_only || is_inactive) && needs_build(value);
+        let built = options.images.get(key).or(shared).map(String::as_str);
+        let Some(image) = built.or(unbuilt.then_some(UNBUILT_IMAGE)) else { continue };
         let Value::Map(attributes) = &mut value.value else { continue };
         attributes.retain(|attribute| !REPLACED.contains(&attribute.key.as_str()));
         let entry = |key: &str, text: &str| MappingEntry {
@@ -32,6 +44,12 @@ pub(super) fn set_images(model: &mut YamlNode, options: &ResolveOptions) {
         };
         attributes.extend([entry("image", image), entry("pull_policy", "never")]);
     }
+}
+
+/// Lists a service's `build` and `image` as strings that can be compared.
+fn list_sources(service: &YamlNode) -> impl Iterator<Item = String> {
+    let describe = |key| Some(format!("{key} {}", to_json(service.get(key)?)));
+    ["build", "image"].into_iter().filter_map(describe)
 }
 
 /// Removes the secrets that only the builds of these images use. The cluster does not need them, and a machine that

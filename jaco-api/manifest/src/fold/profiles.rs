@@ -18,6 +18,17 @@ pub(super) fn activate(model: &mut YamlNode, known: &ProjectVariables) {
     }
 }
 
+/// Enables a service for a one-off task, which neither waits for other services nor publishes ports.
+pub(crate) fn enable_for_task(model: &mut YamlNode, name: &str) {
+    let service = model.get_mut("services").and_then(|services| services.get_mut(name));
+    if let Some(service) = service
+        && service.take("profiles").is_some()
+    {
+        service.take("depends_on");
+        service.take("ports");
+    }
+}
+
 /// Removes the services without an active profile.
 pub(super) fn remove_inactive(model: &mut YamlNode, known: Option<&ProjectVariables>) {
     if let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) {
@@ -26,7 +37,7 @@ pub(super) fn remove_inactive(model: &mut YamlNode, known: Option<&ProjectVariab
 }
 
 /// Returns true if a service has no profiles or an active one.
-fn is_active(service: &YamlNode, known: Option<&ProjectVariables>) -> bool {
+pub(super) fn is_active(service: &YamlNode, known: Option<&ProjectVariables>) -> bool {
     let Some(Value::List(profiles)) = service.get("profiles").map(|n| &n.value) else {
         return true;
     };

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::{
+    UNBUILT_IMAGE,
     compose::ComposeDraft,
     jaco::{JacoDraft, OverrideDraft},
     privilege::{host_rights, name_rights},
@@ -117,6 +118,12 @@ impl<'a> Merge<'a, '_, '_> {
         for (name, draft) in &self.compose.services {
             let named =
                 self.overrides.contains_key(name.as_str()) || routed.contains(name.as_str());
+            let is_unbuilt = !draft.profiles.is_empty() && draft.spec.image == UNBUILT_IMAGE;
+            if named && is_unbuilt && self.rights_beyond.is_none() {
+                let message =
+                    format!("the service `{name}` is not built, because its profile is not active");
+                self.report.error_hint(draft.mark, message, "apply with `--build` and `--profile`");
+            }
             if draft.profiles.is_empty() || named {
                 out.insert(name.as_str());
                 continue;

@@ -142,7 +142,10 @@ fn a_change_of_a_schedule_says_what_it_does() {
     assert_eq!(effect(Some(&plain), &hourly), "1 replica removed; then runs at @hourly (UTC)");
     assert_eq!(effect(Some(&hourly), &hourly), "");
     let daily = of(&jaco("'@daily'"), &COMPOSE.replace("backup:1", "backup:2"));
-    assert_eq!(effect(Some(&hourly), &daily), "from the next run on; runs at @daily (UTC)");
+    assert_eq!(
+        effect(Some(&hourly), &daily),
+        "the change applies from its next run; runs at @daily (UTC)"
+    );
     let kept = of(&jaco("{cron: '@hourly', history: 9}"), COMPOSE);
     assert_eq!(effect(Some(&hourly), &kept), "nothing is restarted");
     let suspended = of(&format!("{}    replicas: 0\n", jaco("'@hourly'")), COMPOSE);

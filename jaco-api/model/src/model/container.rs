@@ -328,6 +328,9 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
+    /// The label of a one-off task that runs only while its client is attached.
+    pub const ATTACHED_LABEL: &str = "jaco.attached";
+
     /// Returns the canonical bytes: JSON without defaults, with keys in the order of declaration or sorted.
     #[must_use]
     pub fn to_canonical(&self) -> Vec<u8> {

@@ -66,6 +66,12 @@ features! {
         AccessRules,
         /// An automatic rollback leaves services that write data at their new version.
         DataPreservingRollbacks,
+        /// A deployment that is created in a restored cluster counts its revisions from 1.
+        FreshRevisions,
+        /// The state has one-off tasks, and the services of inactive profiles.
+        OneOffTasks,
+        /// An apply pins the images that only the nodes have.
+        PinnedBuilds,
         /// Revisions have the options of drivers and the values of headers only in sealed form.
         SealedOptions,
         /// Volumes have a name, an origin and a confirmed place in the state, and nodes report which volumes they have.

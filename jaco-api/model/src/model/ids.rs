@@ -268,6 +268,25 @@ pub struct ReplicaId {
     pub slot: Slot,
 }
 
+impl ServiceName {
+    /// Returns the name under which the service's one-off tasks are listed, such as `web.run`.
+    #[must_use]
+    pub fn for_tasks(&self) -> Self {
+        let name = self.as_str();
+        let mut shortened = (1..=name.len()).rev().map(|end| format!("{}.run", &name[..end]));
+        shortened.find_map(|name| Self::new(name).ok()).expect("a short name stays valid")
+    }
+}
+
+impl ReplicaId {
+    /// Returns whether it is a replica or a one-off task of a service.
+    #[must_use]
+    pub fn belongs_to(&self, service: &ServiceName) -> bool {
+        self.service == *service
+            || (self.service.as_str().ends_with(".run") && self.service == service.for_tasks())
+    }
+}
+
 impl fmt::Display for ReplicaId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&format!("{}.{}.{}", self.deployment, self.service, self.slot))

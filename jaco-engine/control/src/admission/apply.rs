@@ -9,7 +9,9 @@ use jaco_api::{
         Actor, DeploymentName, Digest, Feature, ManifestDocument, Principal, Sealed, ServiceName,
         ServiceSchedule, Timestamp,
     },
+    pb,
 };
+use prost::Message as _;
 
 use super::{
     StorageFacts, document_of, file,
@@ -20,7 +22,7 @@ use super::{
 use crate::{
     command::{ApplyDeployment, ApplyWithVolumes, Command, Envelope, Outcome, bind_to_volumes},
     seal::{self, Keyring},
-    state::{State, VolumeRecord},
+    state::{InactiveServices, State, VolumeRecord},
 };
 
 /// A manifest that passed all checks.
@@ -34,7 +36,9 @@ pub struct Admitted {
     /// The images of each service whose tags stand for another build than before.
     pub(super) moved_images: BTreeMap<ServiceName, BTreeSet<String>>,
     /// The volumes that the nodes have reported, and a digest of the facts on which the choice of storage relied.
-    found: Option<(Vec<VolumeRecord>, Digest)>,
+    pub(super) found: Option<(Vec<VolumeRecord>, Digest)>,
+    /// The services of inactive profiles, which are stored for one-off tasks.
+    pub(crate) inactive: Option<InactiveServices>,
 }
 
 impl Admitted {
@@ -46,6 +50,7 @@ impl Admitted {
                 apply: self.command,
                 volumes,
                 basis,
+                inactive: self.inactive,
             })),
             None => Command::ApplyDeployment(Box::new(self.command)),
         }
@@ -157,6 +162,25 @@ impl<'a> RequestedManifest<'a> {
         stored.chain(sent).filter(|_| has_volumes && !self.storage.paths.is_empty()).collect()
     }
 
+    /// Returns the services of inactive profiles with the request that defines them, if there are any.
+    pub(crate) fn seal_inactive(
+        &self,
+        keyring: &Keyring,
+        facts: &StorageFacts,
+        request: &pb::ApplyRequest,
+    ) -> Option<InactiveServices> {
+        let StorageRequest { inactive_services, inactive_contents, .. } = &self.storage;
+        // A caller must not gain access to another team's file by naming its digest.
+        let may_read =
+            |content: &&Digest| facts.sent_files.as_ref().is_none_or(|own| own.contains(content));
+        (!inactive_services.is_empty()).then(|| InactiveServices {
+            services: inactive_services.keys().cloned().collect(),
+            manifest: keyring.seal(seal::MANIFEST, &request.encode_to_vec()),
+            contents: inactive_contents.iter().filter(may_read).copied().collect(),
+            images: inactive_services.values().cloned().collect(),
+        })
+    }
+
     /// Chooses the storage, and checks the result against the rights of the caller and the other deployments.
     pub(crate) fn admit(
         &self,
@@ -213,7 +237,14 @@ impl<'a> RequestedManifest<'a> {
         let found = state
             .supports(Feature::VolumeIdentity)
             .then(|| (choice.records, command.storage_basis(state)));
-        Ok(Admitted { document, warnings, command, moved_images: BTreeMap::new(), found })
+        Ok(Admitted {
+            document,
+            warnings,
+            command,
+            moved_images: BTreeMap::new(),
+            found,
+            inactive: None,
+        })
     }
 }
 

@@ -112,7 +112,17 @@ pub fn restart(
     check_changeable(state, who, &deployment)?;
     let services =
         services.iter().map(|s| find_service(state, &deployment, s)).collect::<Result<_, _>>()?;
-    Ok(Command::RestartDeployment(RestartDeployment { deployment, services }))
+    let restart = RestartDeployment { deployment, services };
+    let is_scheduled = |service| state.runs_at_times(&restart.deployment, service);
+    if let Some(service) =
+        restart.services.first().filter(|_| restart.services.iter().all(is_scheduled))
+    {
+        let name = format!("{}/{service}", restart.deployment);
+        let message = format!("{name} runs on a schedule, and has no container to restart");
+        return Err(ApiError::new(ErrorCode::Conflict, message)
+            .with("hint", format!("`jaco run {name}` runs it now")));
+    }
+    Ok(Command::RestartDeployment(restart))
 }
 
 /// Stops or starts a deployment.

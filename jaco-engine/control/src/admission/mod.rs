@@ -24,6 +24,7 @@ mod setting;
 mod shared;
 #[cfg(test)]
 mod shared_network_tests;
+mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
 mod token;
@@ -40,6 +41,7 @@ pub use deploy::{delete, document_of, restart, rollback, scale, set_stopped};
 pub use effects::describe;
 pub use file::{delete_file, set_file};
 pub(crate) use gate::{list_exceptions, permit_command};
+pub(crate) use images::builds::{NodeBuild, unpin};
 pub(crate) use images::registries::permit_login;
 pub use images::registries::{delete_login, set_login};
 pub(crate) use images::tags::{TagMeaning, TagMeanings, TagUse, TaggedImage};
@@ -51,6 +53,7 @@ pub(crate) use permit::permit_unlimited;
 pub use permit::{permit_change, permit_role};
 pub use rollback_target::revisions_with_images;
 pub use setting::set;
+pub(crate) use tasks::{TaskRequest, TaskSource};
 pub use token::{TokenRequest, issue, revoke};
 pub use visible::{VisibleDeployments, permit_read};
 pub use volumes::commands::remove_volume;

@@ -16,11 +16,9 @@ pub struct Needs {
     pub here: BTreeSet<Digest>,
 }
 
-/// Returns the contents of every stored revision.
+/// Returns the contents of all deployments.
 pub(crate) fn named(state: &State) -> BTreeSet<Digest> {
-    let revisions = state.deployments().flat_map(|d| state.revisions(&d.name));
-    let services = revisions.flat_map(|revision| revision.services.values());
-    services.flat_map(|planned| planned.schedule.contents()).collect()
+    state.deployments().flat_map(|deployment| state.contents_of(&deployment.name)).collect()
 }
 
 /// Computes the contents that `node` needs, with these voters.

@@ -21,6 +21,7 @@ mod nodes;
 mod relay;
 mod routes;
 mod status;
+mod tasks;
 mod transport;
 mod upgrades;
 mod volumes;

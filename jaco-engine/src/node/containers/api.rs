@@ -19,7 +19,7 @@ use jaco_runtime::{
 };
 use tokio::{sync::watch, time::Instant};
 
-use super::{exec, volumes::inventory::NodeVolumes};
+use super::{exec, tasks::TaskEngine, volumes::inventory::NodeVolumes};
 use crate::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
@@ -35,7 +35,7 @@ const MAX_PARALLEL_MEASUREMENTS: usize = 16;
 
 /// Accesses containers through the container engine.
 pub(crate) struct EngineContainers {
-    pub(crate) runtime: Arc<dyn ContainerRuntime>,
+    pub(crate) runtime: Arc<TaskEngine>,
     /// Files of manifests that containers mount.
     pub(crate) contents: Arc<ContentStore>,
     /// Images of the engine. `None` if the API has no access to them.
@@ -105,6 +105,14 @@ impl Containers for EngineContainers {
     ) -> Result<RunningCommand, ApiError> {
         let running = self.runtime.exec(container, &command).await;
         Ok(exec::connect_streams(running.map_err(convert_runtime_error)?, input))
+    }
+
+    async fn attach(
+        &self,
+        task: &ReplicaId,
+        input: BoxStream<'static, CommandInput>,
+    ) -> Result<RunningCommand, ApiError> {
+        self.runtime.attach_client(task, input).await.map_err(convert_runtime_error)
     }
 
     async fn path(&self, container: &str, path: &str) -> Result<PathInfo, ApiError> {

@@ -1,8 +1,12 @@
 //! Connects the input and output of a command in a container of this node to the streams of the API.
 
-use futures::{StreamExt as _, stream::BoxStream};
+use futures::{
+    StreamExt as _,
+    future::BoxFuture,
+    stream::{self, BoxStream},
+};
 use jaco_api::error::ApiError;
-use jaco_runtime::container::{Exec, ExecOutput, Signal};
+use jaco_runtime::container::{Exec, ExecOutput, RuntimeError, Signal};
 use tokio::{
     io::{AsyncWrite, AsyncWriteExt as _},
     sync::mpsc,
@@ -20,25 +24,48 @@ const INPUT_BUFFER_CHUNKS: usize = 64;
 /// The caller has closed the connection.
 struct CallerGone;
 
-/// Returns the running command with its input and output as streams.
+/// The two ways in which the connection to a process ends.
+pub(super) struct ProcessEnd {
+    /// Waits for the exit code.
+    pub(super) exit_code: BoxFuture<'static, Result<i64, RuntimeError>>,
+    /// Ends a process whose caller has gone.
+    pub(super) abandon: BoxFuture<'static, Result<(), RuntimeError>>,
+}
+
+/// Returns the running command with its input and output as streams. If the caller goes away, the command gets a hangup
+/// signal, like after the loss of its terminal.
 pub(super) fn connect_streams(
     exec: Exec,
     input: BoxStream<'static, CommandInput>,
 ) -> RunningCommand {
+    let (awaited, signalled) = (exec.control.clone(), exec.control.clone());
+    let end = ProcessEnd {
+        exit_code: Box::pin(async move { awaited.wait().await }),
+        abandon: Box::pin(async move { signalled.signal(Signal::Hangup).await }),
+    };
+    connect_process(exec, input, end)
+}
+
+/// Returns a process with its input and output as streams.
+pub(super) fn connect_process(
+    exec: Exec,
+    input: BoxStream<'static, CommandInput>,
+    end: ProcessEnd,
+) -> RunningCommand {
     let (sender, output) = mpsc::channel(OUTPUT_BUFFER_CHUNKS);
-    RunningCommand { output, work: Box::pin(copy_streams(exec, input, sender)) }
+    RunningCommand { output, work: Box::pin(copy_streams(exec, end, input, sender)) }
 }
 
 type OutputSender = mpsc::Sender<Result<CommandOutput, ApiError>>;
 
-/// Copies input and output until the command ends. If the caller goes away first, the command gets a hangup
-/// signal, like after the loss of its terminal.
+/// Copies input and output until the process ends or the caller goes away.
 async fn copy_streams(
     exec: Exec,
+    ProcessEnd { exit_code, abandon }: ProcessEnd,
     mut input: BoxStream<'static, CommandInput>,
     sender: OutputSender,
 ) {
-    let Exec { input: stdin, mut output, control } = exec;
+    let Exec { input: mut stdin, mut output, control } = exec;
     let (stdin_sender, stdin_receiver) = mpsc::channel(INPUT_BUFFER_CHUNKS);
     let input_task = async {
         let mut stdin_sender = Some(stdin_sender);
@@ -74,19 +101,24 @@ async fn copy_streams(
                 return Ok(());
             }
         }
-        let end = control.wait().await.map(CommandOutput::Exited).map_err(convert_runtime_error);
+        let end = exit_code.await.map(CommandOutput::Exited).map_err(convert_runtime_error);
         sender.send(end).await.map_err(|_| CallerGone)
     };
     let ended = tokio::select! {
         ended = output_task => ended,
-        ((), ()) = async { tokio::join!(input_task, write_stdin(stdin, stdin_receiver)) } => Ok(()),
+        ((), ()) = async { tokio::join!(input_task, write_stdin(&mut stdin, stdin_receiver)) } => Ok(()),
         () = sender.closed() => Err(CallerGone),
     };
-    if ended.is_err()
-        && let Err(error) = control.signal(Signal::Hangup).await
-    {
-        tracing::warn!(%error,
-            "cannot send the hangup signal: a command keeps running without its caller");
+    if ended.is_ok() {
+        return;
+    }
+    // A process that cannot write its output may not be able to stop.
+    let discarding = output.chain(stream::pending()).for_each(|_| async {});
+    tokio::select! {
+        result = abandon => if let Err(error) = result {
+            tracing::warn!(%error, "cannot end a process whose caller has gone");
+        },
+        () = discarding => {}
     }
 }
 
@@ -100,7 +132,7 @@ fn convert_output(chunk: ExecOutput) -> CommandOutput {
 
 /// Writes the caller's input to the command, and closes it at the end.
 async fn write_stdin(
-    mut stdin: std::pin::Pin<Box<dyn AsyncWrite + Send>>,
+    stdin: &mut std::pin::Pin<Box<dyn AsyncWrite + Send>>,
     mut stdin_receiver: mpsc::Receiver<bytes::Bytes>,
 ) {
     while let Some(bytes) = stdin_receiver.recv().await {

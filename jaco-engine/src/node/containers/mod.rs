@@ -14,4 +14,5 @@ pub(super) mod fencing;
 pub(super) mod leftovers;
 pub(super) mod logs;
 pub(super) mod reports;
+pub(super) mod tasks;
 pub(super) mod volumes;

@@ -85,7 +85,11 @@ fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImage
             restorable.extend(documents_of(revision).map(|digest| (digest, name)));
         }
     }
-    let (kept, restorable) = (images_in(kept, documents)?, images_in(restorable, documents)?);
+    let (mut kept, restorable) = (images_in(kept, documents)?, images_in(restorable, documents)?);
+    for name in state.deployments().map(|deployment| &deployment.name) {
+        let images = state.inactive_services(name).into_iter().flat_map(|row| &row.images);
+        kept.extend(images.map(|image| (image.clone(), name.to_string())));
+    }
     Some(NeededImages { kept, restorable })
 }
 

@@ -11,14 +11,18 @@ use jaco_api::{
     model::{Actor, AuditKind, NodeNetworkConfig},
     sync::replace_if_different,
 };
-use jaco_net::{EngineChains, Firewall, NetError, Ruleset};
+use jaco_net::{EngineChains, Firewall, NetError, PortTargets, Ruleset};
 use jaco_runtime::reconcile::EngineStatus;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{firewall_rules::build_ruleset, mesh::Mesh, resync::ResyncTrigger};
+use super::{
+    firewall_rules::{build_port_targets, build_ruleset},
+    mesh::Mesh,
+    resync::ResyncTrigger,
+};
 use crate::{
     command::{Command, RecordAudit},
     node::metrics::counters::NodeCounters,
@@ -70,6 +74,7 @@ pub(crate) async fn sync_firewall(
     let mut drift = task.firewall.watch();
     let mut pauses = Backoff::new(Duration::from_millis(500), Duration::from_secs(30));
     let mut applied: Option<Ruleset> = None;
+    let mut ports = None;
     let mut next_load_at = Instant::now();
     loop {
         sleep_until(next_load_at).await;
@@ -78,11 +83,16 @@ pub(crate) async fn sync_firewall(
         let repair = task.resync.start_pass();
         let network_config = task.network_config.borrow_and_update().clone();
         let wanted = network_config.as_ref().map(|f| build_ruleset(f, task.mesh.as_ref()));
+        let targets =
+            network_config.as_ref().map(|f| build_port_targets(&membership.state.newest(), f));
+        // The targets must be loaded for as long as the rules contain replicas with different ports.
+        task.load_port_targets(targets.as_ref().filter(|all| !all.is_empty()), &mut ports).await;
         let loaded = match &applied {
             // Without automatic repair, changed rules stay as they are for the operator.
             Some(applied) if !repair && wanted.as_ref() == Some(applied) => Ok(Vec::new()),
             applied => task.load(wanted.as_ref(), applied.as_ref()).await,
         };
+        task.load_port_targets(targets.as_ref(), &mut ports).await;
         next_load_at = Instant::now() + MIN_LOAD_INTERVAL;
         match loaded {
             Ok(differences) => {
@@ -130,6 +140,19 @@ pub(crate) async fn sync_firewall(
 }
 
 impl FirewallTask {
+    /// Loads port targets that have changed. A failure does not affect isolation, so the node stays ready.
+    async fn load_port_targets(
+        &self,
+        wanted: Option<&PortTargets>,
+        loaded: &mut Option<PortTargets>,
+    ) {
+        let Some(wanted) = wanted.filter(|_| wanted != loaded.as_ref()) else { return };
+        match self.firewall.set_port_targets(wanted).await {
+            Ok(()) => *loaded = Some(wanted.clone()),
+            Err(error) => tracing::warn!(%error, "cannot select the replicas of services by port"),
+        }
+    }
+
     /// Loads the rules unless the kernel already has them. Returns the differences between the kernel's rules
     /// and the last loaded ones, which another program must have changed. Before the node knows its rules,
     /// those of an earlier daemon stay loaded. If there are none, an empty ruleset is loaded as a test: a

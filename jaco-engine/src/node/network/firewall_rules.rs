@@ -5,9 +5,10 @@ use std::{
     net::IpAddr,
 };
 
+use crate::state::State;
 use ipnet::IpNet;
-use jaco_api::model::{NetworkName, NodeNetworkConfig, NodeNetworkService};
-use jaco_net::{Bridge, IngressPort, InterfaceName, MeshLink, Ruleset};
+use jaco_api::model::{NetworkId, NetworkName, NodeNetworkConfig, NodeNetworkService};
+use jaco_net::{Bridge, IngressPort, InterfaceName, MeshLink, PortTargets, Ruleset};
 
 use super::{
     mesh::Mesh,
@@ -62,6 +63,33 @@ fn virtual_addresses(network_config: &NodeNetworkConfig) -> BTreeMap<IpAddr, BTr
         addresses.filter(|a| is_in_pools(network_config, *a)).take(Ruleset::MAX_REPLICAS).collect()
     };
     services.filter_map(|service| Some((service.address?, replicas(service)))).collect()
+}
+
+/// Returns the replicas of each port that only some replicas of a service have, because an update changes its ports.
+pub(crate) fn build_port_targets(state: &State, network_config: &NodeNetworkConfig) -> PortTargets {
+    let mut targets = PortTargets::new();
+    for (NetworkId { deployment, .. }, network) in &network_config.networks {
+        for (name, service) in &network.services {
+            let rows = || state.replicas_of_service(deployment, name);
+            let Some(address) = service.address.filter(|_| rows().any(|r| !state.is_current(r)))
+            else {
+                continue;
+            };
+            let reachable: BTreeMap<_, _> = reachable_replicas(service).collect();
+            let mut ports = PortTargets::new();
+            for row in rows() {
+                let Some(replica) = reachable.get(&row.id.slot).and_then(|r| r.address) else {
+                    continue;
+                };
+                for port in state.known_ports(row) {
+                    ports.entry((address, port).into()).or_default().push(replica);
+                }
+            }
+            targets
+                .extend(ports.into_iter().filter(|(_, replicas)| replicas.len() < reachable.len()));
+        }
+    }
+    targets
 }
 
 /// Returns the addresses of each container of this node that is attached to several networks.

@@ -106,7 +106,7 @@ pub fn dependency_status(
             move |r: &&Arc<Replica>| own.iter().any(|service| **service != r.id.service);
         state.replicas_of(deployment).filter(is_needed)
     });
-    let healthy = replicas.filter(|r| r.is_running()).map(|r| {
+    let healthy = replicas.filter(|r| r.is_running() && state.task(&r.id).is_none()).map(|r| {
         let since = r.running_since.unwrap_or(r.observed_at);
         (r.id.clone(), HealthyRun { since, restarted: r.observed.restarts > 0 })
     });

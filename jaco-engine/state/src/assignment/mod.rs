@@ -125,7 +125,11 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     let has = |revision: &Arc<_>| has_service(revision, &replica.id);
     let revision = in_force.filter(|r| has(r)).or(own);
     let unmet = revision.map(|revision| depend::unmet(state, revision, &replica.id));
-    [unmet.unwrap_or_default(), volumes::writers::remote_predecessors(state, replica)].concat()
+    // The containers of a job never overlap. Scheduled runs follow their `concurrency` instead.
+    let manual = state.open_manual_runs(&replica.id.deployment, &replica.id.service);
+    let manual = manual.filter(|_| replica.tick.is_none()).map(|run| format!("{} to end", run.id));
+    let writers = volumes::writers::remote_predecessors(state, replica);
+    unmet.into_iter().flatten().chain(manual).chain(writers).collect()
 }
 
 fn has_service(revision: &jaco_model::model::Revision, replica: &ReplicaId) -> bool {
@@ -269,7 +273,9 @@ fn assign_network(
     };
     let revisions =
         [state.revision_in_force(deployment), state.revision(deployment, replica.revision)];
-    let mut specs = revisions.into_iter().flatten().filter_map(|r| r.networks.get(name));
+    let of_task = state.task(&replica.id).and_then(|task| task.networks.get(name));
+    let mut specs =
+        revisions.into_iter().flatten().filter_map(|r| r.networks.get(name)).chain(of_task);
     let spec = specs.find_map(open).unwrap_or_default();
     let (deployment, network) = (deployment.clone(), name.clone());
     let key = SubnetKey { deployment, network, node: replica.node };

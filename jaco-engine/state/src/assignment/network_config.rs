@@ -116,11 +116,13 @@ fn merge_shared_networks(
     here
 }
 
-/// Returns the specification of a network from the revision in force, or else from the newest revision that has it.
+/// Returns the specification of a network from the revision in force, or else from a task or the newest revision that has it.
 fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
     let in_force = state.revision_in_force(&id.deployment);
-    let kept = state.revisions(&id.deployment).rev();
-    in_force.into_iter().chain(kept).find_map(|revision| revision.networks.get(&id.network))
+    let tasks = state.tasks_of(&id.deployment).map(|(_, task)| &task.networks);
+    let kept = state.revisions(&id.deployment).rev().map(|revision| &revision.networks);
+    let mut all = in_force.map(|revision| &revision.networks).into_iter().chain(tasks).chain(kept);
+    all.find_map(|networks| networks.get(&id.network))
 }
 
 fn describe(state: &State, id: &NetworkId) -> NodeNetwork {
@@ -160,7 +162,7 @@ fn services(
         let published = planned.schedule.ports.iter().map(|port| (port.target, port.protocol));
         service.ports.extend(published);
     }
-    for replica in state.replicas_of(&id.deployment) {
+    for replica in state.replicas_of(&id.deployment).filter(|r| state.task(&r.id).is_none()) {
         let Some(found) = documents.container(&replica.container) else { continue };
         if attachment(&found, &id.network).is_none() || replica.intent == Intent::Remove {
             continue;

@@ -4,7 +4,7 @@
 //! stops the node: skipping it would make the node's state differ from that of the others.
 
 use jaco_model::{
-    convert::InvalidMessage,
+    convert::{InvalidMessage, parse},
     model::{NodeId, Timestamp},
     pb,
 };
@@ -87,6 +87,7 @@ fn command_number(mut bytes: &[u8]) -> u32 {
 pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
     use pb::log_outcome::{
         Admitted, Deleted, Done, KeyReserved, Outcome as Wire, RevisionInForce, RolledBack,
+        TaskCreated,
     };
     let wire = match outcome {
         Outcome::Done => Wire::Done(Done {}),
@@ -99,6 +100,9 @@ pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
         Outcome::Deleted { volumes } => Wire::Deleted(Deleted { volumes: volumes.clone() }),
         Outcome::Admitted { node } => Wire::Admitted(Admitted { node: node.0 }),
         Outcome::KeyReserved { key_id } => Wire::KeyReserved(KeyReserved { key_id: *key_id }),
+        Outcome::TaskCreated { replica, node } => {
+            Wire::TaskCreated(TaskCreated { replica: replica.to_string(), node: node.0 })
+        }
         Outcome::Rejected(error) => Wire::Rejected(json(error)),
     };
     pb::LogOutcome { outcome: Some(wire) }.encode_to_vec()
@@ -121,6 +125,9 @@ pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, DecodeError> {
         Wire::Deleted(d) => Outcome::Deleted { volumes: d.volumes },
         Wire::Admitted(a) => Outcome::Admitted { node: NodeId(a.node) },
         Wire::KeyReserved(k) => Outcome::KeyReserved { key_id: k.key_id },
+        Wire::TaskCreated(t) => {
+            Outcome::TaskCreated { replica: parse("replica", &t.replica)?, node: NodeId(t.node) }
+        }
         Wire::Rejected(bytes) => Outcome::Rejected(from_json("rejected", &bytes)?),
     })
 }

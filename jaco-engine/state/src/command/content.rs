@@ -139,7 +139,7 @@ pub(super) fn put_in_force(
     content: RevisionContent,
     origin: RevisionOrigin,
 ) -> u64 {
-    let number = tx.view().next_number(deployment.last_revision);
+    let number = tx.view().next_revision(&deployment);
     let (state, services, at) = (tx.view(), &content.services, tx.at());
     let rollout = match origin {
         // An apply also starts the deployment.
@@ -157,7 +157,7 @@ pub(super) fn put_revision(
     content: RevisionContent,
     origin: RevisionOrigin,
 ) -> u64 {
-    let number = tx.view().next_number(deployment.last_revision);
+    let number = tx.view().next_revision(&deployment);
     deployment.unplaced.retain(|service, _| content.services.contains_key(service));
     let former = tx.view().revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());

@@ -30,13 +30,14 @@ mod settings;
 mod sidecar;
 mod stop;
 mod subnet;
+mod tasks;
 mod token;
 mod volumes;
 
 use jaco_model::{
     convert::InvalidMessage,
     error::{ApiError, ErrorCode},
-    model::{Actor, NodeId, Report, Timestamp},
+    model::{Actor, NodeId, ReplicaId, Report, Timestamp},
     pb,
 };
 
@@ -65,6 +66,8 @@ pub use scale::ScaleDeployment;
 pub use settings::SetSetting;
 pub use stop::SetStopped;
 pub use subnet::ReleaseSubnets;
+pub(crate) use tasks::stop_tasks;
+pub use tasks::{CreateTask, StopTask};
 pub use token::{IssueToken, RevokeToken};
 pub use volumes::NoteVolumes;
 pub use volumes::bind_to_volumes;
@@ -199,6 +202,10 @@ commands! {
     AdoptVolumes(AdoptVolumes),
     /// Removes the row of a volume and leaves its data alone.
     ForgetVolume(ForgetVolume),
+    /// Creates a one-off task.
+    CreateTask(Box<CreateTask>),
+    /// Stops and removes a one-off task.
+    StopTask(StopTask),
 }
 
 /// The result of applying a command.
@@ -237,6 +244,13 @@ pub enum Outcome {
     },
     /// Refused: the state is unchanged.
     Rejected(ApiError),
+    /// A one-off task was created.
+    TaskCreated {
+        /// Its replica.
+        replica: ReplicaId,
+        /// Its node.
+        node: NodeId,
+    },
 }
 
 impl State {

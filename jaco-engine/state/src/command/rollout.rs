@@ -117,7 +117,7 @@ fn roll_back(tx: &mut Transaction<'_>, deployment: Deployment, rollout: Rollout,
     let reason = &[vec![reason.to_owned()], kept].concat().join("; ");
     let back = Rollout {
         from: deployment.revision,
-        to: tx.view().next_number(deployment.last_revision),
+        to: tx.view().next_revision(&deployment),
         phase: RolloutPhase::RollingBack,
         started_at: tx.at(),
         ended_at: None,

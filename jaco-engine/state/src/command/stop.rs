@@ -6,7 +6,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, cron, rejection::Rejection};
+use super::{Outcome, content, cron, rejection::Rejection, stop_tasks};
 use crate::state::{Transaction, payload, row::Row};
 
 /// Stops or starts a deployment.
@@ -26,6 +26,9 @@ impl SetStopped {
             true => (DeploymentPhase::Stopped, AuditKind::Stop),
             false => (DeploymentPhase::Running, AuditKind::Start),
         };
+        if self.stopped {
+            stop_tasks(tx, &self.deployment);
+        }
         let number = deployment.revision;
         if deployment.phase == phase {
             return Ok(Outcome::Revision { number, changed: false });

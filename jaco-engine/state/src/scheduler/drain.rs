@@ -30,7 +30,10 @@ pub fn obstacles(state: &State, node: NodeId) -> Vec<(ReplicaId, String)> {
     // At this time no lost replica is due to be replaced, so it is checked like one that moves.
     let mut pass = Pass::new(&drained, Timestamp(0), &readings);
     pass.ignored_node = Some(node);
-    let mut found = Vec::new();
+    let tasks = state.replicas_on(node).filter(|r| r.takes_room() && state.task(&r.id).is_some());
+    let describe =
+        |id: &ReplicaId| format!("it is a task that has not ended; `jaco stop {id}` stops it");
+    let mut found: Vec<_> = tasks.map(|task| (task.id.clone(), describe(&task.id))).collect();
     let mut services: Vec<(&DeploymentName, &ServiceName)> =
         drained.replicas_on(node).map(|r| (&r.id.deployment, &r.id.service)).collect();
     services.dedup();

@@ -15,7 +15,7 @@ use std::{
 
 use jaco_model::{
     hash::{FNV_START, fnv1a},
-    model::{Node, NodeId, Placement, Replica},
+    model::{Node, NodeId, NodeName, Placement, Replica},
 };
 
 use super::{
@@ -207,6 +207,12 @@ impl<'a> CandidateNodes<'a> {
             }
             self.best.push(Reverse((self.rank(pass, &self.candidates[at]), at)));
             return Ok(node);
+        }
+        if let Placement::Hosts(hosts) = service.placement
+            && hosts.iter().all(|host| pass.state.node_named(host).is_none())
+        {
+            let hosts = Vec::from_iter(hosts.iter().map(NodeName::as_str)).join(", ");
+            return Err(format!("its `hosts` in jaco.yaml are no longer in the cluster: {hosts}"));
         }
         Err(explain(&self.refusals))
     }

@@ -8,7 +8,8 @@ use jaco_model::model::{
 };
 
 use super::{
-    Readings, check, eviction, input::ServiceInput, pass::Pass, replace, rollout, runs, successors,
+    Readings, check, clients, eviction, input::ServiceInput, pass::Pass, replace, rollout, runs,
+    successors, tasks,
 };
 use crate::{
     command::{Action, Reconcile},
@@ -83,6 +84,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         // Removals come last: on a removed node they are immediate, and may finish the deletion.
         let mut actions: Vec<_> = deployment.unplaced.keys().map(placed).collect();
         actions.extend(replace::remove_all(state, replicas));
+        actions.extend(tasks::steps(pass, deployment));
         if !deleting {
             actions.extend(runs::steps_of_stopped(state, deployment));
         }
@@ -110,6 +112,10 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         actions.push(Action::EndRollout(end));
         return actions;
     }
+    let needed = clients::list_needed(state, &services);
+    for (service, _) in &mut services {
+        service.has_old_clients = needed.contains(service.name);
+    }
     let mut progress = Vec::new();
     for (service, counters) in &services {
         if let Some(at) = service.wake_at {
@@ -130,6 +136,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         end.is_none() && deployment.rollout.as_ref().is_some_and(|r| r.ended_at.is_none());
     let dropped = dropped(state, deployment, &revision.services, rolling, &actions);
     actions.extend(dropped);
+    actions.extend(tasks::steps(pass, deployment));
     actions.extend(end.map(Action::EndRollout));
     eviction::explain_removals(state, revision, &mut actions);
     actions
@@ -148,7 +155,10 @@ fn dropped<S>(
         former.iter().any(|a| matches!(a, Action::Remove { replica } if replica == main))
     };
     let follows = |r: &Replica| state.main_replica_id(r).is_some_and(goes);
-    let stays = |r: &Replica| rolling && rollout::outlasts_its_service(state, r);
+    let stays = |r: &Replica| {
+        rollout::outlasts_its_service(state, r)
+            && (rolling || clients::are_draining(state, deployment, |client| goes(&client.id)))
+    };
     let replicas = state
         .replicas_of(&deployment.name)
         .map(|r| &**r)

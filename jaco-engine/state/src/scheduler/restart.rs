@@ -47,7 +47,12 @@ pub(super) fn progress(
     if seen.generation != replica.generation {
         return ReplicaProgress::UnderWay(None);
     }
-    let failed = |what: &str| match &seen.reason {
+    // A rollout keeps this reason long after the replica and its next try are gone.
+    let reason = seen.reason.as_ref().map(|reason| {
+        let text = reason.to_string();
+        text.rsplit_once("; next try at ").map_or(&*text, |(cause, _)| cause).to_owned()
+    });
+    let failed = |what: &str| match &reason {
         Some(reason) => ReplicaProgress::Failed(format!("{}: {reason}", replica.id)),
         None => ReplicaProgress::Failed(format!("{}: {what}", replica.id)),
     };

@@ -94,6 +94,12 @@ fn decide(
 ) -> RunDecision {
     let state = pass.state;
     let schedule = &service.planned.schedule;
+    if run.replica.as_ref().is_some_and(|task| task.service != *service.name) {
+        return match state.replica_of_run(run) {
+            Some(_) => RunDecision::Stays,
+            None => RunDecision::Ends("its task was stopped".to_owned()),
+        };
+    }
     // A run that must not restart starts at most once, whatever happens to its node.
     let again = |why: &str| match schedule.restart.condition {
         RestartCondition::OnFailure => RunDecision::Starts,
@@ -131,8 +137,10 @@ fn waits_for_stopped_run(state: &State, service: &ServiceInput<'_>, cron: &CronS
             && !r.has_ended()
             && state.node(r.node).is_some_and(|n| n.condition.holds_replicas())
     };
+    let (deployment, name) = (&service.deployment.name, service.name);
+    let manual = state.open_manual_runs(deployment, name);
     cron.concurrency != Concurrency::Allow
-        && state.replicas_of_service(&service.deployment.name, service.name).any(stops)
+        && state.replicas_of_service(deployment, name).chain(manual).any(stops)
 }
 
 /// Returns the ended runs that exceed the configured numbers, the oldest of each kind.

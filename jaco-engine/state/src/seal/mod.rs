@@ -14,6 +14,8 @@ use std::path::PathBuf;
 
 /// Context of container documents.
 pub const CONTAINER: &str = "container";
+/// Context of the manifests that define inactive services.
+pub const MANIFEST: &str = "manifest";
 /// Context of secrets and configs of the cluster.
 pub const FILE: &str = "file";
 /// Context of logins at image registries.

@@ -30,9 +30,12 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         deployments,
         revisions,
         replicas,
+        tasks,
+        inactive_services,
         failed_replicas,
         volumes,
         replica_volumes,
+        volumes_left_at,
         data_losses,
         inventoried_nodes,
         owners,
@@ -72,9 +75,12 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(deployments, &other.deployments)
         && is_same(revisions, &other.revisions)
         && is_same(replicas, &other.replicas)
+        && is_same(tasks, &other.tasks)
+        && is_same(inactive_services, &other.inactive_services)
         && is_same(failed_replicas, &other.failed_replicas)
         && is_same(volumes, &other.volumes)
         && is_same(replica_volumes, &other.replica_volumes)
+        && is_same(volumes_left_at, &other.volumes_left_at)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{Node, NodeId, Replica, Subnet, SubnetKey, Volume};
+use jaco_model::model::{Deployment, Feature, Node, NodeId, Replica, Subnet, SubnetKey, Volume};
 
 use super::{ReplicaVolume, State, Table, VolumeRecord};
 
@@ -42,6 +42,16 @@ impl State {
     /// Returns the number that follows `last`.
     pub(crate) fn next_number(&self, last: u64) -> u64 {
         last.max(self.incarnation()) + 1
+    }
+
+    /// Returns the number of a deployment's next revision. A restored deployment skips the numbers that it may have used after
+    /// the backup.
+    pub(crate) fn next_revision(&self, deployment: &Deployment) -> u64 {
+        let is_new = deployment.created_at.0 / 1000 > self.incarnation();
+        if is_new && self.supports(Feature::FreshRevisions) {
+            return deployment.last_revision + 1;
+        }
+        self.next_number(deployment.last_revision)
     }
 
     /// Returns the number of the generation that follows `last`. It differs from the first one of any replica.

@@ -24,6 +24,7 @@ mod runs;
 pub mod snapshot;
 mod subnets;
 mod table;
+mod tasks;
 mod transaction;
 mod version;
 mod view;
@@ -52,6 +53,7 @@ pub use owners::{ResourceUsers, covers};
 pub use rollout::{RolloutFloor, rollout_floor};
 pub use rollout::{needed_revisions, was_rolled_back};
 pub use table::{RowChange, Table};
+pub use tasks::{InactiveServices, TaskDefinition};
 pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
 pub use volumes::of_replicas::ReplicaVolume;
@@ -128,12 +130,17 @@ pub struct State {
     pub(crate) revisions: Table<(DeploymentName, u64), Revision>,
     /// The replicas of all deployments.
     pub replicas: Table<ReplicaId, Replica>,
+    /// The definitions of the replicas that are one-off tasks.
+    pub(crate) tasks: Table<ReplicaId, TaskDefinition>,
+    pub(crate) inactive_services: Table<DeploymentName, InactiveServices>,
     /// The last states of failed containers that are gone, by replica and generation.
     pub(crate) failed_replicas: Table<(ReplicaId, u64), Replica>,
     /// By name and node: a global service has a volume of the same name on every node.
     pub(crate) volumes: Table<(String, NodeId), VolumeRecord>,
     /// Volumes of one replica each, by their path in its container.
     pub(crate) replica_volumes: Table<(ReplicaId, String), ReplicaVolume>,
+    /// The raft index at which each replica with such volumes was told to stop.
+    pub(crate) volumes_left_at: Table<ReplicaId, u64>,
     /// Data that operators have given up, by service.
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.

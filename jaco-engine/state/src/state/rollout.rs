@@ -4,11 +4,14 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, Feature, Intent, Mode, PlannedService, Replica, ReplicaState,
-    Revision, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
+    Deployment, DeploymentName, Feature, Intent, Mode, PlannedService, Protocol, Replica,
+    ReplicaState, Revision, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
 };
 
 use super::State;
+
+/// Maximum number of ports that are compared between two versions. A service may publish thousands.
+const MAX_KNOWN_PORTS: usize = 32;
 
 /// Returns the revision in force and those that a rollout needs. These are both revisions of a rollout that is
 /// running or has failed: the rollout after a failed one returns to the same revision.
@@ -30,7 +33,34 @@ pub fn was_rolled_back(state: &State, deployment: &DeploymentName, number: u64) 
     })
 }
 
+/// Returns the TCP ports to which the routes and published ports of a revision lead.
+fn list_ports(revision: &Revision, service: &ServiceName) -> BTreeSet<u16> {
+    let routes =
+        revision.routes.iter().filter(|r| r.service == *service && r.options.redirect_to.is_none());
+    let published = revision.services.get(service).into_iter().flat_map(|s| &s.schedule.ports);
+    let published = published.filter(|port| port.protocol == Protocol::Tcp).map(|port| port.target);
+    routes.map(|route| route.port).chain(published).take(MAX_KNOWN_PORTS).collect()
+}
+
 impl State {
+    /// Returns the TCP ports on which a replica is known to listen.
+    #[must_use]
+    pub fn known_ports(&self, replica: &Replica) -> BTreeSet<u16> {
+        self.defining_revision(replica)
+            .map(|own| list_ports(own, &replica.id.service))
+            .unwrap_or_default()
+    }
+
+    /// Returns whether a replica has a port or a network that the active version of its service lacks.
+    pub(crate) fn has_dropped_endpoint(&self, replica: &Replica) -> bool {
+        let (deployment, service) = (&replica.id.deployment, &replica.id.service);
+        let versions = self.service_of(replica).zip(self.service(deployment, service));
+        let ports = self.revision_in_force(deployment).map(|active| list_ports(active, service));
+        versions
+            .is_some_and(|(own, next)| !own.schedule.networks.is_subset(&next.schedule.networks))
+            || ports.is_some_and(|next| !self.known_ports(replica).is_subset(&next))
+    }
+
     /// Returns the revision that the unfinished rollout of a deployment replaces.
     pub(crate) fn outgoing_revision(&self, deployment: &DeploymentName) -> Option<&Revision> {
         let rollout = self.deployment(deployment)?.rollout.as_ref()?;

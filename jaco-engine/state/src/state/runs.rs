@@ -28,8 +28,8 @@ impl State {
     /// Tells if a replica belongs to a run that is kept.
     #[must_use]
     pub fn is_kept_run(&self, deployment: &Deployment, replica: &Replica) -> bool {
-        let run =
-            replica.tick.and_then(|time| deployment.ticks.get(&replica.id.service)?.run(time));
+        let service = self.task(&replica.id).map_or(&replica.id.service, |task| &task.service);
+        let run = replica.tick.and_then(|time| deployment.ticks.get(service)?.run(time));
         run.is_some_and(|run| {
             run.fate == RunFate::Wanted && run.replica.as_ref() == Some(&replica.id)
         })

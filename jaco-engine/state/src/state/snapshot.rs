@@ -3,7 +3,7 @@
 //! A snapshot contains every table and no index. Reading one replaces the whole state and rebuilds the indexes.
 //! Secrets are in it only as [`Sealed`] values.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc};
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
@@ -87,9 +87,12 @@ fn message(state: &State) -> pb::Snapshot {
         deployments,
         revisions,
         replicas,
+        tasks,
+        inactive_services,
         failed_replicas,
         volumes,
         replica_volumes,
+        volumes_left_at,
         data_losses,
         inventoried_nodes,
         owners,
@@ -138,9 +141,12 @@ fn message(state: &State) -> pb::Snapshot {
             .map(|((name, _), v)| (name.clone(), Arc::clone(v)).write())
             .collect(),
         replicas: rows(replicas),
+        tasks: write_named(tasks),
+        inactive_services: write_named(inactive_services),
         failed_replicas: rows(failed_replicas),
         volumes: rows(volumes),
         replica_volumes: rows(replica_volumes),
+        volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
             .map(|(key, loss)| (key.clone(), DataLoss::clone(loss)).write())
@@ -177,6 +183,12 @@ fn message(state: &State) -> pb::Snapshot {
 
 fn rows<K: Ord + Clone, V: Row>(table: &Table<K, V>) -> Vec<V::Message> {
     table.iter().map(|(_, row)| row.write()).collect()
+}
+
+fn write_named<K: Ord + Clone + Display, V: Row>(
+    table: &Table<K, V>,
+) -> BTreeMap<String, V::Message> {
+    table.iter().map(|(key, row)| (key.to_string(), row.write())).collect()
 }
 
 /// Decodes what [`write()`] encoded.
@@ -216,6 +228,8 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
             Ok(((name, revision.number), revision))
         })?,
         replicas: keyed("replica", m.replicas, |r: &Replica| r.id.clone())?,
+        tasks: read_named("task", m.tasks)?,
+        inactive_services: read_named("inactive service", m.inactive_services)?,
         failed_replicas: keyed("failed replica", m.failed_replicas, |r: &Replica| {
             (r.id.clone(), r.generation)
         })?,
@@ -225,6 +239,11 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         replica_volumes: keyed("volume of a replica", m.replica_volumes, |v: &ReplicaVolume| {
             (v.replica.clone(), v.path.clone())
         })?,
+        volumes_left_at: table(
+            "volume of a replica",
+            Vec::from_iter(m.volumes_left_at),
+            |(id, at)| Ok((parse("replica", &id)?, at)),
+        )?,
         data_losses: table("data loss", m.data_losses, <(_, DataLoss)>::read)?,
         inventoried_nodes: table("node", m.inventoried_nodes, |node| Ok((NodeId(node), ())))?,
         owners: table(
@@ -293,6 +312,13 @@ fn keyed<K: Ord + Clone, V: Row>(
     key: impl Fn(&V) -> K,
 ) -> Result<Table<K, V>, SnapshotError> {
     table(name, messages, |m| V::read(m).map(|row| (key(&row), row)))
+}
+
+fn read_named<K: Ord + Clone + FromStr<Err: Display>, V: Row>(
+    name: &'static str,
+    messages: BTreeMap<String, V::Message>,
+) -> Result<Table<K, V>, SnapshotError> {
+    table(name, Vec::from_iter(messages), |(key, m)| Ok((parse("key", &key)?, V::read(m)?)))
 }
 
 fn settings(

@@ -156,6 +156,10 @@ impl State {
             std::iter::once(r.container).chain(prepared)
         };
         for replica in self.replicas_of_on(deployment, node) {
+            if let Some(task) = self.task(&replica.id) {
+                needed.extend(task.planned.schedule.networks.iter().cloned());
+                continue;
+            }
             for container in containers(replica) {
                 needed.extend(self.networks_of(deployment, &replica.id.service, &container)?);
             }

@@ -74,6 +74,12 @@ fn full() -> State {
         consumed_by: Some(name("node-2")),
     };
     s.state.join_tokens.put(join.hash, Arc::new(join));
+    let planned = s.state.service_of(&replica).unwrap().clone();
+    s.state.tasks.put(name("shop.web.run.1"), Arc::new(crate::testing::builders::task(planned)));
+    s.state
+        .inactive_services
+        .put(name("shop"), Arc::new(crate::testing::builders::inactive_services()));
+    s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));
     s.state.failed_replicas.put((replica.id.clone(), replica.generation), replica);
     let closed = BTreeMap::from([("80/tcp".to_owned(), "in use".to_owned())]);
     s.state.closed_listeners.put(NodeId(1), Arc::new(closed));

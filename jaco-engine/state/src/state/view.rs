@@ -207,10 +207,13 @@ impl State {
             .is_some_and(|s| s.container == replica.container && s.epoch == replica.epoch)
     }
     /// Returns the service definition that applies to a replica: that of the revision in force if the
-    /// replica is current, else that of its own revision while it exists.
+    /// replica is current, else that of its own revision while it exists. A task has its own.
     #[must_use]
     pub fn service_of(&self, replica: &Replica) -> Option<&PlannedService> {
         let id = &replica.id;
+        if let Some(task) = self.task(id) {
+            return Some(&task.planned);
+        }
         let present = self.service(&id.deployment, &id.service);
         if present.is_some() && self.is_current(replica) {
             return present;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{
     CronSchedule, Deployment, DeploymentPhase, DeploymentState, DeploymentStatus, Intent, Mode,
-    PlannedService, Replica, ReplicaState, RolloutPhase, RolloutStatus, RouteSpec, ServiceName,
-    ServiceStatus,
+    PlannedService, Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, RouteSpec,
+    ServiceName, ServiceStatus,
 };
 
 use super::{cron, listeners, replica::shown_state};
@@ -127,10 +127,21 @@ fn overall(
             None => {
                 let has_failed =
                     |s: &&ServiceStatus| s.cron.as_ref().and_then(cron::last_failure).is_some();
-                (DeploymentState::Active, services.iter().find(has_failed).map(of_service))
+                let failed_run = services.iter().find(has_failed).map(of_service);
+                (DeploymentState::Active, failed_run.or_else(|| describe_rollback(state, row)))
             }
         },
     }
+}
+
+/// Describes the automatic rollback that has created the active revision, if any.
+fn describe_rollback(state: &State, row: &Deployment) -> Option<String> {
+    let rollout = row.rollout.as_ref().filter(|rollout| rollout.to == row.revision)?;
+    let RevisionOrigin::AutoRollback(restored) = state.revision_in_force(&row.name)?.origin else {
+        return None;
+    };
+    let cause = rollout.reason.as_ref()?;
+    Some(format!("revision {} failed, and {restored} was restored: {cause}", rollout.from))
 }
 
 fn service(
@@ -210,7 +221,8 @@ fn service_state(
         return (DeploymentState::Failed, reason(troubled.first()));
     }
     if is_rolling_out(row) && wanted.iter().filter(outdated).count() > 0 {
-        return (DeploymentState::Updating, unplaced.or_else(|| reason(troubled.first())));
+        let awaited = troubled.first().or_else(|| wanted.iter().find(|r| state.is_awaited_job(r)));
+        return (DeploymentState::Updating, unplaced.or_else(|| reason(awaited)));
     }
     // A replica that ran before, or was given up, makes the service degraded. One that never ran is
     // still starting.
@@ -262,9 +274,10 @@ fn must_move(state: &State, planned: &PlannedService, replica: &Replica) -> bool
         && misplacement(state, schedule, replica).is_some()
 }
 
-/// Tells if a replica belongs to an ended run that is kept, so that its output can be read.
+/// Tells if a replica belongs to an ended run that is kept, or is a task that need not stop.
 fn is_kept(state: &State, row: &Deployment, replica: &Replica) -> bool {
-    replica.has_ended() && state.is_kept_run(row, replica)
+    (replica.has_ended() && state.is_kept_run(row, replica))
+        || (replica.intent == Intent::Run && state.task(&replica.id).is_some())
 }
 
 /// Returns the reason why replicas are missing although no node refused them.

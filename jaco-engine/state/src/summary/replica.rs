@@ -78,7 +78,8 @@ fn wait(message: String) -> Option<Reason> {
 /// Returns the reason why a replica is being stopped.
 fn why_it_goes(state: &State, replica: &Replica) -> String {
     let id = &replica.id;
-    let Some(deployment) = state.deployment(&id.deployment) else {
+    let Some(deployment) = state.deployment(&id.deployment).filter(|_| state.task(id).is_none())
+    else {
         return "being stopped".to_owned();
     };
     let drained = state.node(replica.node).filter(|n| n.is_being_emptied());

@@ -7,16 +7,16 @@ use std::{collections::BTreeMap, net::SocketAddr};
 use jaco_model::model::{
     Actor, Availability, CertificateSource, ClusterId, ContainerSpec, DeploymentName, Digest,
     Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
-    NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport, ReplicaState,
-    Report, Role, RouteOptions, RouteSpec, Sealed, ServiceName, ServiceSchedule, Slot, Span,
-    StoredCertificate, Timestamp, TlsMode, UpdateConfig, VolumeName, VolumeSpec,
+    NodeStatus, Observation, OperatorToken, PlannedService, Replica, ReplicaId, ReplicaReport,
+    ReplicaState, Report, Role, RouteOptions, RouteSpec, Sealed, ServiceName, ServiceSchedule,
+    Slot, Span, StoredCertificate, Timestamp, TlsMode, UpdateConfig, VolumeName, VolumeSpec,
 };
 
 use crate::{
     command::{
         Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
     },
-    state::{Cluster, State, Transaction},
+    state::{Cluster, InactiveServices, State, TaskDefinition, Transaction},
 };
 
 /// A secret that [`Stack`] puts into every container's environment. No log entry or snapshot may contain it.
@@ -404,4 +404,28 @@ pub fn empty_state_at(index: u64) -> State {
 #[must_use]
 pub fn with_cluster(state: State, cluster: Cluster) -> State {
     State { cluster: Some(cluster.into()), ..state }
+}
+
+/// Returns the definition of an attached task of `web`.
+#[must_use]
+pub fn task(planned: PlannedService) -> TaskDefinition {
+    TaskDefinition {
+        service: name("web"),
+        planned,
+        networks: [(name("tools"), NetworkSpec::default())].into(),
+        is_attached: true,
+        is_manual_run: true,
+        is_sole_writer: true,
+    }
+}
+
+/// Returns an inactive service with an image and a sent file.
+#[must_use]
+pub fn inactive_services() -> InactiveServices {
+    InactiveServices {
+        services: [name("tool")].into(),
+        manifest: sealed(b"manifest"),
+        contents: [Digest::of(b"script")].into(),
+        images: ["tool:1".to_owned()].into(),
+    }
 }

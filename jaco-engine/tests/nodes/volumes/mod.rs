@@ -3,6 +3,7 @@
 mod hazards;
 mod locating;
 mod paths;
+mod tasks;
 mod writers;
 
 use std::{collections::BTreeMap, fs, path::PathBuf};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt as _;
+use jaco_model::model::ContainerSpec;
 use tokio::io::AsyncWriteExt as _;
 
 use super::engine_test::{BrokenRule, EngineTest, check};
@@ -124,6 +125,26 @@ pub(super) async fn input(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     let ended = test.finish(&id, &command(&["cat"])).await?;
     let is_empty = ended.out.is_empty() && ended.exited_with(0);
     check(is_empty, "end the input of a command at once if none is requested", &ended)?;
+    test.remove(&id).await
+}
+
+pub(super) async fn attach(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
+    let mut request = test.request("c", "echo first; cat; echo err >&2; exit 3");
+    let spec = Arc::make_mut(&mut request.spec);
+    spec.stdin_open = true;
+    spec.labels.insert(ContainerSpec::ATTACHED_LABEL.to_owned(), "true".to_owned());
+    let id = test.create(&request).await?;
+    let mut process = test.ask("attach to a created container", test.engine.attach(&id)).await?;
+    test.start(&id).await?;
+    test.write(&mut process, b"typed\n").await?;
+    let should = "return the output and the exit code of an attached container";
+    process.input.shutdown().await.map_err(|error| not_read(should, &error))?;
+    let ended = test.read_to_end(process).await?;
+    check(
+        ended.out == "first\ntyped\n" && ended.err == "err\n" && ended.exited_with(3),
+        should,
+        &ended,
+    )?;
     test.remove(&id).await
 }
 

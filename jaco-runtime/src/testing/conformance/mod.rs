@@ -136,6 +136,8 @@ define_cases! {
         "A command ends with its container."
     "exec-signal" [Exec] 0 exec::signal
         "A signal ends a command, but not its container."
+    "attach" [Attach] 0 exec::attach
+        "A client that attaches before the start gets all output and the exit code, and can end the input."
     "copy" [CopyFiles] 0 files::copy
         "Files are copied in and out unchanged."
     "copy-missing" [CopyFiles] 0 files::missing

@@ -334,6 +334,7 @@ impl ContainerRuntime for FakeRuntime {
         let (program, health) = (fake.program.clone(), fake.health.clone());
         world.emit(&id, EventAction::Started);
         drop(world);
+        self.output.send_modify(|n| *n += 1);
         if let Some(check) = health {
             tokio::spawn(self.clone().run_health_check(id.clone(), run, check));
         }
@@ -451,7 +452,12 @@ impl ContainerRuntime for FakeRuntime {
 
     async fn exec(&self, id: &str, request: &ExecCommand) -> Result<Exec, RuntimeError> {
         self.request(Op::Exec, id).await?;
-        self.execute(id, request)
+        self.execute(id, Some(request))
+    }
+
+    async fn attach(&self, id: &str) -> Result<Exec, RuntimeError> {
+        self.request(Op::Exec, id).await?;
+        self.execute(id, None)
     }
 
     async fn path(&self, id: &str, path: &str) -> Result<PathInfo, RuntimeError> {

@@ -16,6 +16,7 @@ use super::{
 use crate::container::{
     Exec, ExecCommand, ExecControl, ExecOutput, RuntimeError, Signal, TerminalSize,
 };
+use crate::testing::program::ProgramAction;
 
 /// Bytes of a pipe, and pieces of output, that wait for a reader.
 const PIPE_BYTES: usize = 16 << 10;
@@ -57,12 +58,29 @@ impl ExecControl for FakeProcess {
 }
 
 impl FakeRuntime {
-    pub(super) fn execute(&self, id: &str, request: &ExecCommand) -> Result<Exec, RuntimeError> {
+    /// Lets the shell run the command of a container that has not started, instead of its program.
+    fn take_main_command(&self, id: &str) -> Result<ExecCommand, RuntimeError> {
+        let mut world = self.lock();
+        let fake = world.container(id)?;
+        fake.program.actions = vec![ProgramAction::Forever];
+        let terminal = fake.request.spec.tty.then_some(TerminalSize { rows: 0, columns: 0 });
+        let stdin = fake.request.spec.stdin_open;
+        Ok(ExecCommand { command: fake.argv(), terminal, stdin, ..ExecCommand::default() })
+    }
+
+    /// Runs a command in a container. Without a request, runs the container's own command when it starts.
+    pub(super) fn execute(
+        &self,
+        id: &str,
+        request: Option<&ExecCommand>,
+    ) -> Result<Exec, RuntimeError> {
+        let is_main = request.is_none();
+        let request = request.cloned().map_or_else(|| self.take_main_command(id), Ok)?;
         let (container, run, environment, directory, script) = {
             let mut world = self.lock();
             let script = FakeShell::script(&world.programs, &request.command);
             let fake = world.container(id)?;
-            if !fake.seen.status.is_alive() {
+            if !is_main && !fake.seen.status.is_alive() {
                 let message = format!("Container {} is not running", fake.seen.id);
                 return Err(RuntimeError::NotRunning { message });
             }
@@ -96,10 +114,19 @@ impl FakeRuntime {
         };
         let (engine, held) = (self.clone(), container.clone());
         tokio::spawn(async move {
+            if is_main {
+                // The start ends the run with the number 0.
+                engine.wait_until_ended(&held, run).await;
+            }
+            let run = run + u64::from(is_main);
             let end = match script {
                 Ok(script) => Ok(engine.run_until_ended(shell, script, &held, run, received).await),
                 Err(refusal) => Err(refusal),
             };
+            if is_main {
+                let (Ok(code) | Err((code, _))) = end;
+                engine.finish(&held, Some(run), code, false);
+            }
             ended.send_replace(Some(end));
         });
         let output = stream::unfold(written, |mut written| async move {

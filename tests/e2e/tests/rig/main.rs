@@ -108,6 +108,9 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
 const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     // The longest ones begin first, so that all fleets end at about the same time.
     week::a_week_loses_nothing,
+    data::the_example_stack_is_updated_under_load_without_a_failed_request,
+    data::tasks_restore_and_repair_a_database_and_leave_nothing,
+    zero_downtime::a_pushed_tag_that_has_moved_is_rolled_out_and_back,
     zero_downtime::updates_of_every_kind_fail_no_request_by_route_port_or_name,
     zero_downtime::jobs_end_runs_give_up_and_killed_processes_are_events,
     data::a_database_moves_from_compose_and_keeps_its_rows,

@@ -1,6 +1,6 @@
 //! Tests that output for people fits their terminal and says what has happened.
 
-use jaco_api::model::{Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase};
+use jaco_api::model::{DeploymentState, RolloutStatus, Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase};
 use jaco_cli::output::Width;
 use jaco_client::{
     Manifest,
@@ -116,4 +116,16 @@ async fn outdated_health_and_exit_codes_are_not_shown() {
     laptop.fake.edit(|t| t.events = vec![event]);
     assert!(!laptop.check("jaco get replicas", 0, "LOST").await.contains("HEALTHY"));
     assert!(!laptop.check("jaco events", 0, "STOPPING").await.contains("137"));
+}
+
+#[tokio::test]
+async fn a_rollback_names_the_revision_that_failed() {
+    let laptop = Laptop::new();
+    let mut deployment = shop().read(|t| t.deployments.values().last().cloned()).unwrap();
+    let (phase, reason) = (RolloutPhase::Failed, Some("exited".to_owned()));
+    deployment.rollout = Some(RolloutStatus { from: 9, to: 10, phase, reason });
+    deployment.state = DeploymentState::Active;
+    deployment.reason = Some("revision 9 failed, and 8 was restored: exited".to_owned());
+    laptop.fake.insert(deployment);
+    laptop.check("jaco ls", 0, "9 ROLLED_BACK").await;
 }

@@ -375,6 +375,14 @@ pub struct RelayFetchImage {
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayNameImage {
+    /// The image's id in the receiver's engine.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayFetchedImage {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2540,6 +2548,28 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "FetchImage"));
             self.inner.unary(req, path, codec).await
         }
+        /// Gives an image of the receiver another name. Since 0.1.2.
+        pub async fn name_image(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayNameImage>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayFetchedImage>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/NameImage");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "NameImage"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the images of the receiver.
         pub async fn images(
             &mut self,
@@ -2730,6 +2760,14 @@ pub mod relay_server {
         async fn fetch_image(
             &self,
             request: tonic::Request<super::RelayFetchImage>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayFetchedImage>,
+            tonic::Status,
+        >;
+        /// Gives an image of the receiver another name. Since 0.1.2.
+        async fn name_image(
+            &self,
+            request: tonic::Request<super::RelayNameImage>,
         ) -> std::result::Result<
             tonic::Response<super::RelayFetchedImage>,
             tonic::Status,
@@ -3791,6 +3829,49 @@ pub mod relay_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.Relay/NameImage" => {
+                    #[allow(non_camel_case_types)]
+                    struct NameImageSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayNameImage>
+                    for NameImageSvc<T> {
+                        type Response = super::RelayFetchedImage;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayNameImage>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::name_image(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NameImageSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/jaco.v1.Relay/Images" => {
                     #[allow(non_camel_case_types)]
                     struct ImagesSvc<T: Relay>(pub Arc<T>);
@@ -3944,6 +4025,50 @@ pub struct Snapshot {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// By replica.
+    #[prost(btree_map = "string, message", tag = "75")]
+    pub tasks: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        TaskRow,
+    >,
+    /// By deployment.
+    #[prost(btree_map = "string, message", tag = "76")]
+    pub inactive_services: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        InactiveServicesRow,
+    >,
+    /// The raft index at which each replica with anonymous volumes was told to stop.
+    #[prost(btree_map = "string, uint64", tag = "77")]
+    pub volumes_left_at: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+/// The definition of a one-off task.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TaskRow {
+    /// Its only service, and the networks of that service.
+    #[prost(message, optional, tag = "1")]
+    pub content: ::core::option::Option<Content>,
+    #[prost(bool, tag = "2")]
+    pub is_attached: bool,
+    #[prost(bool, tag = "3")]
+    pub is_manual_run: bool,
+    #[prost(bool, tag = "4")]
+    pub is_sole_writer: bool,
+}
+/// The services of the last applied manifest whose profiles were not active.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InactiveServicesRow {
+    #[prost(string, repeated, tag = "1")]
+    pub services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// An `ApplyRequest`.
+    #[prost(message, optional, tag = "2")]
+    pub manifest: ::core::option::Option<SealedValue>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub contents: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    #[prost(string, repeated, tag = "4")]
+    pub images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The listeners that a node cannot open.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4644,7 +4769,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 60"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 60"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -4727,6 +4852,10 @@ pub mod log_entry {
         AdoptVolumes(super::AdoptVolumes),
         #[prost(message, tag = "51")]
         ForgetVolume(super::ForgetVolume),
+        #[prost(message, tag = "52")]
+        CreateTask(super::CreateTask),
+        #[prost(message, tag = "53")]
+        StopTask(super::StopTask),
         #[prost(message, tag = "60")]
         Tick(super::Tick),
     }
@@ -4951,6 +5080,38 @@ pub struct ApplyWithVolumes {
     /// Digest of the facts about volumes on which the admission relied.
     #[prost(bytes = "vec", tag = "3")]
     pub basis: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "4")]
+    pub inactive: ::core::option::Option<InactiveServicesRow>,
+}
+/// Creates a one-off task.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CreateTask {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub task: ::core::option::Option<TaskRow>,
+    #[prost(uint64, tag = "3")]
+    pub node: u64,
+    #[prost(message, optional, tag = "4")]
+    pub document: ::core::option::Option<SealedValue>,
+    /// The replica whose container a sidecar joins.
+    #[prost(string, optional, tag = "5")]
+    pub main: ::core::option::Option<::prost::alloc::string::String>,
+    /// The volumes that the state lacks.
+    #[prost(message, repeated, tag = "6")]
+    pub volumes: ::prost::alloc::vec::Vec<VolumeRow>,
+    /// The facts for the audit log.
+    #[prost(btree_map = "string, string", tag = "7")]
+    pub facts: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+/// Stops and removes a one-off task.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StopTask {
+    #[prost(string, tag = "1")]
+    pub replica: ::prost::alloc::string::String,
 }
 /// Records what a node has found out about its volumes.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5236,7 +5397,7 @@ pub struct RecordAudit {
 /// The outcome of applying an entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogOutcome {
-    #[prost(oneof = "log_outcome::Outcome", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "log_outcome::Outcome", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub outcome: ::core::option::Option<log_outcome::Outcome>,
 }
 /// Nested message and enum types in `LogOutcome`.
@@ -5267,6 +5428,13 @@ pub mod log_outcome {
         #[prost(uint64, tag = "1")]
         pub node: u64,
     }
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct TaskCreated {
+        #[prost(string, tag = "1")]
+        pub replica: ::prost::alloc::string::String,
+        #[prost(uint64, tag = "2")]
+        pub node: u64,
+    }
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
     pub struct KeyReserved {
         #[prost(uint32, tag = "1")]
@@ -5289,6 +5457,8 @@ pub mod log_outcome {
         Admitted(Admitted),
         #[prost(message, tag = "7")]
         KeyReserved(KeyReserved),
+        #[prost(message, tag = "8")]
+        TaskCreated(TaskCreated),
     }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]

@@ -55,6 +55,8 @@ pub(crate) fn permit_command(
         Command::RevokeToken(revoke) => token::permit_ending(state, who, &revoke.identity),
         // An apply passes the gate when its storage is chosen, with what the nodes have reported.
         Command::ApplyDeployment(_) | Command::ApplyWithVolumes(_) => Ok(()),
+        // A task passes the gate when its service is chosen, which need not be in a revision.
+        Command::CreateTask(_) | Command::StopTask(_) => Ok(()),
         Command::InitCluster(_)
         | Command::UpdateNode(_)
         | Command::IssueJoinToken(_)
@@ -86,7 +88,7 @@ pub(crate) fn permit_command(
 }
 
 /// Reviews a stored revision, by default the active one. The state machine refuses a revision that does not exist.
-fn review_stored(
+pub(in crate::admission) fn review_stored(
     state: &State,
     who: &Principal,
     keyring: &Keyring,

@@ -3,6 +3,7 @@
 //! A caller that may apply manifests may also send the images that they name. One that is limited to some deployments sends
 //! only images that belong to them by their names, so that it replaces no image of the others.
 
+pub(super) mod builds;
 pub(super) mod registries;
 pub(super) mod tags;
 

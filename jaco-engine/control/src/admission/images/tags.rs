@@ -2,15 +2,17 @@
 //!
 //! In: a manifest, the one in force, and what the registries say about the tags. Out: references with a digest, such as
 //! `app:1@sha256:9f86…`, in the containers. People still see `app:1`. A service that would only get a digest keeps its
-//! containers: they are replaced when the tag has moved.
+//! containers: they are replaced when the tag has moved. An image that only the nodes have has no digest, and gets a second tag
+//! instead, such as `app:1.jaco-9f86d081884c`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::{
     manifest::Diagnostic,
-    model::{ContainerSpec, ManifestDocument, MountSource, NodeId, PullPolicy},
+    model::{ContainerSpec, ManifestDocument, MountSource, NodeId, PullPolicy, Replica},
 };
 
+use super::builds::{NodeBuild, has_content_tag, unpin};
 use crate::{
     admission::{Admitted, apply::seal_containers},
     seal::Keyring,
@@ -24,6 +26,15 @@ pub(crate) struct TaggedImage {
     pub(crate) name: String,
     /// Platform on which it must run; absent means that of the node.
     pub(crate) platform: Option<String>,
+    /// True if no registry may be asked.
+    pub(crate) is_local: bool,
+}
+
+impl TaggedImage {
+    fn new(name: &str, spec: &ContainerSpec) -> Self {
+        let is_local = spec.pull_policy == PullPolicy::Never;
+        Self { name: name.to_owned(), platform: spec.platform.clone(), is_local }
+    }
 }
 
 /// How the services in force refer to the image of a tag.
@@ -33,6 +44,8 @@ pub(crate) struct TagUse {
     pub(crate) digests: BTreeSet<String>,
     /// True if one has only the tag.
     pub(crate) without_digest: bool,
+    /// True if one has the second tag of a build of the nodes.
+    pub(crate) has_pinned_build: bool,
 }
 
 /// The build that a tag stands for.
@@ -40,6 +53,8 @@ pub(crate) struct TagUse {
 pub(crate) enum TagMeaning {
     /// That of the nodes. No registry is known for it, so it has no digest that all engines understand.
     OnNodes,
+    /// A build of the nodes that can be pinned.
+    Build(NodeBuild),
     /// That of the registry.
     InRegistry {
         /// Its digest, `sha256:…`.
@@ -66,15 +81,16 @@ fn image_names(spec: &ContainerSpec) -> impl Iterator<Item = &str> {
     std::iter::once(spec.image.as_str()).chain(mounted)
 }
 
-/// Returns the images of a container whose tags have to be looked up once. With another pull policy than the default, the
-/// nodes follow the tag themselves, or must not ask a registry.
+/// Returns the images of a container whose tags have to be looked up once. With a policy that pulls again, the nodes
+/// follow the tag themselves.
 fn tags_of(spec: &ContainerSpec) -> Vec<TaggedImage> {
-    if spec.pull_policy != PullPolicy::Missing {
-        return Vec::new();
-    }
-    let names = image_names(spec).filter(|name| !name.contains('@'));
-    let image = |name: &str| TaggedImage { name: name.to_owned(), platform: spec.platform.clone() };
-    names.map(image).collect()
+    let can_move = |name: &&str| match spec.pull_policy {
+        PullPolicy::Missing => true,
+        PullPolicy::Never => !has_content_tag(name),
+        PullPolicy::Always | PullPolicy::Refresh(_) => false,
+    };
+    let names = image_names(spec).filter(|name| unpin(name) == *name).filter(can_move);
+    names.map(|name| TaggedImage::new(name, spec)).collect()
 }
 
 /// Returns the references of containers that are in force.
@@ -82,8 +98,7 @@ fn references<'a>(specs: impl IntoIterator<Item = &'a ContainerSpec>) -> Referen
     let mut references = References::new();
     for spec in specs {
         for reference in image_names(spec) {
-            let name = reference.split('@').next().unwrap_or(reference).to_owned();
-            let image = TaggedImage { name, platform: spec.platform.clone() };
+            let image = TaggedImage::new(unpin(reference), spec);
             references.entry(image).or_default().insert(reference.to_owned());
         }
     }
@@ -96,9 +111,9 @@ fn all_references(in_force: Option<&ManifestDocument>) -> References {
     references(services.map(|(_, spec)| spec))
 }
 
-/// Returns the reference with a digest that a tag has.
+/// Returns the pinned reference that a tag has.
 fn pinned<'a>(references: &'a References, image: &TaggedImage) -> Option<&'a String> {
-    references.get(image)?.iter().find(|reference| reference.contains('@'))
+    references.get(image)?.iter().find(|reference| **reference != image.name)
 }
 
 /// Replaces the tags of a container by other references.
@@ -136,10 +151,19 @@ impl Admitted {
             let tag_use = TagUse {
                 digests: digests.map(str::to_owned).collect(),
                 without_digest: references.contains(&image.name),
+                has_pinned_build: references
+                    .iter()
+                    .any(|own| *own != image.name && !own.contains('@')),
             };
             (image, tag_use)
         });
         with_use.collect()
+    }
+
+    /// Returns whether a container needs an image.
+    pub(crate) fn uses_image(&self, reference: &str) -> bool {
+        let mut specs = self.document.services.values();
+        specs.any(|(_, spec)| image_names(spec).any(|name| name == reference))
     }
 
     /// Gives the containers the builds that their tags stand for. If that is unknown, the digest in force stays.
@@ -155,10 +179,10 @@ impl Admitted {
             let before = in_force.and_then(|document| document.services.get(name));
             let own = references(before.map(|(_, spec)| spec));
             let replicas = state.replicas_of_service(&self.document.deployment, name);
-            let nodes: BTreeSet<NodeId> = replicas.map(|replica| replica.node).collect();
+            let replicas: Vec<&Replica> = replicas.map(|replica| &**replica).collect();
             let moved = tags_of(spec).into_iter().filter(|image| {
                 let Some(now) = tags.get(image) else { return false };
-                own.get(image).into_iter().flatten().any(|old| has_moved(old, now, &nodes))
+                own.get(image).into_iter().flatten().any(|old| has_moved(old, now, &replicas))
             });
             let moved: BTreeSet<String> = moved.map(|image| image.name).collect();
             let unchanged = with_references(spec, |image| {
@@ -172,7 +196,15 @@ impl Admitted {
             }
             *spec = with_references(spec, |image| match tags.get(image) {
                 Some(TagMeaning::InRegistry { digest, .. }) => format!("{}@{digest}", image.name),
-                Some(TagMeaning::OnNodes) => image.name.clone(),
+                // An image that JACO has not received gets no second tag before its first one moves.
+                Some(TagMeaning::Build(build))
+                    if build.is_sent
+                        || moved.contains(&image.name)
+                        || pinned(&known, image).is_some() =>
+                {
+                    build.reference.clone()
+                }
+                Some(TagMeaning::OnNodes | TagMeaning::Build(_)) => image.name.clone(),
                 // Another service may have an older digest, which the compose file names.
                 Some(TagMeaning::Unknown(_)) | None => pinned(&own, image)
                     .or_else(|| pinned(&known, image))
@@ -204,11 +236,16 @@ impl Admitted {
     }
 }
 
-/// Returns true if a tag stands for another build than the reference in force, with which replicas run on these nodes.
-fn has_moved(before: &str, now: &TagMeaning, nodes: &BTreeSet<NodeId>) -> bool {
+/// Returns true if a tag stands for another build than the reference in force, which these replicas have.
+fn has_moved(before: &str, now: &TagMeaning, replicas: &[&Replica]) -> bool {
     match (before.split_once('@'), now) {
+        (_, TagMeaning::Build(build)) if unpin(before) != before => before != build.reference,
+        (_, TagMeaning::Build(build)) => replicas.iter().any(|replica| build.is_new_to(replica)),
+        (None, TagMeaning::InRegistry { .. }) if unpin(before) != before => true,
         (Some((_, before)), TagMeaning::InRegistry { digest, .. }) => before != digest,
-        (None, TagMeaning::InRegistry { outdated, .. }) => !outdated.is_disjoint(nodes),
+        (None, TagMeaning::InRegistry { outdated, .. }) => {
+            replicas.iter().any(|replica| outdated.contains(&replica.node))
+        }
         // A client has sent another image with this name.
         (Some(_), TagMeaning::OnNodes) => true,
         (None, TagMeaning::OnNodes) | (_, TagMeaning::Unknown(_)) => false,
@@ -268,7 +305,7 @@ mod tests {
         /// Applies services while the tag has this meaning.
         fn apply(&mut self, services: &str, meaning: TagMeaning) -> Applied {
             let (mut admitted, in_force) = (self.admit(services), self.in_force());
-            let image = TaggedImage { name: TAG.to_owned(), platform: None };
+            let image = TaggedImage { name: TAG.to_owned(), platform: None, is_local: false };
             let tags = TagMeanings::from([(image, meaning)]);
             admitted.pin_images(self.world.state(), &self.keyring, in_force.as_ref(), &tags);
             let mut differences = Vec::new();
@@ -363,8 +400,8 @@ mod tests {
                         c: {image: 'c:1@sha256:00'}, d: {image: 'd:1', pull_policy: daily}, \
                         e: {image: 'e', volumes: [{type: image, source: 'docs:1', target: /docs}]}";
         let tags = shop.admit(services).tagged_images(None);
-        let names: Vec<&str> = tags.keys().map(|image| image.name.as_str()).collect();
-        assert_eq!(names, ["docs:1", "e"]);
+        let names: Vec<_> = tags.keys().map(|image| (image.name.as_str(), image.is_local)).collect();
+        assert_eq!(names, [("b:1", true), ("docs:1", false), ("e", false)]);
 
         // Another user makes it another container, which gets the digest.
         for (user, meaning, with_digest) in
@@ -375,7 +412,7 @@ mod tests {
             let tags = shop.admit(&web).tagged_images(shop.in_force().as_ref());
             let digest = with_digest.then(|| "sha256:01".to_owned());
             let digests = digest.into_iter().collect();
-            let expected = TagUse { digests, without_digest: !with_digest };
+            let expected = TagUse { digests, without_digest: !with_digest, ..TagUse::default() };
             assert_eq!(tags.into_values().collect::<Vec<_>>(), [expected]);
         }
     }

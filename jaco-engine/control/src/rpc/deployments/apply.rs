@@ -12,7 +12,9 @@ use jaco_api::{
 
 use super::{host_paths, jobs, revision};
 use crate::{
-    admission::{self, Admitted, RequestedManifest, StorageFacts, VolumeQuery},
+    admission::{
+        self, Admitted, RequestedManifest, StorageFacts, TagMeaning, TagMeanings, VolumeQuery,
+    },
     command::STORAGE_CHANGED,
     rpc::{Api, Membership, files::contents, images, volumes::inventories},
     state::State,
@@ -79,7 +81,7 @@ async fn try_apply(
     if !message.dry_run {
         allowed.check(&admitted.warnings)?;
     }
-    let state = pin_images(api, membership, who, &mut admitted).boxed().await;
+    let (state, tags) = pin_images(api, membership, who, &mut admitted).boxed().await;
     let paths = admitted.host_paths();
     if !paths.is_empty() {
         let found = host_paths::ask_nodes(api, membership, &paths).await;
@@ -100,8 +102,18 @@ async fn try_apply(
         tracing::debug!(%error, "cannot tell what the new manifest changes");
     }
     let services = admitted.document.services.values();
-    let needed = services.flat_map(|(schedule, _)| schedule.contents()).collect();
+    let needed = services.flat_map(|(schedule, _)| schedule.contents());
+    admitted.inactive = requested.seal_inactive(&membership.keyring, &facts, message);
+    let inactive = admitted.inactive.iter().flat_map(|inactive| &inactive.contents);
+    let needed = needed.chain(inactive.copied()).collect();
     contents::require(api, membership, needed).await?;
+    for meaning in tags.values() {
+        if let TagMeaning::Build(build) = meaning
+            && admitted.uses_image(&build.reference)
+        {
+            images::pin_build(api, &state, build).await?;
+        }
+    }
     let deployment = admitted.document.deployment.clone();
     let outcome = membership.submit(who, &message.request_id, admitted.into_command()).await?;
     (answer.revision, answer.changed) = revision(&outcome)?;
@@ -115,7 +127,7 @@ async fn try_apply(
 }
 
 /// Asks the nodes for their volumes, and lists the sent directories, if the manifest needs that.
-async fn collect_facts(
+pub(in crate::rpc) async fn collect_facts(
     api: &Api,
     membership: &Membership,
     who: &Principal,
@@ -146,13 +158,13 @@ async fn collect_facts(
 }
 
 /// Resolves the image tags of a manifest to digests and pins them. Returns the state against which
-/// they were compared.
+/// they were compared, and their meanings.
 async fn pin_images(
     api: &Api,
     membership: &Membership,
     who: &Principal,
     admitted: &mut Admitted,
-) -> Arc<State> {
+) -> (Arc<State>, TagMeanings) {
     let (deployment, keyring) = (admitted.document.deployment.clone(), &membership.keyring);
     // An old document that cannot be read must not prevent a new one.
     let in_force = |state: &State| {
@@ -162,13 +174,13 @@ async fn pin_images(
     let state = membership.state.newest();
     let tagged = admitted.tagged_images(in_force(&state).as_ref());
     if tagged.is_empty() {
-        return state;
+        return (state, TagMeanings::new());
     }
     let tags = images::resolve_tags(api, membership, who, tagged).await;
     // The registries may have taken seconds to answer. Another apply may have put newer digests in force meanwhile.
     let state = membership.state.newest();
     admitted.pin_images(&state, keyring, in_force(&state).as_ref(), &tags);
-    state
+    (state, tags)
 }
 
 /// Shows the changes that an apply would make.

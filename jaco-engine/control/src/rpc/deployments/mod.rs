@@ -248,6 +248,7 @@ fn unexpected(outcome: &Outcome) -> ApiError {
         Outcome::Deleted { .. } => "deleted",
         Outcome::Admitted { .. } => "admitted",
         Outcome::KeyReserved { .. } => "key reserved",
+        Outcome::TaskCreated { .. } => "task created",
         Outcome::Rejected(error) => return error.clone(),
     };
     ApiError::new(

@@ -101,6 +101,18 @@ pub trait Containers: Send + Sync {
         command: ExecCommand,
         input: BoxStream<'static, CommandInput>,
     ) -> Result<RunningCommand, ApiError>;
+    /// Waits until the container of an attached task starts, and returns its main process. Dropping the output stops it.
+    ///
+    /// # Errors
+    /// `exec_failed`, or the engine's error.
+    async fn attach(
+        &self,
+        task: &ReplicaId,
+        input: BoxStream<'static, CommandInput>,
+    ) -> Result<RunningCommand, ApiError> {
+        drop(input);
+        Err(ApiError::new(ErrorCode::EngineError, format!("this node cannot attach to {task}")))
+    }
     /// Describes the file or directory at a path.
     ///
     /// # Errors

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{AuditKind, Identity, NodeName, Principal},
+    model::{AuditKind, Identity, NodeName, Principal, ReplicaId},
     pb::{self, relay_client::RelayClient},
 };
 use tonic::transport::Channel;
@@ -13,7 +13,7 @@ use super::target::{ReplicaContainer, ReplicaSelector};
 use crate::{
     admission,
     command::{Command, RecordAudit},
-    rpc::{Api, Membership, relay},
+    rpc::{Api, Membership, relay, tasks::attach::find_task},
 };
 
 /// A container and the node that runs it.
@@ -56,6 +56,21 @@ impl AuthorizedExec {
         let (membership, state) = api.state()?;
         let candidates = selector.find(&state, membership.id)?;
         Ok(Self { membership, who, candidates })
+    }
+
+    /// Checks the permission of the operator, then finds a task, which need not have a container yet.
+    pub(super) async fn admit_task(
+        api: &Api,
+        who: Principal,
+        id: &ReplicaId,
+    ) -> Result<Self, ApiError> {
+        admission::permit_change(&who, &id.deployment)?;
+        let membership = api.membership()?;
+        let task = ReplicaContainer {
+            replica: find_task(&membership, id).await?,
+            container: String::new(),
+        };
+        Ok(Self { membership, who, candidates: vec![task] })
     }
 
     /// Returns the containers in turn.

@@ -24,7 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 pub(super) use self::{
     copy::{Piece, archive, pieces},
     forward::{connect, forward, port},
-    run::{inputs, run},
+    run::{announce, facts, inputs, run, send_exit_code, send_output},
 };
 use self::{
     location::{AuthorizedExec, Location, RemoteNode},
@@ -33,6 +33,7 @@ use self::{
 use super::{
     Api,
     relay::{MessageSender, pass_back, pass_on, relayed},
+    tasks::attach::attach,
     transport::{gate::caller, stream::Answers},
 };
 
@@ -59,20 +60,33 @@ impl exec_server::Exec for ExecService {
             return Err(no_start().into());
         };
         let selector = ReplicaSelector::parse(start.target)?;
-        let command = start.command.unwrap_or_default();
-        let command = ExecCommand::try_from(command).map_err(ApiError::from)?;
-        let call = AuthorizedExec::admit(&self.0, who, &selector)?;
-        let target = call.best(&self.0)?;
-        call.note(&self.0, &target, run::facts(&command)).await?;
+        let (target, command) = match (start.command, &selector) {
+            (None, ReplicaSelector::Replica(task)) => {
+                (AuthorizedExec::admit_task(&self.0, who, task).await?.best(&self.0)?, None)
+            }
+            (command, _) => {
+                let command =
+                    ExecCommand::try_from(command.unwrap_or_default()).map_err(ApiError::from)?;
+                let call = AuthorizedExec::admit(&self.0, who, &selector)?;
+                let target = call.best(&self.0)?;
+                call.note(&self.0, &target, facts(&command)).await?;
+                (target, Some(command))
+            }
+        };
         match target.location {
             Location::Here => {
                 let inputs = self::inputs(inputs.map(|input| input.ok()).boxed());
                 let found = &target.found;
-                run(&self.0, &found.replica.id, &found.container, command, inputs).await
+                match command {
+                    Some(command) => {
+                        run(&self.0, &found.replica.id, &found.container, command, inputs).await
+                    }
+                    None => Ok(attach(&self.0, found.replica.id.clone(), inputs).await?),
+                }
             }
             Location::There(remote) => {
                 let RemoteNode { mut client, header } = *remote;
-                let start = pb::RelayRunStart { header, command: Some(command.into()) };
+                let start = pb::RelayRunStart { header, command: command.map(Into::into) };
                 let message = pb::relay_run::Message::Start(start);
                 let (upstream, messages) =
                     MessageSender::begin(pb::RelayRun { message: Some(message) });

@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, stream::BoxStream};
 use jaco_api::{
+    error::ApiError,
     model::{ExecCommand, ReplicaId},
     pb::{self, exec_input, exec_output},
 };
 use tonic::{Response, Status};
 
-use super::super::{Api, CommandInput, CommandOutput};
-use crate::rpc::transport::stream::{Answers, Gone, answers};
+use super::super::{Api, CommandInput, CommandOutput, RunningCommand};
+use crate::rpc::transport::stream::{Answers, Gone, StreamClient, answers};
 
 /// Maximum number of characters of a program's name in the audit log.
 const MAX_PROGRAM_CHARS: usize = 64;
 
 /// Returns the facts about a command for the audit log: the program and its number of arguments.
-pub(super) fn facts(command: &ExecCommand) -> [(&'static str, String); 4] {
+pub(in crate::rpc) fn facts(command: &ExecCommand) -> [(&'static str, String); 4] {
     let program = command.command.first().map(String::as_str).unwrap_or_default();
     // A command line in a single word may contain secrets: only its first part is the name.
     let program = program.split_whitespace().next().unwrap_or_default();
@@ -59,39 +60,57 @@ pub(in super::super) async fn run(
     inputs: BoxStream<'static, CommandInput>,
 ) -> Result<Response<Answers<pb::ExecOutput>>, Status> {
     let running = api.containers.run(container, command, inputs).await?;
-    // This task does not end with the listener: it must send the hangup when the answers are
-    // dropped.
-    api.streams.spawn(running.work);
-    let mut output = running.output;
-    let place = pb::ReplicaPlace { replica: replica.to_string(), node: api.node.to_string() };
-    Ok(answers(api, |reader| {
+    let (own, replica) = (Arc::clone(api), replica.clone());
+    Ok(answers(api, |client| {
         Box::pin(async move {
-            let started = exec_output::Output::Started(place);
-            reader.send(pb::ExecOutput { output: Some(started) }).await?;
-            loop {
-                tokio::select! {
-                    next = output.recv() => match next {
-                        Some(Ok(output)) => reader.send(message(output)).await?,
-                        Some(Err(error)) => {
-                            reader.fail(error).await;
-                            return Ok(());
-                        }
-                        None => return Ok(()),
-                    },
-                    () = reader.gone() => return Err(Gone),
-                }
+            match send_output(&own, &replica, running, &client).await? {
+                Ok(code) => send_exit_code(code, &client).await?,
+                Err(error) => client.fail(error).await,
             }
+            Ok(())
         })
     }))
 }
 
-fn message(output: CommandOutput) -> pb::ExecOutput {
-    let output = match output {
-        CommandOutput::Stdout(bytes) => exec_output::Output::Stdout(bytes),
-        CommandOutput::Stderr(bytes) => exec_output::Output::Stderr(bytes),
-        CommandOutput::Exited(code) => {
-            exec_output::Output::ExitCode(i32::try_from(code).unwrap_or(i32::MAX))
-        }
-    };
-    pb::ExecOutput { output: Some(output) }
+/// Tells the client where its process has started.
+pub(in crate::rpc) async fn announce(
+    api: &Api,
+    replica: &ReplicaId,
+    client: &StreamClient<pb::ExecOutput>,
+) -> Result<(), Gone> {
+    let place = pb::ReplicaPlace { replica: replica.to_string(), node: api.node.to_string() };
+    client.send(pb::ExecOutput { output: Some(exec_output::Output::Started(place)) }).await
+}
+
+/// Sends the output of a process to its client. Returns the exit code, or the reason why there is none.
+pub(in crate::rpc) async fn send_output(
+    api: &Api,
+    replica: &ReplicaId,
+    RunningCommand { mut output, work }: RunningCommand,
+    client: &StreamClient<pb::ExecOutput>,
+) -> Result<Result<i64, ApiError>, Gone> {
+    // This task does not end with the listener: it must end the process when the output is dropped.
+    api.streams.spawn(work);
+    announce(api, replica, client).await?;
+    loop {
+        let next = tokio::select! {
+            next = output.recv() => next.ok_or(Gone)?,
+            () = client.gone() => return Err(Gone),
+        };
+        let output = match next {
+            Ok(CommandOutput::Stdout(bytes)) => exec_output::Output::Stdout(bytes),
+            Ok(CommandOutput::Stderr(bytes)) => exec_output::Output::Stderr(bytes),
+            Ok(CommandOutput::Exited(code)) => return Ok(Ok(code)),
+            Err(error) => return Ok(Err(error)),
+        };
+        client.send(pb::ExecOutput { output: Some(output) }).await?;
+    }
+}
+
+pub(in crate::rpc) async fn send_exit_code(
+    code: i64,
+    client: &StreamClient<pb::ExecOutput>,
+) -> Result<(), Gone> {
+    let code = exec_output::Output::ExitCode(i32::try_from(code).unwrap_or(i32::MAX));
+    client.send(pb::ExecOutput { output: Some(code) }).await
 }

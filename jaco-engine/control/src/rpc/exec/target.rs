@@ -115,6 +115,10 @@ fn not_running(replica: &Replica) -> ApiError {
     let error = ApiError::new(
         ErrorCode::ReplicaNotRunning,
         format!("replica {id} is {} and has no running container", seen.state),
+    )
+    .with(
+        "hint",
+        format!("`jaco run {}/{} -- COMMAND` starts a new container", id.deployment, id.service),
     );
     match &seen.reason {
         Some(reason) => error.with("reason", reason),

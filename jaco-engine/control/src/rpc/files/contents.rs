@@ -68,8 +68,7 @@ impl contents_server::Contents for ContentService {
 /// enough, because viewers see digests, and a small file's digest can be guessed.
 pub(in crate::rpc) fn list_known(api: &Api, state: &State, who: &Principal) -> BTreeSet<Digest> {
     let own = state.deployments().filter(|d| covers(&who.deployments, d.name.as_str()));
-    let services = own.flat_map(|d| state.revisions(&d.name)).flat_map(|r| r.services.values());
-    let mut known: BTreeSet<_> = services.flat_map(|planned| planned.schedule.contents()).collect();
+    let mut known: BTreeSet<_> = own.flat_map(|d| state.contents_of(&d.name)).collect();
     known.extend(api.contents().iter().flat_map(|store| store.list_sent_by(&who.identity)));
     known
 }

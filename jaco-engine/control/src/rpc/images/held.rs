@@ -7,12 +7,15 @@ use std::collections::BTreeSet;
 
 use jaco_api::model::{Digest, NodeId, Timestamp};
 
-use crate::admission::{TagMeaning, TagUse};
+use crate::admission::{NodeBuild, TagMeaning, TagUse};
 
 /// The image that a node has under a tag.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct HeldImage {
     pub(super) node: NodeId,
+    /// Its id in the engine of that node.
+    pub(super) id: String,
+    pub(super) platform: String,
     /// Time of its build.
     pub(super) created: Option<Timestamp>,
     /// Digests of its uncompressed layers. Unlike the others, they are the same on every node.
@@ -42,6 +45,24 @@ impl HeldImage {
 fn newest(held: &[HeldImage]) -> impl Iterator<Item = &HeldImage> {
     let created = held.iter().map(|image| image.created).max().flatten();
     held.iter().filter(move |image| image.created == created)
+}
+
+/// Describes the build that counts for a tag.
+pub(super) fn describe_build(name: &str, held: &[HeldImage]) -> Option<NodeBuild> {
+    let image = newest(held).max_by_key(|image| (image.sent, &image.layers))?;
+    // The builds for several platforms differ, and only their common tag leads each node to its own.
+    if held.iter().any(|other| other.platform != image.platform) {
+        return None;
+    }
+    let created = image.created.unwrap_or_default().0.to_be_bytes();
+    let identity: Vec<u8> = image.layers.iter().flat_map(|layer| layer.0).chain(created).collect();
+    let same = held.iter().filter(|other| image.is_same_build(other));
+    Some(NodeBuild {
+        reference: NodeBuild::name(name, &Digest::of(&identity))?,
+        created: image.created,
+        is_sent: image.sent,
+        holders: same.map(|other| (other.node, other.id.clone())).collect(),
+    })
 }
 
 /// Decides if a client has sent the image that counts. `None` if not: then its registry has to be asked.
@@ -170,7 +191,7 @@ mod tests {
         let sent = [HeldImage { sent: true, ..image.clone() }];
         for (digest, expected) in [(Some(OLD), Some(OLD)), (Some(NEW), None), (None, None)] {
             let digests = digest.into_iter().map(str::to_owned).collect();
-            let tag_use = TagUse { digests, without_digest: false };
+            let tag_use = TagUse { digests, ..TagUse::default() };
             let found = match interpret_sent(&sent, &tag_use).unwrap() {
                 TagMeaning::InRegistry { digest, .. } => Some(digest),
                 _ => None,
@@ -190,7 +211,7 @@ mod tests {
             (None, false, NEW, false),
         ] {
             let digests = digest.into_iter().map(str::to_owned).collect();
-            let tag_use = TagUse { digests, without_digest };
+            let tag_use = TagUse { digests, without_digest, ..TagUse::default() };
             let held = [held(1, "a", &[on_node])];
             assert_eq!(is_in_force(&held, &tag_use, OLD), expected, "{tag_use:?}, {on_node}");
             assert!(!is_hidden(&held, &tag_use));

@@ -12,6 +12,7 @@ use tonic::transport::Channel;
 
 use super::{ImagePieces, IncomingImage, MAX_MESSAGE_BYTES, pieces, received_files};
 use crate::{
+    admission::NodeBuild,
     contents::holders,
     retry::Backoff,
     rpc::{
@@ -278,6 +279,27 @@ async fn offer(
             tracing::warn!(node = %node.name, image = name, %error, "cannot give an image to a node");
         })
         .is_ok()
+}
+
+/// Gives a build its second name on the nodes that have it. Other nodes fetch it by that name.
+///
+/// # Errors
+/// The error of a node, if none has succeeded.
+pub(crate) async fn pin_build(api: &Api, state: &State, build: &NodeBuild) -> Result<(), ApiError> {
+    let holders = build.holders.iter().filter_map(|(node, id)| Some((state.node(*node)?, id)));
+    let requests: Vec<_> = holders
+        .map(|(node, id)| {
+            let request = pb::RelayNameImage { id: id.clone(), name: build.reference.clone() };
+            with_time_limit(LIST_TIMEOUT, node, async move {
+                if node.name == api.node {
+                    return super::add_name(api, request).await;
+                }
+                let response = client(api, node)?.name_image(request).await;
+                response.map(drop).map_err(|status| relayed(&node.name, status))
+            })
+        })
+        .collect();
+    join_all(requests).await.into_iter().reduce(Result::or).unwrap_or(Ok(()))
 }
 
 /// Returns the images of each node, and the nodes that did not answer.

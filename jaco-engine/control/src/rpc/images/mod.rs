@@ -37,6 +37,7 @@ use crate::{
     admission::{self, VisibleDeployments},
     command::{Command, RecordAudit},
 };
+pub(crate) use members::pin_build;
 
 /// Maximum size of a message. That with the configuration of an image is the largest.
 pub(super) const MAX_MESSAGE_BYTES: usize = 16 << 20;
@@ -228,6 +229,15 @@ pub(super) async fn send(
             Ok(())
         })
     }))
+}
+
+/// Gives an image of this node another name.
+pub(super) async fn add_name(api: &Api, request: pb::RelayNameImage) -> Result<(), ApiError> {
+    let pb::RelayNameImage { id, name } = request;
+    let transfer = uuid::Uuid::new_v4().to_string();
+    let image = IncomingImage { name, id, origin: ImageOrigin::Cluster, transfer };
+    let nothing = futures::stream::iter([Ok(Piece::End(pb::ImageEnd::default()))]);
+    api.images()?.load(&image, nothing.boxed()).await
 }
 
 /// Fetches an image that another member offers.

@@ -48,6 +48,7 @@ pub(crate) async fn resolve_tags(
     let nodes: Vec<Arc<Node>> = state.nodes().cloned().collect();
     let shows_logins = permit_unlimited(who).is_ok();
     let registries = Registries { own, shows_logins, began: Instant::now() };
+    let pins = state.supports(Feature::PinnedBuilds);
     let meanings = images.iter().map(|(image, tag_use)| {
         let (nodes, registries) = (nodes.clone(), &registries);
         async move {
@@ -55,10 +56,22 @@ pub(crate) async fn resolve_tags(
             let ImageSearch { found, silent } = ask(api, nodes, &image.name, platform).await;
             let held: Vec<HeldImage> =
                 found.into_iter().map(|found| held_image(&image.name, found)).collect();
-            if !silent.is_empty() && held::is_hidden(&held, tag_use) {
+            // A registry must not replace a build of the nodes whose first tag is gone or out of reach.
+            let is_of_nodes = image.is_local || tag_use.has_pinned_build;
+            if (held.is_empty() && is_of_nodes)
+                || (!silent.is_empty() && held::is_hidden(&held, tag_use))
+            {
                 return TagMeaning::Unknown(None);
             }
-            registries.resolve(&image.name, &held, tag_use).await
+            let meaning = if image.is_local {
+                TagMeaning::OnNodes
+            } else {
+                registries.resolve(&image.name, &held, tag_use).await
+            };
+            let build = held::describe_build(&image.name, &held);
+            build
+                .filter(|_| pins && meaning == TagMeaning::OnNodes)
+                .map_or(meaning, TagMeaning::Build)
         }
     });
     let meanings = join_all(meanings).await;
@@ -71,7 +84,16 @@ fn held_image(name: &str, found: FoundImage) -> HeldImage {
     let own = image.digests.iter().filter(|other| RegistryPath::of_image(other) == repository);
     let digests = own.filter_map(|own| Some(own.split_once('@')?.1.to_owned())).collect();
     let (node, created, layers) = (node.id, image.created, image.layers);
-    HeldImage { node, created, layers, digests, in_registry, sent }
+    HeldImage {
+        node,
+        id: image.id,
+        platform: image.platform,
+        created,
+        layers,
+        digests,
+        in_registry,
+        sent,
+    }
 }
 
 /// The registries, as this node reaches them.

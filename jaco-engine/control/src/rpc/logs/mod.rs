@@ -219,7 +219,7 @@ impl LogSelector {
             ),
             Self::Service(deployment, Some(service))
                 if state.service(deployment, service).is_none()
-                    && state.replicas_of_service(deployment, service).next().is_none()
+                    && self.replicas(state).is_empty()
                     && self.former_replicas(state).next().is_none() =>
             {
                 missing(
@@ -237,18 +237,25 @@ impl LogSelector {
         let is_selected = move |replica: &&Replica| match self {
             Self::Replica(id) => replica.id == *id,
             Self::Service(_, service) => {
-                service.as_ref().is_none_or(|service| *service == replica.id.service)
+                service.as_ref().is_none_or(|service| replica.id.belongs_to(service))
             }
         };
         state.failed_replicas_of(deployment).map(|replica| &**replica).filter(is_selected)
     }
 
     fn replicas(&self, state: &State) -> Vec<Arc<Replica>> {
+        let has_log = |replica: &&Arc<Replica>| {
+            state.task(&replica.id).is_none_or(|task| task.is_manual_run || !task.is_attached)
+        };
         match self {
             Self::Replica(id) => state.replica(id).cloned().into_iter().collect(),
-            Self::Service(deployment, None) => state.replicas_of(deployment).cloned().collect(),
+            Self::Service(deployment, None) => {
+                state.replicas_of(deployment).filter(has_log).cloned().collect()
+            }
             Self::Service(deployment, Some(service)) => {
-                state.replicas_of_service(deployment, service).cloned().collect()
+                let tasks = state.tasks_of(deployment).filter(|(_, task)| task.service == *service);
+                let tasks = tasks.map(|(replica, _)| replica).filter(has_log);
+                state.replicas_of_service(deployment, service).chain(tasks).cloned().collect()
             }
         }
     }

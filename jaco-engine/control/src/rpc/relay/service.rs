@@ -26,6 +26,7 @@ use crate::{
         networks::diagnose,
         routes::serving,
         status::usage,
+        tasks::attach::attach,
         transport::stream::Answers,
         upgrades,
         volumes::inventories,
@@ -102,15 +103,19 @@ impl relay_server::Relay for RelayService {
         else {
             return Err(no_start().into());
         };
-        let command = start.command.unwrap_or_default();
-        let command = ExecCommand::try_from(command).map_err(ApiError::from)?;
-        let AdmittedContainer { replica, container } =
-            self.admit(&membership, "run", start.header).await?;
         let typed = messages.map(|message| match message.ok()?.message? {
             relay_run::Message::Input(input) => Some(input),
             relay_run::Message::Start(_) => None,
         });
-        run(&self.0, &replica, &container, command, inputs(typed.boxed())).await
+        let inputs = inputs(typed.boxed());
+        let Some(command) = start.command else {
+            let task = parse("replica", &start.header.unwrap_or_default().replica);
+            return Ok(attach(&self.0, task.map_err(ApiError::from)?, inputs).await?);
+        };
+        let command = ExecCommand::try_from(command).map_err(ApiError::from)?;
+        let AdmittedContainer { replica, container } =
+            self.admit(&membership, "run", start.header).await?;
+        run(&self.0, &replica, &container, command, inputs).await
     }
 
     async fn path(
@@ -322,6 +327,15 @@ impl relay_server::Relay for RelayService {
     ) -> Result<Response<pb::RelayFetchedImage>, Status> {
         let membership = self.member(&request)?;
         images::accept(&self.0, &membership, request.into_inner()).await?;
+        Ok(Response::new(pb::RelayFetchedImage {}))
+    }
+
+    async fn name_image(
+        &self,
+        request: Request<pb::RelayNameImage>,
+    ) -> Result<Response<pb::RelayFetchedImage>, Status> {
+        self.member(&request)?;
+        images::add_name(&self.0, request.into_inner()).await?;
         Ok(Response::new(pb::RelayFetchedImage {}))
     }
 

@@ -11,8 +11,8 @@ use jaco_api::pb::{
     files_server::FilesServer, images_server::ImagesServer, join_server::JoinServer,
     logs_server::LogsServer, networks_server::NetworksServer, nodes_server::NodesServer,
     registries_server::RegistriesServer, relay_server::RelayServer,
-    resources_server::ResourcesServer, routes_server::RoutesServer, token_server::TokenServer,
-    upgrades_server::UpgradesServer, watch_server::WatchServer,
+    resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
+    token_server::TokenServer, upgrades_server::UpgradesServer, watch_server::WatchServer,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
@@ -36,7 +36,7 @@ use crate::{
         images::{self, registries},
         logs, networks,
         nodes::{self, join},
-        relay, routes, status, upgrades, volumes,
+        relay, routes, status, tasks, upgrades, volumes,
     },
 };
 
@@ -81,6 +81,7 @@ impl Server {
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))
             .add_service(WatchServer::new(status::WatchService(Arc::clone(&api))))
             .add_service(LogsServer::new(logs::LogService(Arc::clone(&api), Arc::default())))
+            .add_service(TasksServer::new(tasks::TaskService(Arc::clone(&api))))
             .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
             .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))
             .add_service(CertsServer::new(certificates::CertService(Arc::clone(&api))))

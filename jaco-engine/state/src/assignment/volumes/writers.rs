@@ -34,7 +34,8 @@ pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replic
         .service_of(replica)
         .map(|service| written_exports(&service.schedule))
         .unwrap_or_default();
-    if own.is_empty() {
+    // Only a node can tell whether a failed writer is being restarted, so tasks do not wait for other nodes.
+    if own.is_empty() || state.task(&replica.id).is_some() {
         return Vec::new();
     }
     let writes = |other: &Replica| {
@@ -43,7 +44,8 @@ pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replic
         };
         let is_awaited = node.condition.holds_replicas()
             || (service.schedule.needs_fencing() && !node.gives_up_replicas());
-        is_awaited && !other.is_completed() && !written_exports(&service.schedule).is_disjoint(&own)
+        let has_ended = other.is_completed() || (other.tick.is_some() && other.has_ended());
+        is_awaited && !has_ended && !written_exports(&service.schedule).is_disjoint(&own)
     };
     let others = state.replicas().filter(|other| other.node != replica.node && writes(other));
     let predecessors = others.filter(|other| is_predecessor(state, other, replica));
@@ -87,6 +89,20 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
     if is_new && is_leaving(state, other) {
         return true;
     }
+    // A database that keeps crashing must not start while a task repairs its files, and vice versa.
+    match (state.task(&other.id), state.task(&replica.id)) {
+        (Some(task), None) | (None, Some(task)) => {
+            let held = task.planned.schedule.written_data();
+            let mounts_it = |r: &Replica| {
+                let written =
+                    state.service_of(r).map(|own| own.schedule.written_data()).unwrap_or_default();
+                held.iter().any(|data| written.contains(data) || state.mounts_volume(r, data))
+            };
+            return task.is_sole_writer && mounts_it(other) && mounts_it(replica);
+        }
+        (Some(_), Some(_)) => return false,
+        (None, None) => {}
+    }
     if state.is_current(other) && state.is_current(replica) {
         return false;
     }
@@ -115,9 +131,10 @@ fn is_leaving(state: &State, replica: &Replica) -> bool {
     let ReplicaId { deployment, service, .. } = &replica.id;
     // A removed service without data keeps serving until the rollout has ended.
     let has_data = || state.service_of(replica).is_none_or(|own| own.schedule.has_data());
-    replica.intent == Intent::Remove
-        || state.deployment(deployment).is_none_or(|d| d.phase != DeploymentPhase::Running)
-        || (state.service(deployment, service).is_none() && has_data())
+    let is_unwanted =
+        state.deployment(deployment).is_none_or(|d| d.phase != DeploymentPhase::Running)
+            || (state.service(deployment, service).is_none() && has_data());
+    replica.intent == Intent::Remove || (is_unwanted && state.task(&replica.id).is_none())
 }
 
 fn is_being_replaced(state: &State, replica: &Replica) -> bool {

@@ -174,7 +174,20 @@ fn commands() -> Vec<Command> {
             apply: stack.clone(),
             volumes: vec![record.clone()],
             basis: Digest::of(b"basis"),
+            inactive: Some(crate::testing::builders::inactive_services()),
         })),
+        Command::CreateTask(Box::new(crate::command::CreateTask {
+            deployment: deployment(),
+            task: crate::testing::builders::task(
+                stack.content(None).services.pop_first().unwrap().1,
+            ),
+            node: NodeId(3),
+            document: sealed(b"task"),
+            main: Some(name("shop.db.1")),
+            volumes: vec![record.clone()],
+            facts: [("program".to_owned(), "psql".to_owned())].into(),
+        })),
+        Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
             found: vec![record.clone()],
@@ -338,10 +351,12 @@ fn commands() -> Vec<Command> {
             Command::RecordVolumes(_) => 33,
             Command::AdoptVolumes(_) => 34,
             Command::ForgetVolume(_) => 35,
+            Command::CreateTask(_) => 36,
+            Command::StopTask(_) => 37,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 37, "one of each command");
+    assert_eq!(kinds.len(), 39, "one of each command");
     all
 }
 

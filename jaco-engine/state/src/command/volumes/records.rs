@@ -19,8 +19,8 @@ use super::data_loss;
 use crate::{
     command::{ApplyDeployment, Outcome, delete, placing, rejection::Rejection, volumes},
     state::{
-        State, Transaction, VolumeRecord, key_in_revision, list_claims, payload,
-        row::{Row, digest, required},
+        InactiveServices, State, Transaction, VolumeRecord, key_in_revision, list_claims, payload,
+        row::{Row, digest, optional, required},
     },
 };
 
@@ -36,6 +36,8 @@ pub struct ApplyWithVolumes {
     pub volumes: Vec<VolumeRecord>,
     /// Digest of the facts on which the choice of storage relied.
     pub basis: Digest,
+    /// The services of inactive profiles.
+    pub inactive: Option<InactiveServices>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -92,6 +94,7 @@ impl ApplyWithVolumes {
             tx.put_volume_record(record.clone());
         }
         let outcome = self.apply.apply(tx)?;
+        tx.put_inactive_services(&self.apply.deployment, self.inactive.clone());
         for record in &self.volumes {
             select(tx, record);
         }
@@ -320,6 +323,7 @@ impl Row for ApplyWithVolumes {
             apply: Some(self.apply.write()),
             volumes: write_rows(&self.volumes),
             basis: self.basis.0.to_vec(),
+            inactive: self.inactive.as_ref().map(Row::write),
         }
     }
     fn read(m: pb::ApplyWithVolumes) -> Result<Self, InvalidMessage> {
@@ -327,6 +331,7 @@ impl Row for ApplyWithVolumes {
             apply: ApplyDeployment::read(required("apply", m.apply)?)?,
             volumes: read_rows(m.volumes)?,
             basis: digest("basis", &m.basis)?,
+            inactive: optional(m.inactive)?,
         })
     }
 }

@@ -336,7 +336,9 @@ pub(super) fn remove_all<'a>(
     state: &State,
     replicas: impl Iterator<Item = &'a Replica>,
 ) -> Vec<Action> {
-    let replicas: Vec<_> = replicas.filter(|r| r.intent == Intent::Run).collect();
+    // Tasks do not depend on revisions, and have their own steps.
+    let replicas: Vec<_> =
+        replicas.filter(|r| r.intent == Intent::Run && state.task(&r.id).is_none()).collect();
     let ids: BTreeSet<&ReplicaId> = replicas.iter().map(|r| &r.id).collect();
     // Sidecars are removed together with their main replicas.
     let follows = |r: &Replica| state.main_replica_id(r).is_some_and(|main| ids.contains(main));

@@ -51,6 +51,7 @@ impl<'a> Steps<'_, 'a> {
             created += self.create_replacements(pass, replacements);
         }
         self.drop_replaced(current + created);
+        self.waiting |= service.has_old_clients;
         let comes = created > 0 || self.under_way() > 0 || service.wake_at.is_some();
         if !comes && !self.waiting {
             let given_up = self.give_up_forced();
@@ -163,6 +164,9 @@ impl<'a> Steps<'_, 'a> {
         let settled = self.counters.settled.min(self.desired);
         let enough = settled + serving >= self.desired;
         let mut spare = (settled + serving).saturating_sub(self.desired);
+        if service.has_old_clients {
+            spare = spare.min(serving.saturating_sub(1));
+        }
         let mut candidates = service.outgoing.clone();
         let replicas_on_node = |o: &OutgoingReplica<'_>| {
             service.present().filter(|r| r.node == o.replica.node).count()

@@ -18,5 +18,6 @@ mod sidecar_properties;
 mod sidecars;
 mod spreading;
 mod successors;
+mod tasks;
 mod volumes;
 mod watched;

@@ -295,3 +295,13 @@ fn a_node_at_its_limit_takes_only_small_deployments_and_replacements() {
     world.settle(&[]);
     assert!(spread(&world, &["a", "b"]).iter().all(|count| (30..=33).contains(count)));
 }
+
+#[test]
+fn a_service_says_that_its_host_was_removed() {
+    let (mut world, mut db) = (World::new(&["a", "b"]), service(1));
+    db.placement = Some(Placement::Hosts(vec![name("gone")]));
+    world.deploy("shop", &[("db", db, "db:1")]);
+    world.settle(&[]);
+    let unplaced = &world.state().deployment(&name("shop")).unwrap().unplaced;
+    assert!(unplaced.values().any(|why| why.ends_with("no longer in the cluster: gone")), "{unplaced:?}");
+}

@@ -296,3 +296,21 @@ fn failed_replicas_follow_the_first_one_that_gets_a_new_volume() {
     let node = world.state().volume("shop_data").unwrap().node;
     assert_all_on(&world, node, 2);
 }
+
+#[test]
+fn a_new_replica_gets_the_anonymous_volume_that_was_used_last() {
+    let mut world = World::with_current_version(&["a", "b"]);
+    world.deploy("shop", &[("db", service(2), "db:1")]);
+    world.settle(&[]);
+    note(&mut world, "shop.db.1", "first");
+    note(&mut world, "shop.db.2", "second");
+    world.deploy("shop", &[("db", ServiceSchedule { stateful: true, ..service(1) }, "db:1")]);
+    world.settle(&[]);
+    let read_volume = |world: &World| found(world)[0].split_once(" on ").unwrap().1.to_owned();
+    let used = read_volume(&world);
+    for _ in 0..3 {
+        set_stopped(&mut world, true);
+        set_stopped(&mut world, false);
+        assert_eq!(read_volume(&world), used);
+    }
+}

@@ -107,3 +107,32 @@ fn the_next_version_of_a_job_waits_for_the_running_one() {
     world.settle(&[]);
     assert_eq!(generation(&world), 2);
 }
+
+#[test]
+fn an_old_network_is_served_until_its_old_clients_are_gone() {
+    for client_network in ["default", "other"] {
+        let on = |network: &str, replicas| ServiceSchedule {
+            networks: [name(network)].into(),
+            ..service(replicas)
+        };
+        let mut slow = on(client_network, 1);
+        slow.update.monitor = Span::secs(30);
+        let mut world = updating(
+            &[("proxy", on("default", 1), "proxy:1"), ("web", on("default", 2), "app:1")],
+            &[("proxy", slow, "proxy:2"), ("web", on("other", 2), "app:2")],
+        );
+        assert_eq!(phase_after(&mut world, 10), Some(RolloutPhase::Rolling));
+        assert_eq!(list_wanted(&world).len(), 5, "one old replica of each service stays");
+        assert_eq!(phase_after(&mut world, 20), Some(RolloutPhase::Completed));
+        assert_eq!(list_wanted(&world), ["shop.proxy.2", "shop.web.3", "shop.web.4"]);
+    }
+}
+
+#[test]
+fn the_reason_of_a_rollback_promises_no_next_try() {
+    let mut world = updating(&[("web", service(1), "app:1")], &[("web", service(1), "app:2")]);
+    world.enter("shop.web.2", ReplicaState::Failed, "exited; next try at 2026-01-01T00:00:00Z");
+    assert_eq!(phase_after(&mut world, 0), Some(RolloutPhase::Failed));
+    let rollout = world.state().deployment(&name("shop")).unwrap().rollout.clone().unwrap();
+    assert!(rollout.reason.unwrap().ends_with("exited"));
+}

@@ -10,6 +10,7 @@ mod deployment;
 mod file;
 mod replica;
 mod subnet;
+mod tasks;
 mod volumes;
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jaco_model::model::{Deployment, DeploymentName, Revision};
 
 use super::Transaction;
-use crate::state::index::Claims;
+use crate::state::{InactiveServices, index::Claims};
 
 impl Transaction<'_> {
     /// Adds or replaces a deployment. The revision that it names must be added before.
@@ -38,10 +38,23 @@ impl Transaction<'_> {
         for (replica, sequence) in self.events_of_deployment(name) {
             self.remove_event(replica, sequence);
         }
+        self.put_inactive_services(name, None);
         self.forget_failures(name);
         self.forget_data_losses(name);
         self.changed.remove(name);
         self.removed_from.remove(name);
+    }
+
+    /// Replaces the inactive services of a deployment.
+    pub(crate) fn put_inactive_services(
+        &mut self,
+        name: &DeploymentName,
+        row: Option<InactiveServices>,
+    ) {
+        match row {
+            Some(row) => self.state.inactive_services.put(name.clone(), Arc::new(row)),
+            None => self.state.inactive_services.remove(name),
+        };
     }
 
     /// Adds a revision, or replaces one whose epochs have increased.

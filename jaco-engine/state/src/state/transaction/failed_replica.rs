@@ -16,8 +16,9 @@ impl Transaction<'_> {
     /// replica after the change.
     pub(super) fn keep_failure(&mut self, old: &Replica, new: Option<&Replica>) {
         let is_same = |new: &Replica| new.generation == old.generation && new.intent == Intent::Run;
-        // A scheduled run that has failed keeps its replica.
-        if old.intent == Intent::Remove || old.tick.is_some() || new.is_some_and(is_same) {
+        // A scheduled run that has failed keeps its replica, and the client of a task has seen its output.
+        let is_run = self.state.task(&old.id).map_or(old.tick.is_some(), |task| task.is_attached);
+        if old.intent == Intent::Remove || is_run || new.is_some_and(is_same) {
             return;
         }
         if !has_failed(old)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use jaco_model::model::{DeploymentName, Replica, ReplicaId};
 
 use super::Transaction;
+use crate::state::TaskDefinition;
 
 impl Transaction<'_> {
     /// Adds or replaces a replica.
@@ -23,14 +24,22 @@ impl Transaction<'_> {
             self.recheck_addresses_of(&old, Some(&row));
             self.discount_replica(&old);
         }
+        self.note_left_volumes(&id);
         self.state.replicas_by_node.insert((row.node, id.clone()));
         self.changed.insert(id.deployment);
+    }
+
+    /// Adds a one-off task.
+    pub(crate) fn put_task(&mut self, row: Replica, task: TaskDefinition) {
+        self.state.tasks.put(row.id.clone(), Arc::new(task));
+        self.put_replica(row);
     }
 
     /// Removes a replica. Its events stay for a while.
     pub(crate) fn remove_replica(&mut self, id: &ReplicaId) {
         if let Some(old) = self.state.replicas.remove(id) {
             self.keep_failure(&old, None);
+            self.state.tasks.remove(id);
             self.discount_replica(&old);
             self.recheck_subnets(&old, None);
             self.recheck_addresses_of(&old, None);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{DeploymentName, NodeId, ReplicaId, ServiceName, Volume};
+use jaco_model::model::{DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume};
 
 use super::Transaction;
 use crate::state::{DataLoss, ReplicaVolume, VolumeRecord};
@@ -37,6 +37,21 @@ impl Transaction<'_> {
         let gone: Vec<_> = gone.map(|(key, _)| key.clone()).collect();
         for key in gone {
             self.state.replica_volumes.remove(&key);
+            self.note_left_volumes(&key.0);
+        }
+    }
+
+    /// Records when a replica leaves anonymous volumes behind, and forgets that when it has none.
+    pub(super) fn note_left_volumes(&mut self, id: &ReplicaId) {
+        let state = &mut self.state;
+        let intent = state.replica(id).map(|replica| replica.intent);
+        if intent == Some(Intent::Run) || state.volumes_of_replica(id).next().is_none() {
+            state.volumes_left_at.remove(id);
+        } else if intent.is_some()
+            && !state.volumes_left_at.contains(id)
+            && state.supports(Feature::VolumeIdentity)
+        {
+            state.volumes_left_at.put(id.clone(), Arc::new(state.index));
         }
     }
 
@@ -51,6 +66,7 @@ impl Transaction<'_> {
             let key = (replica.clone(), row.path.clone());
             self.state.replica_volumes.put(key, Arc::new(row));
         }
+        self.note_left_volumes(replica);
         self.changed.insert(replica.deployment.clone());
     }
 

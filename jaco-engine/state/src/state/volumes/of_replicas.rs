@@ -1,6 +1,6 @@
 //! Finds the volumes of replicas: anonymous ones, which no compose file names, and those that an update adds.
 
-use std::{collections::BTreeMap, ops::Bound};
+use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
 use jaco_model::model::{DeploymentName, Feature, NodeId, Replica, ReplicaId, ServiceName, Slot};
 
@@ -102,8 +102,8 @@ impl State {
             .map(|(_, volume)| &**volume)
     }
 
-    /// Returns one volume of each removed replica of a service that has left volumes. Excludes global
-    /// services: their volumes belong to a node and wait for it.
+    /// Returns one volume of each removed replica of a service that has left volumes, the most recently used first.
+    /// Excludes global services: their volumes belong to a node and wait for it.
     pub fn abandoned_volumes<'a>(
         &'a self,
         deployment: &'a DeploymentName,
@@ -117,6 +117,7 @@ impl State {
                 found.push(volume);
             }
         }
+        found.sort_by_key(|volume| Reverse(self.volumes_left_at.find(&volume.replica)));
         found
     }
 }

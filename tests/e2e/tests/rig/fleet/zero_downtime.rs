@@ -1,9 +1,9 @@
 //! Tests updates of gunicorn and a worker, which have no health checks, and the ends of jobs and scheduled runs.
 
-use std::time::Instant;
+use std::{fs, path::PathBuf, time::Instant};
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::{ApplicationImage, Load, Target, Targets, Timeout, until};
+use jaco_harness::{ApplicationImage, CliOutput, Load, Target, Targets, Timeout, until};
 
 use crate::stacks::{QUIET, named, shell};
 
@@ -41,8 +41,9 @@ configs:
       }
 "#;
 
-/// The name of an update, its replacements in the compose file, and a part of its error if it is broken.
-type Update = (&'static str, &'static [(&'static str, &'static str)], Option<&'static str>);
+/// The name of an update, its replacements in the files, and a part of its error if it is broken.
+pub(crate) type Update =
+    (&'static str, &'static [(&'static str, &'static str)], Option<&'static str>);
 
 const UPDATES: [Update; 9] = [
     ("environment", &[("VERSION: one", "VERSION: two")], None),
@@ -60,6 +61,76 @@ const UPDATES: [Update; 9] = [
     ("worker dies after 9 s", &[("86400", "9")], Some("worker dies")),
 ];
 
+/// Sends requests on each way through every host while updates are applied, and collects what goes wrong.
+pub(crate) struct UpdateTrial {
+    targets: Targets,
+    per_second: u32,
+    wrong: Vec<String>,
+}
+
+impl UpdateTrial {
+    /// Waits until each way works. `per_second` is the rate of each way.
+    pub(crate) fn start(fleet: &Fleet, per_second: u32) -> Outcome<Self> {
+        fleet.cli(0).run(&["cluster", "set", "rollout_step_timeout", "25s"])?;
+        let (hosts, targets, mut all) =
+            (fleet.cluster().rig().hosts(), Targets::default(), Vec::new());
+        for (host, (way, port)) in hosts.iter().flat_map(|host| WAYS.map(|way| (host, way))) {
+            let url = format!("http://{}:{port}/", host.address());
+            let get_often = || (0..8).try_for_each(|_| host.http_get(&url).map(drop));
+            until(Timeout::NORMAL, way, || get_often().map_err(|error| error.to_string()))?;
+            all.push(Target::on(host, way, &url));
+        }
+        targets.set(all);
+        Ok(Self { targets, per_second, wrong: Vec::new() })
+    }
+
+    /// Applies an update to the files of a stack, and takes the changes back if it is broken.
+    pub(crate) fn apply(
+        &mut self,
+        fleet: &Fleet,
+        (update, replacements, cause): Update,
+        files: &[PathBuf],
+        apply: impl Fn() -> Outcome<CliOutput>,
+    ) -> Outcome {
+        let good = files.iter().map(fs::read_to_string).collect::<Result<Vec<_>, _>>()?;
+        assert!(replacements.iter().all(|(old, _)| good.concat().contains(old)), "{update}");
+        for (file, text) in files.iter().zip(&good) {
+            fs::write(
+                file,
+                replacements.iter().fold(text.clone(), |text, (old, new)| text.replace(old, new)),
+            )?;
+        }
+        let (began, load) = (Instant::now(), Load::start(self.per_second * 3, &self.targets));
+        let output = apply()?;
+        until(Timeout::NORMAL, "the old replicas to go", || {
+            let shown = fleet.cli(0).run(&["get", "replicas"]).map_err(|e| e.to_string())?.stdout;
+            if shown.contains("STOPPING") { Err(shown) } else { Ok(()) }
+        })?;
+        let requests = load.finish();
+        let (seconds, failed) = (began.elapsed().as_secs(), requests.failed.len());
+        let (code, answered) = (output.code, requests.answered);
+        fleet.record(
+            update,
+            format!("{seconds} s, exit {code}, {answered} answered, {failed} failed"),
+        );
+        self.wrong.extend(
+            requests.failed.first().map(|first| format!("{update}: {failed} failed: {first}")),
+        );
+        let is_expected = cause.map_or(code == 0, |cause| {
+            code == 1 && output.stderr.contains(cause) && output.stderr.contains("restores")
+        });
+        self.wrong.extend((!is_expected).then(|| format!("{update}: {output:?}")));
+        if cause.is_some() {
+            files.iter().zip(good).try_for_each(|(file, text)| fs::write(file, text))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn finish(self) {
+        assert!(self.wrong.is_empty(), "{:#?}", self.wrong);
+    }
+}
+
 pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
     fleet: &mut Fleet,
 ) -> Outcome {
@@ -70,44 +141,49 @@ pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
         .load_applications(&[ApplicationImage::Python, ApplicationImage::Nginx])?;
     let (stack, cli) = (fleet.stack(&named("shop"), COMPOSE)?, fleet.cli(0));
     let apply = ["apply", &stack.manifest(), "--wait=2m"];
-    cli.run(&["cluster", "set", "rollout_step_timeout", "25s"])?;
     cli.run(&apply)?;
-    let (hosts, targets, mut all) = (fleet.cluster().rig().hosts(), Targets::default(), Vec::new());
-    for (host, (way, port)) in hosts.iter().flat_map(|host| WAYS.map(|way| (host, way))) {
-        let url = format!("http://{}:{port}/", host.address());
-        let get_often = || (0..8).try_for_each(|_| host.http_get(&url).map(drop));
-        until(Timeout::NORMAL, way, || get_often().map_err(|error| error.to_string()))?;
-        all.push(Target::on(host, way, &url));
-    }
-    targets.set(all);
-    let (mut good, mut wrong) = (COMPOSE.to_owned(), Vec::new());
-    for (update, replacements, cause) in UPDATES {
-        let next =
-            replacements.iter().fold(good.clone(), |text, (old, new)| text.replace(old, new));
-        assert_ne!(next, good, "{update}");
-        stack.put("compose.yml", &next)?;
-        let (began, load) = (Instant::now(), Load::start(PER_SECOND * 3, &targets));
-        let output = cli.try_run(&apply)?;
+    let (mut trial, files) =
+        (UpdateTrial::start(fleet, PER_SECOND)?, [stack.directory().join("compose.yml")]);
+    for update in UPDATES {
+        trial.apply(fleet, update, &files, || Ok(cli.try_run(&apply)?))?;
         fleet.wait_replicas(0, Timeout::NORMAL, "the old replicas to go", |all| all.len() == 4)?;
-        let requests = load.finish();
-        let (seconds, failed) = (began.elapsed().as_secs(), requests.failed.len());
-        fleet.record(
-            update,
-            format!(
-                "{seconds} s, exit {}, {} answered, {failed} failed",
-                output.code, requests.answered
-            ),
-        );
-        wrong.extend(requests.failed.first().map(|first| format!("{update}: {first}")));
-        match (cause, output.code) {
-            (None, 0) => good = next,
-            (Some(cause), 1)
-                if output.stderr.contains(cause) && output.stderr.contains("restores") => {}
-            _ => wrong.push(format!("{update}: {output:?}")),
-        }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    trial.finish();
     Ok(())
+}
+
+pub(crate) fn a_pushed_tag_that_has_moved_is_rolled_out_and_back(fleet: &mut Fleet) -> Outcome {
+    fleet.form()?;
+    let (engine, update) = (fleet.engine(2), "    deploy: {update_config: {monitor: 1s}}\n");
+    let cli = fleet.cli(0).with_engine(&engine);
+    let stack =
+        fleet.stack(&named("tag"), &shell(QUIET, update).replace("busybox:rig", "tag.app"))?;
+    let push = |version: u32| -> Outcome {
+        stack
+            .put("Dockerfile", format!("FROM busybox:rig\nCOPY Dockerfile /version-{version}\n"))?;
+        engine.docker(&["build", "-t", "tag.app", &stack.directory().display().to_string()])?;
+        Ok(cli.run(&["image", "push", "tag.app"]).map(drop)?)
+    };
+    let assert_version = |version: u32| -> Outcome {
+        fleet.wait_replicas(0, Timeout::NORMAL, "three replicas", |all| all.len() == 3)?;
+        for replica in fleet.replicas(0)? {
+            cli.run(&["exec", &replica.id, "busybox", "ls", &format!("/version-{version}")])?;
+        }
+        Ok(())
+    };
+    let apply = ["apply", &stack.manifest(), "--wait=60s"];
+    assert_eq!(cli.try_run(&apply)?.code, 1, "no node has the image");
+    push(1)?;
+    cli.run(&apply)?;
+    assert!(cli.run(&apply)?.stderr.contains("Nothing changed"));
+    push(2)?;
+    cli.run(&["scale", "tag/app=3", "--wait=60s"])?;
+    assert_version(1)?;
+    stack.edit("compose.yml", "deploy: {", "deploy: {replicas: 3, ")?;
+    cli.run(&apply)?;
+    assert_version(2)?;
+    cli.run(&["rollback", "tag", "--wait=60s"])?;
+    assert_version(1)
 }
 
 pub(crate) fn jobs_end_runs_give_up_and_killed_processes_are_events(fleet: &mut Fleet) -> Outcome {

@@ -56,7 +56,7 @@ pub(crate) fn a_database_moves_from_compose_and_keeps_its_rows(fleet: &mut Fleet
 }
 
 /// Copies the example to a directory that is called `orders`, from which Compose and JACO derive the project's name.
-fn copy_example(fleet: &Fleet, machine: &str, deployment: &str) -> Outcome<Project> {
+pub(super) fn copy_example(fleet: &Fleet, machine: &str, deployment: &str) -> Outcome<Project> {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/stacks/orders");
     let files = Stack::copy(&example, fleet.scratch()?.join(machine).join("orders"))?;
     Ok(Project::new(fleet, deployment, files))

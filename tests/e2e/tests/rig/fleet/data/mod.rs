@@ -13,7 +13,9 @@ mod paths;
 mod placement;
 mod postgres;
 mod project;
+mod tasks;
 mod testbed;
+mod updates;
 mod upgrade;
 mod vanished;
 mod writers;
@@ -22,7 +24,9 @@ use jaco_e2e::{Fleet, Outcome};
 
 use checks::{checks, run_concurrently, run_in_order};
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
+pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
+pub(crate) use updates::the_example_stack_is_updated_under_load_without_a_failed_request;
 pub(crate) use upgrade::an_upgrade_keeps_every_container_on_its_storage;
 
 pub(crate) fn relative_paths_keep_their_storage(fleet: &mut Fleet) -> Outcome {

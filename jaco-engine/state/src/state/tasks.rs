@@ -1,0 +1,92 @@
+//! Defines one-off tasks, and the inactive services from which they can be created.
+//!
+//! A task is a replica whose service, such as `web.run`, is in no revision. It therefore has no names or routes, and its own
+//! row holds its definition. Like a scheduled run, its replica has a `tick`, so that nothing replaces or repeats it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use jaco_model::model::{
+    DeploymentName, Digest, NetworkName, NetworkSpec, PlannedService, Replica, ReplicaId, Sealed,
+    ServiceName,
+};
+
+use super::{State, view::lowest_replica_id};
+
+/// The definition of a one-off task. It exists as long as the task's replica.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TaskDefinition {
+    /// The service from which the task was created.
+    pub service: ServiceName,
+    /// The task's schedule and container.
+    pub planned: PlannedService,
+    /// The task's networks. A revision lacks those that only inactive services use.
+    pub networks: BTreeMap<NetworkName, NetworkSpec>,
+    /// True if the task runs only while its client is attached.
+    pub is_attached: bool,
+    /// True if the task runs the command of a job or a scheduled service, and must not overlap with its other runs.
+    pub is_manual_run: bool,
+    /// True if no other writer of the task's data was running when it was created. Other writers then wait for it.
+    pub is_sole_writer: bool,
+}
+
+/// The services of a deployment's last applied manifest whose profiles were not active.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InactiveServices {
+    /// Their names.
+    pub services: BTreeSet<ServiceName>,
+    /// The manifest. Admission checks a service when a task is created from it.
+    pub manifest: Sealed,
+    /// The sent files that they mount.
+    pub contents: BTreeSet<Digest>,
+    /// Their images.
+    pub images: BTreeSet<String>,
+}
+
+impl State {
+    /// Returns the definition of a replica that is a one-off task.
+    #[must_use]
+    pub fn task(&self, id: &ReplicaId) -> Option<&TaskDefinition> {
+        self.tasks.find(id).map(|task| &**task)
+    }
+
+    /// Lists the one-off tasks of a deployment. O(result).
+    pub fn tasks_of<'a>(
+        &'a self,
+        deployment: &DeploymentName,
+    ) -> impl Iterator<Item = (&'a Arc<Replica>, &'a TaskDefinition)> + use<'a> {
+        let deployment = deployment.clone();
+        let first = ReplicaId { deployment: deployment.clone(), ..lowest_replica_id() };
+        let own = self.tasks.range(first..).take_while(move |(id, _)| id.deployment == deployment);
+        own.filter_map(|(id, task)| Some((self.replica(id)?, &**task)))
+    }
+
+    /// Lists the tasks that run a job or a scheduled service, and have not ended.
+    pub fn open_manual_runs<'a>(
+        &'a self,
+        deployment: &DeploymentName,
+        service: &'a ServiceName,
+    ) -> impl Iterator<Item = &'a Arc<Replica>> + use<'a> {
+        let runs = self.tasks_of(deployment).filter(move |(replica, task)| {
+            task.is_manual_run && task.service == *service && !replica.has_ended()
+        });
+        runs.map(|(replica, _)| replica)
+    }
+
+    /// Returns the inactive services of a deployment, if it has any.
+    #[must_use]
+    pub fn inactive_services(&self, deployment: &DeploymentName) -> Option<&InactiveServices> {
+        self.inactive_services.find(deployment).map(|inactive| &**inactive)
+    }
+
+    /// Returns the sent files that the revisions, tasks and inactive services of a deployment need.
+    #[must_use]
+    pub fn contents_of(&self, deployment: &DeploymentName) -> BTreeSet<Digest> {
+        let services = self.revisions(deployment).flat_map(|revision| revision.services.values());
+        let services = services.chain(self.tasks_of(deployment).map(|(_, task)| &task.planned));
+        let inactive = self.inactive_services(deployment).into_iter().flat_map(|row| &row.contents);
+        services.flat_map(|planned| planned.schedule.contents()).chain(inactive.copied()).collect()
+    }
+}
