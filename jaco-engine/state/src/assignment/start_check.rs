@@ -1,12 +1,15 @@
 //! Derives how a node finds out that a new container without a health check is ready for clients.
 
-use jaco_model::model::{ContainerSpec, Mode, Protocol, Replica, StartCheck};
+use jaco_model::model::{ContainerSpec, Mode, Protocol, Replica, Span, StartCheck};
 
 use super::network_config::exposed;
 use crate::state::State;
 
 /// Maximum number of ports that are tried. A service may publish thousands.
 const MAX_PORTS: usize = 8;
+
+/// Time for which a node lets a container run before it counts, unless the check is immediate.
+const MIN_RUN_TIME: Span = Span::secs(2);
 
 /// Returns the check for a replica that has not counted as running yet, while its deployment has an unfinished rollout.
 pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> Option<StartCheck> {
@@ -39,6 +42,8 @@ pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> 
     let is_later_step = state.replicas_of_service(deployment, service).any(|other| {
         other.is_running() && (other.container, other.epoch) == (replica.container, replica.epoch)
     });
-    check.is_immediate = is_later_step && (has_no_clients || !check.ports.is_empty());
+    let has_short_monitor = (1..MIN_RUN_TIME.0).contains(&schedule.update.monitor.0);
+    check.is_immediate =
+        (is_later_step || has_short_monitor) && (has_no_clients || !check.ports.is_empty());
     Some(check)
 }
