@@ -79,7 +79,11 @@ async fn a_sent_image_outlives_the_node_that_took_it_and_runs_where_it_is_needed
     })
     .await;
     let listed = client.images().await.unwrap().images;
-    assert!(listed.iter().any(|image| image.name == "shop.web:2" && image.nodes.contains(host.node.name())));
+    assert!(
+        listed
+            .iter()
+            .any(|image| image.name == "shop.web:2" && image.nodes.contains(host.node.name()))
+    );
     assert_eq!(host.runtime.count(Op::Pull), 0);
 }
 

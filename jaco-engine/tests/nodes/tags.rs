@@ -128,7 +128,10 @@ async fn an_image_that_a_client_sends_replaces_that_of_the_registry() {
     laptop.build_image(IMAGE, &[b"fixed again"]);
     push(&client, &laptop, IMAGE).await;
     let (moved, image) = apply(&client).await;
-    assert!(image != pinned && effect(&moved).starts_with(&format!("{IMAGE} moved, ")), "{moved:#?}");
+    assert!(
+        image != pinned && effect(&moved).starts_with(&format!("{IMAGE} moved, ")),
+        "{moved:#?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -24,14 +24,24 @@ impl FakeRuntime {
     pub(super) fn list_images(&self) -> Result<Vec<EngineImage>, RuntimeError> {
         self.lock().check_reachable()?;
         let id_of = |name: &str| self.lock().layered_images.id_of(name);
-        let images = self.image_names().into_iter().map(|name| EngineImage {
-            id: id_of(&name).unwrap_or_else(|| format!("sha256:{name}")),
-            containers: self.users_of_image(&name),
-            tags: vec![name],
-            digests: Vec::new(),
-            size_bytes: IMAGE_BYTES,
-        });
-        Ok(images.collect())
+        let mut images: Vec<EngineImage> = Vec::new();
+        for name in self.image_names() {
+            let id = id_of(&name).unwrap_or_else(|| format!("sha256:{name}"));
+            let (containers, tags) = (self.users_of_image(&name), vec![name]);
+            if let Some(same) = images.iter_mut().find(|image| image.id == id) {
+                same.containers.extend(containers);
+                same.tags.extend(tags);
+            } else {
+                images.push(EngineImage {
+                    id,
+                    containers,
+                    tags,
+                    digests: Vec::new(),
+                    size_bytes: IMAGE_BYTES,
+                });
+            }
+        }
+        Ok(images)
     }
 
     /// Returns the names of the containers that were created with an image.
@@ -47,14 +57,16 @@ impl FakeRuntime {
     pub(super) fn delete_image(&self, image: &EngineImage) -> Result<(), RuntimeError> {
         self.lock().check_reachable()?;
         let name = image.tags.first().cloned().unwrap_or_default();
-        if let Some(container) = self.users_of_image(&name).first() {
+        if let Some(container) = image.tags.iter().flat_map(|tag| self.users_of_image(tag)).next() {
             let message = format!("image is being used by container {container}");
             return Err(RuntimeError::Conflict { message });
         }
         if !self.image_names().contains(&name) {
             return Err(RuntimeError::NotFound { message: format!("No such image: {name}") });
         }
-        self.drop_image(&name);
+        for tag in &image.tags {
+            self.drop_image(tag);
+        }
         Ok(())
     }
 

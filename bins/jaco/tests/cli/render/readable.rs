@@ -1,6 +1,8 @@
 //! Tests that output for people fits their terminal and says what has happened.
 
-use jaco_api::model::{DeploymentState, RolloutStatus, Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase};
+use jaco_api::model::{
+    DeploymentState, Health, ReplicaEvent, ReplicaState, ReplicaStatus, RolloutPhase, RolloutStatus,
+};
 use jaco_cli::output::Width;
 use jaco_client::{
     Manifest,

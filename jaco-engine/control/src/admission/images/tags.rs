@@ -400,7 +400,8 @@ mod tests {
                         c: {image: 'c:1@sha256:00'}, d: {image: 'd:1', pull_policy: daily}, \
                         e: {image: 'e', volumes: [{type: image, source: 'docs:1', target: /docs}]}";
         let tags = shop.admit(services).tagged_images(None);
-        let names: Vec<_> = tags.keys().map(|image| (image.name.as_str(), image.is_local)).collect();
+        let names: Vec<_> =
+            tags.keys().map(|image| (image.name.as_str(), image.is_local)).collect();
         assert_eq!(names, [("b:1", true), ("docs:1", false), ("e", false)]);
 
         // Another user makes it another container, which gets the digest.

@@ -185,6 +185,8 @@ impl TaskRequest {
         if !is_manual_run {
             // Hooks belong to the service's own process, and proxies such as Traefik find their backends by labels.
             (spec.post_start, spec.pre_stop, spec.labels) = Default::default();
+            // So does the stop signal. That of PostgreSQL's image makes `psql --single-transaction` commit what it has read.
+            spec.stop_signal = Some("SIGTERM".to_owned());
         }
         if self.is_attached {
             spec.labels.insert(ContainerSpec::ATTACHED_LABEL.to_owned(), "true".to_owned());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_api::model::{ImageName, ImageSummary, NodeName, StoredImage, Timestamp};
 
-use crate::admission::{unpin, VisibleDeployments};
+use crate::admission::{VisibleDeployments, unpin};
 
 /// Returns the named images with their nodes, sorted by name, the newest first. A caller that is limited to some deployments
 /// gets only their images.
@@ -15,7 +15,9 @@ pub(super) fn images(
     let mut summaries = BTreeMap::<_, ImageSummary>::new();
     for (node, images) in found {
         for image in images {
-            for name in image.names.iter().map(|name| unpin(name)).filter(|name| is_visible(name, visible)) {
+            for name in
+                image.names.iter().map(|name| unpin(name)).filter(|name| is_visible(name, visible))
+            {
                 // Engines with different image stores have different ids for the same image.
                 let age = u64::MAX - image.created.unwrap_or(Timestamp(0)).0;
                 let key = (name.to_owned(), image.platform.clone(), age);

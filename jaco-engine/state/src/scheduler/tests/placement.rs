@@ -303,5 +303,8 @@ fn a_service_says_that_its_host_was_removed() {
     world.deploy("shop", &[("db", db, "db:1")]);
     world.settle(&[]);
     let unplaced = &world.state().deployment(&name("shop")).unwrap().unplaced;
-    assert!(unplaced.values().any(|why| why.ends_with("no longer in the cluster: gone")), "{unplaced:?}");
+    assert!(
+        unplaced.values().any(|why| why.ends_with("no longer in the cluster: gone")),
+        "{unplaced:?}"
+    );
 }

@@ -1,6 +1,6 @@
 //! Tests that one-off tasks outlast updates, and never start twice.
 
-use jaco_model::model::{Intent, NodeCondition, ReplicaState, Span};
+use jaco_model::model::{Availability, Intent, NodeCondition, ReplicaState, Span};
 
 use crate::{
     command::{Command, CreateTask},
@@ -49,7 +49,9 @@ fn a_task_outlasts_its_service_blocks_a_drain_and_goes_after_its_end() {
     assert_eq!(drain::obstacles(world.state(), world.node_id("b"))[0].0, name(TASK));
     world.enter(TASK, ReplicaState::Completed, "");
     assert_eq!(list_wanted_after(&mut world, 9), [TASK]);
-    assert!(list_wanted_after(&mut world, 1).is_empty() && world.state().task(&name(TASK)).is_none());
+    assert!(
+        list_wanted_after(&mut world, 1).is_empty() && world.state().task(&name(TASK)).is_none()
+    );
 }
 
 #[test]
@@ -57,6 +59,7 @@ fn a_task_starts_again_neither_after_the_loss_of_its_node_nor_after_a_restore() 
     let mut world = running();
     world.node_condition("b", NodeCondition::Down);
     assert_eq!(list_wanted_after(&mut world, 3600), [TASK]);
+    world.node_availability("b", Availability::Leaving, true);
     world.remove_node("b");
     assert!(list_wanted_after(&mut world, 0).is_empty());
 

@@ -167,7 +167,7 @@ pub(crate) fn a_pushed_tag_that_has_moved_is_rolled_out_and_back(fleet: &mut Fle
     let assert_version = |version: u32| -> Outcome {
         fleet.wait_replicas(0, Timeout::NORMAL, "three replicas", |all| all.len() == 3)?;
         for replica in fleet.replicas(0)? {
-            cli.run(&["exec", &replica.id, "busybox", "ls", &format!("/version-{version}")])?;
+            cli.run(&["exec", &replica.id, "--", "busybox", "ls", &format!("/version-{version}")])?;
         }
         Ok(())
     };

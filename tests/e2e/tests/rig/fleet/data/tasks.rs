@@ -49,7 +49,7 @@ pub(crate) fn tasks_restore_and_repair_a_database_and_leave_nothing(fleet: &mut 
     database
         .query("create table notes as select md5(n::text) from generate_series(1, 200000) n")?;
 
-    let dump = cli.run(&["run", "shop/db", "pg_dump", "-h", "db", "-U", "orders"])?;
+    let dump = cli.run(&["run", "shop/db", "--", "pg_dump", "-h", "db", "-U", "orders"])?;
     assert_mentions(&dump, &["shop.db.1 is running and writes to shop/data"]);
     project.put("dump.sql", dump.stdout)?;
     database.query("drop table notes")?;
@@ -65,7 +65,7 @@ pub(crate) fn tasks_restore_and_repair_a_database_and_leave_nothing(fleet: &mut 
     assert_eq!(database.query(COUNT)?, "200000", "a lost client is not the end of the input");
 
     cli.run(&["stop", "shop", "--wait=60s"])?;
-    cli.run(&["run", "--entrypoint", "sh -c", "shop/db", "rm $PGDATA/pg_wal/0*"])?;
+    cli.run(&["run", "--entrypoint", "sh -c", "shop/db", "--", "rm $PGDATA/pg_wal/0*"])?;
     cli.run(&["start", "shop"])?;
     testbed.wait_for_report("shop", &["failed 3 times"])?;
     let repair = cli.run(&[
@@ -75,6 +75,7 @@ pub(crate) fn tasks_restore_and_repair_a_database_and_leave_nothing(fleet: &mut 
         "-w",
         "/var/lib/postgresql",
         "shop/db",
+        "--",
         "pg_resetwal",
         "-f",
         "data",
@@ -84,7 +85,7 @@ pub(crate) fn tasks_restore_and_repair_a_database_and_leave_nothing(fleet: &mut 
     assert_eq!(testbed.connect_database(&project)?.query(COUNT)?, "200000");
 
     let mut client = cli
-        .command(&["-q", "run", "shop/db", "sleep", "1000"])
+        .command(&["-q", "run", "shop/db", "--", "sleep", "1000"])
         .stdin(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
