@@ -106,8 +106,8 @@ pub(super) fn deletion(name: &str, routes_neighbours: bool) -> String {
     families(routes_neighbours).iter().map(|family| deletion_of(*family, name)).collect()
 }
 
-/// Builds the script that replaces the table of port targets, or deletes it. Its chain translates just before that of the
-/// virtual addresses.
+/// Builds the script that replaces the table of port targets, or deletes it. Its chain translates just before the chain
+/// for virtual addresses.
 pub(super) fn port_targets(targets: &PortTargets) -> String {
     let mut out = deletion_of(Family::Inet, PORTS);
     if targets.is_empty() {

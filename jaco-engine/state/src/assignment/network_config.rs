@@ -116,7 +116,7 @@ fn merge_shared_networks(
     here
 }
 
-/// Returns the specification of a network from the revision in force, or else from a task or the newest revision that has it.
+/// Returns the specification of a network from the active revision, or else from a task or the newest revision that has it.
 fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
     let in_force = state.revision_in_force(&id.deployment);
     let tasks = state.tasks_of(&id.deployment).map(|(_, task)| &task.networks);

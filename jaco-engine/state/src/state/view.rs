@@ -206,8 +206,8 @@ impl State {
         self.service(&replica.id.deployment, &replica.id.service)
             .is_some_and(|s| s.container == replica.container && s.epoch == replica.epoch)
     }
-    /// Returns the service definition that applies to a replica: that of the revision in force if the
-    /// replica is current, else that of its own revision while it exists. A task has its own.
+    /// Returns the service definition that applies to a replica: the active revision's if the
+    /// replica is current, otherwise its own revision's while it exists. A task has its own.
     #[must_use]
     pub fn service_of(&self, replica: &Replica) -> Option<&PlannedService> {
         let id = &replica.id;

@@ -274,7 +274,7 @@ fn must_move(state: &State, planned: &PlannedService, replica: &Replica) -> bool
         && misplacement(state, schedule, replica).is_some()
 }
 
-/// Tells if a replica belongs to an ended run that is kept, or is a task that need not stop.
+/// Returns whether a replica belongs to an ended run that is kept, or is a task that need not stop.
 fn is_kept(state: &State, row: &Deployment, replica: &Replica) -> bool {
     (replica.has_ended() && state.is_kept_run(row, replica))
         || (replica.intent == Intent::Run && state.task(&replica.id).is_some())

@@ -236,7 +236,7 @@ impl Admitted {
     }
 }
 
-/// Returns true if a tag stands for another build than the reference in force, which these replicas have.
+/// Returns whether a tag stands for a different build than the current reference of these replicas.
 fn has_moved(before: &str, now: &TagMeaning, replicas: &[&Replica]) -> bool {
     match (before.split_once('@'), now) {
         (_, TagMeaning::Build(build)) if unpin(before) != before => before != build.reference,
