@@ -185,7 +185,7 @@ impl TaskRequest {
         if !is_manual_run {
             // Hooks belong to the service's own process, and proxies such as Traefik find their backends by labels.
             (spec.post_start, spec.pre_stop, spec.labels) = Default::default();
-            // So does the stop signal. That of PostgreSQL's image makes `psql --single-transaction` commit what it has read.
+            // The image's stop signal is meant for its server. PostgreSQL's SIGINT may make `psql` commit what it has read.
             spec.stop_signal = Some("SIGTERM".to_owned());
         }
         if self.is_attached {
