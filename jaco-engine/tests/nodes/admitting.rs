@@ -49,7 +49,7 @@ fn dry_run_and_apply(apply: impl Fn() -> Apply) -> [Apply; 2] {
 }
 
 /// Returns the identity and the reasons of every audited admission.
-async fn admissions(client: &Client) -> Vec<(String, String)> {
+pub(super) async fn admissions(client: &Client) -> Vec<(String, String)> {
     let kinds = vec![AuditKind::PrivilegedWorkloadAdmitted];
     let events = client.audit(&AuditFilter { kinds, ..AuditFilter::default() }).await.unwrap();
     let events: Vec<_> = events.try_collect().await.unwrap();

@@ -155,5 +155,5 @@ pub use volumes::path::{
 };
 pub use volumes::{
     AssignedVolumes, FILE_VOLUME_PREFIX, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState,
-    VolumeUser, volume_location,
+    VolumeUser, shares_data, volume_location,
 };

@@ -24,7 +24,7 @@ use futures::StreamExt as _;
 use jaco_api::{
     convert::parse_digest,
     error::{ApiError, ErrorCode},
-    model::{Digest, ImageOrigin, PrunedImage, StoredImage, layers_in_config},
+    model::{Digest, ImageOrigin, PrunedImage, StoredImage, Timestamp, layers_in_config},
     pb::{self, image_piece::Piece},
 };
 use jaco_client::ImageTransfer;
@@ -191,9 +191,11 @@ impl EngineImages {
             let _ = spawn_blocking(move || files.remove()).await;
             return Err(error);
         }
-        let image =
-            LoadedImage { name: loaded_name(name), config: end.config, layers, files: paths };
+        let name = loaded_name(name);
+        let image = LoadedImage { name: name.clone(), config: end.config, layers, files: paths };
         self.runtime.load_image(image.archive()).await.map_err(convert_image_error)?;
+        // Docker's own image store records the time of a tag, but not of a load.
+        self.runtime.name_image(&name, &name).await.map_err(convert_image_error)?;
         Ok(files)
     }
 
@@ -246,6 +248,10 @@ impl OwnImages for EngineImages {
     fn origin(&self, id: &str, name: &str) -> Option<ImageOrigin> {
         let cleaner = self.cleaner.borrow().upgrade();
         cleaner?.cleaner.origin(id, name)
+    }
+
+    async fn tagged_at(&self, name: &str) -> Option<Timestamp> {
+        self.runtime.image_fetched_at(&image_ref(name, "")).await.ok().flatten()
     }
 
     async fn registry_digest(&self, name: &str) -> Result<Option<String>, ApiError> {

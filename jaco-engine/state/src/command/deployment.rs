@@ -130,14 +130,7 @@ impl ApplyDeployment {
 
     fn audit(&self, tx: &mut Transaction<'_>, number: u64, renewed: usize) {
         for (service, reasons) in &self.privileged {
-            tx.audit(
-                AuditKind::PrivilegedWorkloadAdmitted,
-                payload([
-                    ("deployment", self.deployment.to_string()),
-                    ("service", service.to_string()),
-                    ("reasons", reasons.join("; ")),
-                ]),
-            );
+            audit_privileges(tx, &self.deployment, service, reasons);
         }
         let mut facts = payload([
             ("deployment", self.deployment.to_string()),
@@ -148,6 +141,21 @@ impl ApplyDeployment {
         }
         tx.audit(AuditKind::Apply, facts);
     }
+}
+
+/// Records that a service has been admitted with rights over its hosts.
+pub(super) fn audit_privileges(
+    tx: &mut Transaction<'_>,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+    reasons: &[String],
+) {
+    let facts = [
+        ("deployment", deployment.to_string()),
+        ("service", service.to_string()),
+        ("reasons", reasons.join("; ")),
+    ];
+    tx.audit(AuditKind::PrivilegedWorkloadAdmitted, payload(facts));
 }
 
 impl Row for ApplyDeployment {

@@ -12,7 +12,10 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, generation, placing, rejection::Rejection, subnet};
+use super::{
+    Outcome, content, deployment::audit_privileges, generation, placing, rejection::Rejection,
+    subnet,
+};
 use crate::state::{
     State, TaskDefinition, Transaction, VolumeRecord,
     row::{Row, required},
@@ -38,6 +41,8 @@ pub struct CreateTask {
     pub volumes: Vec<VolumeRecord>,
     /// The facts for the audit log.
     pub facts: BTreeMap<String, String>,
+    /// The rights over the host that no apply has recorded for the service.
+    pub privileges: Vec<String>,
 }
 
 /// Stops and removes a one-off task.
@@ -78,6 +83,9 @@ impl CreateTask {
         tx.offer_documents(&[(task.planned.container, self.document.clone())].into());
         tx.put_deployment(row);
         tx.put_task(Replica { tick: Some(tick), beside, ..replica }, task.clone());
+        if !self.privileges.is_empty() {
+            audit_privileges(tx, deployment, &task.service, &self.privileges);
+        }
         audit(tx, "task", (&id, node), self.facts.clone());
         Ok(Outcome::TaskCreated { replica: id, node })
     }
@@ -179,6 +187,7 @@ impl Row for CreateTask {
             main: self.main.as_ref().map(ToString::to_string),
             volumes: self.volumes.iter().map(Row::write).collect(),
             facts: self.facts.clone(),
+            privileges: self.privileges.clone(),
         }
     }
     fn read(m: pb::CreateTask) -> Result<Self, InvalidMessage> {
@@ -190,6 +199,7 @@ impl Row for CreateTask {
             main: m.main.map(|main| parse("main", &main)).transpose()?,
             volumes: m.volumes.into_iter().map(Row::read).collect::<Result<_, _>>()?,
             facts: m.facts,
+            privileges: m.privileges,
         })
     }
 }

@@ -28,8 +28,8 @@ pub struct TaskDefinition {
     pub is_attached: bool,
     /// True if the task runs the command of a job or a scheduled service, and must not overlap with its other runs.
     pub is_manual_run: bool,
-    /// True if no other writer of the task's data was running when it was created. Other writers then wait for it.
-    pub is_sole_writer: bool,
+    /// The task's volumes and host paths to which no service was writing when it was created. Services wait for them.
+    pub exclusive_data: Vec<String>,
 }
 
 /// The services of a deployment's last applied manifest whose profiles were not active.
@@ -73,6 +73,12 @@ impl State {
             task.is_manual_run && task.service == *service && !replica.has_ended()
         });
         runs.map(|(replica, _)| replica)
+    }
+
+    /// Lists the volumes, including anonymous ones, and the host paths to which a replica or a task writes.
+    pub fn data_written_by<'a>(&'a self, replica: &'a Replica) -> impl Iterator<Item = &'a str> {
+        let named = self.service_of(replica).into_iter().flat_map(|s| s.schedule.written_data());
+        named.chain(self.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()))
     }
 
     /// Returns the inactive services of a deployment, if it has any.

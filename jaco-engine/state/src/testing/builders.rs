@@ -415,7 +415,7 @@ pub fn task(planned: PlannedService) -> TaskDefinition {
         networks: [(name("tools"), NetworkSpec::default())].into(),
         is_attached: true,
         is_manual_run: true,
-        is_sole_writer: true,
+        exclusive_data: vec!["/srv/data".to_owned()],
     }
 }
 

@@ -4,7 +4,10 @@ use futures::TryStreamExt as _;
 use jaco_api::{error::ErrorCode, model::RunState};
 use jaco_client::{CreatedTask, ExecEvent, TaskOptions};
 
-use super::{super::deploying::shop, *};
+use super::{
+    super::{admitting::admissions, deploying::shop},
+    *,
+};
 
 fn script(text: &str) -> TaskOptions {
     TaskOptions::new(["sh", "-c", text])
@@ -92,11 +95,36 @@ async fn a_service_waits_for_the_task_that_repairs_its_volume() {
         assert_eq!(task.warnings, []);
         let repair = task.start().await.unwrap().place.replica;
         assert_eq!(site.storage("shop/db.run", "/db"), data);
+        let second_server = site.refuse_task("db", TaskOptions::default()).await;
+        assert_eq!(second_server, ErrorCode::ConfirmationRequired);
         let starting = deployment.start().await.unwrap();
         site.reason("waiting for shop.db.run.1 to stop writing").await;
         site.laptop.stop_task(&repair).await.unwrap();
         starting.wait().await.unwrap();
         assert_eq!(site.storage("shop/db", "/db"), data);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_database_waits_for_its_repair_although_another_volume_is_in_use() {
+    for options in ["", "driver_opts: {type: nfs, o: addr=nas, device: ':/db'}"] {
+        let site = Site::start(&["a", "b"]).await;
+        let compose = format!(
+            "services:
+  db: {{image: 'pg:15', command: [sh, -c, 'exit 1'], volumes: ['data:/db', 'dumps:/dumps']}}
+  uploader: {{image: 'app:1', volumes: ['dumps:/dumps']}}
+volumes: {{data: {{{options}}}, dumps: {{driver_opts: {{type: nfs, o: addr=nas, device: ':/dumps'}}}}}}"
+        );
+        drop(site.laptop.deploy(&Project::new("shop", &compose).manifest()).await.unwrap());
+        eventually(&site.laptop, "a crash", |client| async move {
+            let view = client.status(&StatusQuery::default()).await.ok()?;
+            view.replicas().any(|replica| replica.restarts > 0).then_some(())
+        })
+        .await;
+        let task = site.create_task("db", script("sleep 1000")).await.unwrap();
+        assert_eq!(task.warnings.len(), 1, "{:?}", task.warnings);
+        let _repair = task.start().await.unwrap();
+        site.reason("waiting for shop.db.run.1 to stop writing").await;
     }
 }
 
@@ -124,6 +152,12 @@ networks: {own: {}}",
     assert_eq!(finish(site.create_task("console", script("true")).await.unwrap(), "").await, "0");
     assert_eq!(site.refuse_task("other", script("true")).await, ErrorCode::ContentMissing);
     assert_eq!(site.refuse_task("root", script("true")).await, ErrorCode::PrivilegeDenied);
+    let (local, root) = (site.local(), "root".parse().unwrap());
+    assert_eq!(
+        finish(local.create_task(&shop(), &root, script("true")).await.unwrap(), "").await,
+        "0"
+    );
+    assert_eq!(admissions(&local).await.len(), 1);
     let status = site.laptop.deployment_named("shop").status().await.unwrap();
     assert_eq!((status.revision, status.services.len()), (1, 1));
     site.delete("shop", true).await;

@@ -8,7 +8,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AssignedReplica, AssignedVolumes, Assignment, ContainerSpec, Mount, MountSource, Reason,
-        ReplicaId, is_time_zone,
+        ReplicaId, is_time_zone, shares_data,
     },
 };
 
@@ -68,11 +68,6 @@ pub(crate) fn list_written<'a>(
 fn holds_data(location: &str) -> bool {
     let is_kernel = KERNEL_DIRECTORIES.iter().any(|root| Path::new(location).starts_with(root));
     !is_kernel && !is_time_zone(location)
-}
-
-/// Returns whether two locations are the same volume, or host paths of which one contains the other.
-fn shares_data(a: &str, b: &str) -> bool {
-    Path::new(a).starts_with(b) || Path::new(b).starts_with(a)
 }
 
 /// A container that is about to start.

@@ -190,10 +190,10 @@ impl FakeRuntime {
     pub(super) fn add_name(&self, id: &str, name: &str) -> Result<(), RuntimeError> {
         let mut world = self.lock();
         world.check_reachable()?;
-        if !world.layered_images.configs.contains_key(id) {
+        let Some(image) = world.layered_images.find(id) else {
             return Err(RuntimeError::NotFound { message: format!("No such image: {id}") });
-        }
-        world.layered_images.names.insert(name.to_owned(), id.to_owned());
+        };
+        world.layered_images.names.insert(name.to_owned(), image.id);
         drop(world);
         self.add_image(name);
         Ok(())

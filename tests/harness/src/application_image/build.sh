@@ -123,7 +123,7 @@ build_base() {
 build_postgres() {
   local major program
   major=$(ls "$unpacked/usr/lib/postgresql")
-  local programs='postgres|initdb|psql|createdb|dropdb|pg_@(ctl|isready|dump|dumpall|restore|amcheck|basebackup|controldata)'
+  local programs='postgres|initdb|psql|createdb|dropdb|pg_@(ctl|isready|dump|dumpall|restore|amcheck|basebackup|controldata|resetwal)'
   local extensions='plpgsql|amcheck|pgcrypto'
   begin_layer postgres
   copy_files "usr/lib/postgresql/$major/bin/@($programs)" \

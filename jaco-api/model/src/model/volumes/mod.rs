@@ -3,6 +3,7 @@
 pub(super) mod path;
 pub(super) mod service_storage;
 
+use std::path::Path;
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
@@ -167,6 +168,14 @@ pub const FILE_VOLUME_PREFIX: &str = "jaco-file_";
 #[must_use]
 pub fn volume_location(name: &str) -> &str {
     name.split_once(':').map_or(name, |(_, path)| path)
+}
+
+/// Returns whether two volumes of a node are the same, or host paths of which one contains the other.
+#[must_use]
+pub fn shares_data(a: &str, b: &str) -> bool {
+    let locate = |name| if Path::new(name).is_absolute() { name } else { volume_location(name) };
+    let [a, b] = [a, b].map(locate).map(Path::new);
+    a.starts_with(b) || b.starts_with(a)
 }
 
 /// Label that carries [`AssignedVolumes`] from the assignment to the runtime agent.

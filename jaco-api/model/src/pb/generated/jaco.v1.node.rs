@@ -355,6 +355,9 @@ pub struct RelayFoundImage {
     /// True if a client has sent it.
     #[prost(bool, tag = "3")]
     pub sent: bool,
+    /// The time at which a sent image last got a name in the receiver's engine.
+    #[prost(uint64, optional, tag = "4")]
+    pub tagged_at: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelaySendImage {
@@ -4054,8 +4057,8 @@ pub struct TaskRow {
     pub is_attached: bool,
     #[prost(bool, tag = "3")]
     pub is_manual_run: bool,
-    #[prost(bool, tag = "4")]
-    pub is_sole_writer: bool,
+    #[prost(string, repeated, tag = "5")]
+    pub exclusive_data: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The services of the last applied manifest whose profiles were not active.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5106,6 +5109,9 @@ pub struct CreateTask {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The rights over the host that no apply has recorded for the service.
+    #[prost(string, repeated, tag = "8")]
+    pub privileges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Stops and removes a one-off task.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

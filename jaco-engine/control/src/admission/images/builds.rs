@@ -20,6 +20,8 @@ pub(crate) struct NodeBuild {
     pub(crate) created: Option<Timestamp>,
     /// True if a client has sent it.
     pub(crate) is_sent: bool,
+    /// The time at which the first node received it, if a client has sent it.
+    pub(crate) sent_at: Option<Timestamp>,
     /// The nodes that have it, each with the image's id in its engine.
     pub(crate) holders: BTreeMap<NodeId, String>,
 }
@@ -33,11 +35,11 @@ impl NodeBuild {
         fits.then(|| format!("{tagged}{separator}{MARK}{}", build.short()))
     }
 
-    /// Returns whether a replica that knows only the tag cannot have this build.
+    /// Returns whether a replica that knows only the tag was created without this build.
     pub(super) fn is_new_to(&self, replica: &Replica) -> bool {
         let is_older =
             replica.starting_at.zip(self.created).is_some_and(|(start, built)| start < built);
-        is_older || replica.observed.pull_failures > 0
+        is_older || self.sent_at > Some(replica.created_at) || replica.observed.pull_failures > 0
     }
 }
 

@@ -1,16 +1,13 @@
 //! Leads a one-off task to the data of its service, and finds the other writers of that data.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    path::Path,
-};
+use std::collections::BTreeSet;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
     model::{
         ContainerSpec, DeploymentName, Hazard, Health, Intent, Mount, MountSource, NodeId, Replica,
-        ReplicaState, ServiceName, ServiceSchedule, volume_location,
+        ReplicaId, ReplicaState, ServiceName, ServiceSchedule, shares_data,
     },
 };
 
@@ -20,15 +17,20 @@ use crate::{
     state::{State, TaskDefinition, VolumeRecord},
 };
 
-/// Gives a task the anonymous volumes of its service's first replica. A database may have no other volume.
+/// Gives a task the anonymous volumes of its service's first replica, or those that the next replica will get. A database
+/// may have no other volume.
 pub(super) fn mount_anonymous_volumes(
     state: &State,
     request: &TaskRequest,
     schedule: &mut ServiceSchedule,
     spec: &mut ContainerSpec,
 ) {
-    let all = state.replica_volumes_of(&request.deployment, &request.service);
-    let Some(first) = all.min_by_key(|volume| state.replica(&volume.replica).is_none()) else {
+    let TaskRequest { deployment, service, .. } = request;
+    let all = || state.replica_volumes_of(deployment, service);
+    let mounted = all().filter(|volume| state.replica(&volume.replica).is_some());
+    let Some(first) =
+        mounted.chain(state.abandoned_volumes(deployment, service)).chain(all()).next()
+    else {
         return;
     };
     for volume in state.volumes_of_replica(&first.replica) {
@@ -82,9 +84,9 @@ pub(super) fn choose_node(
     };
     let volumes = task.planned.schedule.local_volumes();
     let nodes: BTreeSet<_> = volumes.filter_map(locate).chain(main.map(|main| main.node)).collect();
-    let node = match Vec::from_iter(nodes)[..] {
-        [node] => Ok(node),
-        [] => {
+    let node = match (&Vec::from_iter(nodes)[..], find_failing_writer(state, name, &task.service)) {
+        (&[node], _) | ([], Some(node)) => Ok(node),
+        ([], None) => {
             let deployment = state.deployment(name).zip(state.revision_in_force(name));
             let deployment = deployment.ok_or_else(|| "the deployment is gone".to_owned());
             deployment.and_then(|(row, revision)| place_task(state, (row, revision), task))
@@ -97,6 +99,20 @@ pub(super) fn choose_node(
         return Err(refuse(ErrorCode::NodeUnreachable, why));
     }
     Ok(node)
+}
+
+/// Returns the node on which a service keeps failing. Only that node can hold it back while a task repairs a network volume.
+fn find_failing_writer(
+    state: &State,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+) -> Option<NodeId> {
+    let replicas = state.replicas_of_service(deployment, service);
+    let failing =
+        replicas.filter(|r| !is_up(r) && may_start(r) && state.data_written_by(r).next().is_some());
+    failing
+        .map(|replica| replica.node)
+        .find(|node| state.node(*node).is_some_and(|node| node.condition.holds_replicas()))
 }
 
 /// Lists the rows for the volumes that a task is the first to use.
@@ -130,45 +146,49 @@ fn is_up(replica: &Replica) -> bool {
         }
 }
 
-/// Returns a warning for each volume that a task shares with running writers. It is a hazard if the task is a second copy of
-/// such a writer.
+/// Returns whether a replica runs, or its node may start it at any time.
+fn may_start(replica: &Replica) -> bool {
+    let has_ended = replica.is_completed() || (replica.tick.is_some() && replica.has_ended());
+    replica.intent == Intent::Run && !has_ended
+}
+
+/// Lists the writers of a volume that `node` does not hold back for a task: running services, other tasks, and the replicas
+/// of other nodes.
+pub(super) fn list_writers<'a>(state: &'a State, data: &str, node: NodeId) -> Vec<&'a ReplicaId> {
+    let is_writer = |replica: &Replica| {
+        let is_local = replica.node == node;
+        let is_reachable = is_local
+            || state
+                .service_of(replica)
+                .is_some_and(|s| s.schedule.network_address(data).is_some());
+        let can_wait = is_local && state.task(&replica.id).is_none();
+        is_reachable
+            && if can_wait { is_up(replica) } else { may_start(replica) }
+            && state.data_written_by(replica).any(|own| shares_data(own, data))
+    };
+    state.replicas().filter(|replica| is_writer(replica)).map(|replica| &replica.id).collect()
+}
+
+/// Warns that a task joins the writers of a volume. It is a hazard if the task is a second copy of such a writer.
 pub(super) fn warn_about_writers(
     state: &State,
     TaskRequest { deployment, service, .. }: &TaskRequest,
-    (written, node): (&[&str], NodeId),
+    (data, node): (&str, NodeId),
+    writers: &[&ReplicaId],
     is_second_copy: bool,
-) -> Vec<Diagnostic> {
-    let writes = |location: &str| {
-        let mut own = written.iter().map(|own| Path::new(volume_location(own)));
-        own.any(|own| own.starts_with(location) || Path::new(location).starts_with(own))
-    };
-    let mut writers: BTreeMap<String, Vec<&Replica>> = BTreeMap::new();
-    for replica in state.replicas().filter(|replica| is_up(replica)) {
-        let Some(schedule) = state.service_of(replica).map(|planned| &planned.schedule) else {
-            continue;
-        };
-        let anonymous = state.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str());
-        for data in schedule.written_data().into_iter().chain(anonymous) {
-            let is_reachable = replica.node == node || schedule.network_address(data).is_some();
-            if is_reachable && writes(volume_location(data)) {
-                let name =
-                    state.volume_record(data, replica.node).map(|record| state.volume_id(record));
-                writers.entry(name.unwrap_or_else(|| data.to_owned())).or_default().push(replica);
-            }
-        }
+) -> Diagnostic {
+    let is_same = |id: &ReplicaId| id.service == *service || id.service == service.for_tasks();
+    let own = writers.iter().filter(|id| id.deployment == *deployment);
+    let writer = own.max_by_key(|id| (id.service == *service, is_same(id)));
+    let name = writer.map_or_else(|| "another deployment".to_owned(), ToString::to_string);
+    let volume = state
+        .volume_record(data, node)
+        .map_or_else(|| data.to_owned(), |record| state.volume_id(record));
+    let message = format!("{name} is running and writes to {volume}, which the task mounts too");
+    if is_second_copy && writer.is_some_and(|id| is_same(id)) {
+        let hint = format!("without a command, the task is a second {service}: add a command");
+        return Hazard::VolumeShared.to_warning(message, hint);
     }
-    let warn = |(volume, writers): (String, Vec<&Replica>)| {
-        let own = writers.iter().map(|writer| &writer.id).filter(|id| id.deployment == *deployment);
-        let writer = own.max_by_key(|id| id.service == *service);
-        let name = writer.map_or_else(|| "another deployment".to_owned(), ToString::to_string);
-        let message =
-            format!("{name} is running and writes to {volume}, which the task mounts too");
-        if is_second_copy && writer.is_some_and(|id| id.service == *service) {
-            let hint = format!("without a command, the task is a second {service}: add a command");
-            return Hazard::VolumeShared.to_warning(message, hint);
-        }
-        let hint = "stop that service first if the task changes its files directly";
-        Diagnostic::of_data(message, Some(hint.to_owned()))
-    };
-    writers.into_iter().map(warn).collect()
+    let hint = "stop it first if the task changes its files directly";
+    Diagnostic::of_data(message, Some(hint.to_owned()))
 }

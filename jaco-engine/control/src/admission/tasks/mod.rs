@@ -45,12 +45,14 @@ pub(crate) struct TaskSource {
     networks: BTreeMap<NetworkName, NetworkSpec>,
     /// The volumes that nodes have and the state lacks.
     found: Vec<VolumeRecord>,
+    /// The rights over the hosts that no apply has recorded.
+    privileged: BTreeMap<ServiceName, Vec<String>>,
 }
 
 impl From<Admitted> for TaskSource {
     fn from(Admitted { document, command, found, .. }: Admitted) -> Self {
         let found = found.map(|(volumes, _)| volumes).unwrap_or_default();
-        Self { document, networks: command.networks, found }
+        Self { document, networks: command.networks, found, privileged: command.privileged }
     }
 }
 
@@ -102,7 +104,12 @@ impl TaskRequest {
         let growing = [self.service.clone()].into();
         review_stored(state, who, keyring, (&self.deployment, None), Effect::Grow(&growing))?;
         let document = document_of(state, keyring, &self.deployment, revision)?;
-        Ok(TaskSource { document, networks: revision.networks.clone(), found: Vec::new() })
+        Ok(TaskSource {
+            document,
+            networks: revision.networks.clone(),
+            found: Vec::new(),
+            privileged: BTreeMap::new(),
+        })
     }
 
     /// Returns the command that creates the task, and warnings that may include hazards.
@@ -138,7 +145,7 @@ impl TaskRequest {
             networks,
             is_attached: self.is_attached,
             is_manual_run,
-            is_sole_writer: false,
+            exclusive_data: Vec::new(),
         };
         let main = schedule
             .beside
@@ -147,9 +154,22 @@ impl TaskRequest {
             .transpose()?;
         let node = data::choose_node(state, source, &task, main)?;
         let is_second_copy = has_own_command && !is_manual_run;
-        let written = task.planned.schedule.written_data();
-        let warnings = data::warn_about_writers(state, self, (&written, node), is_second_copy);
-        task.is_sole_writer = !written.is_empty() && warnings.is_empty();
+        let mut warnings = Vec::new();
+        for data in task.planned.schedule.written_data() {
+            let writers = data::list_writers(state, data, node);
+            if writers.iter().all(|writer| state.task(writer).is_some()) {
+                task.exclusive_data.push(data.to_owned());
+            }
+            if !writers.is_empty() {
+                warnings.push(data::warn_about_writers(
+                    state,
+                    self,
+                    (data, node),
+                    &writers,
+                    is_second_copy,
+                ));
+            }
+        }
         let command = CreateTask {
             deployment: deployment.clone(),
             node,
@@ -157,6 +177,7 @@ impl TaskRequest {
             main: main.map(|main| main.id.clone()),
             volumes: data::list_new_volumes(state, source, &task.planned.schedule, node),
             facts: BTreeMap::new(),
+            privileges: source.privileged.get(service).cloned().unwrap_or_default(),
             task,
         };
         Ok((command, warnings))

@@ -26,6 +26,8 @@ pub(super) struct HeldImage {
     pub(super) in_registry: bool,
     /// True if a client has sent it.
     pub(super) sent: bool,
+    /// The time at which a sent image last got a name on that node.
+    pub(super) tagged_at: Option<Timestamp>,
 }
 
 impl HeldImage {
@@ -61,6 +63,12 @@ pub(super) fn describe_build(name: &str, held: &[HeldImage]) -> Option<NodeBuild
         reference: NodeBuild::name(name, &Digest::of(&identity))?,
         created: image.created,
         is_sent: image.sent,
+        sent_at: same
+            .clone()
+            .filter(|other| other.sent)
+            .map(|other| other.tagged_at)
+            .min()
+            .flatten(),
         holders: same.map(|other| (other.node, other.id.clone())).collect(),
     })
 }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::{StreamExt as _, future::join_all, stream};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Digest, ImageOrigin, Node, NodeName, NodeStatus, StoredImage, runs_on},
+    model::{Digest, ImageOrigin, Node, NodeName, NodeStatus, StoredImage, Timestamp, runs_on},
     pb::{self, image_piece::Piece, relay_client::RelayClient},
 };
 use tonic::transport::Channel;
@@ -54,6 +54,8 @@ pub(super) struct FoundImage {
     pub(super) in_registry: bool,
     /// True if a client has sent it.
     pub(super) sent: bool,
+    /// The time at which a sent image last got a name on the node.
+    pub(super) tagged_at: Option<Timestamp>,
 }
 
 /// The answers of nodes to the question for an image.
@@ -93,10 +95,16 @@ async fn find_on(
             let answer = client(api, node)?.find_image(image).await;
             answer.map_err(|status| relayed(&node.name, status))?.into_inner()
         };
-        let pb::RelayFoundImage { image, in_registry, sent } = answer;
+        let pb::RelayFoundImage { image, in_registry, sent, tagged_at } = answer;
         let Some(image) = image else { return Ok(None) };
         let (node, image) = (Arc::clone(node), StoredImage::try_from(image)?);
-        Ok::<_, ApiError>(Some(FoundImage { node, image, in_registry, sent }))
+        Ok::<_, ApiError>(Some(FoundImage {
+            node,
+            image,
+            in_registry,
+            sent,
+            tagged_at: tagged_at.map(Timestamp),
+        }))
     };
     match asked.await {
         // An earlier version gives no images to others.
@@ -132,7 +140,7 @@ pub async fn fetch(
             Digest::of(&[membership.id.0.to_be_bytes(), found.node.id.0.to_be_bytes()].concat()).0
         });
         let (mut is_busy, mut last) = (false, None);
-        for FoundImage { node, image, in_registry, sent } in found {
+        for FoundImage { node, image, in_registry, sent, .. } in found {
             let origin = match (in_registry, sent) {
                 // A client has just sent it there.
                 _ if from.is_some() => ImageOrigin::Client,

@@ -189,10 +189,13 @@ pub(super) async fn find(
     let images = api.images()?;
     let found = images.find(&image.name, &image.platform).await?;
     let origin = found.as_ref().and_then(|found| images.origin(&found.id, &image.name));
+    let sent = origin >= Some(ImageOrigin::Sent);
+    let tagged_at = if sent { images.tagged_at(&image.name).await } else { None };
     Ok(pb::RelayFoundImage {
         image: found.map(Into::into),
         in_registry: origin == Some(ImageOrigin::Registry),
-        sent: origin.is_some_and(|origin| origin >= ImageOrigin::Sent),
+        sent,
+        tagged_at: tagged_at.map(|at| at.0),
     })
 }
 

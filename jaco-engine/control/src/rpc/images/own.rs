@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jaco_api::{
     error::ApiError,
-    model::{Digest, ImageOrigin, PrunedImage, StoredImage},
+    model::{Digest, ImageOrigin, PrunedImage, StoredImage, Timestamp},
     pb::image_piece::Piece,
 };
 use jaco_client::ImageTransfer;
@@ -51,6 +51,10 @@ pub trait OwnImages: Send + Sync {
     async fn find(&self, name: &str, platform: &str) -> Result<Option<StoredImage>, ApiError>;
     /// Returns from where this node has the image with this id. `None` if it has not got it by this name.
     fn origin(&self, id: &str, name: &str) -> Option<ImageOrigin>;
+    /// Returns the time at which an image last got a name, if the engine knows it.
+    async fn tagged_at(&self, _name: &str) -> Option<Timestamp> {
+        None
+    }
     /// Asks the registry of an image which digest its tag has there. A name with a digest has that one, if the registry has the
     /// image. `None` if this node cannot ask.
     ///

@@ -79,7 +79,7 @@ pub(crate) async fn resolve_tags(
 }
 
 fn held_image(name: &str, found: FoundImage) -> HeldImage {
-    let FoundImage { node, image, in_registry, sent } = found;
+    let FoundImage { node, image, in_registry, sent, tagged_at } = found;
     let repository = RegistryPath::of_image(name);
     let own = image.digests.iter().filter(|other| RegistryPath::of_image(other) == repository);
     let digests = own.filter_map(|own| Some(own.split_once('@')?.1.to_owned())).collect();
@@ -93,6 +93,7 @@ fn held_image(name: &str, found: FoundImage) -> HeldImage {
         digests,
         in_registry,
         sent,
+        tagged_at,
     }
 }
 

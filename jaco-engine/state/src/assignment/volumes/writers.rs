@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{
     DeploymentName, DeploymentPhase, Intent, Replica, ReplicaId, Revision, ServiceName,
-    ServiceSchedule,
+    ServiceSchedule, shares_data,
 };
 
 use crate::{assignment::depend::has_started, state::State};
@@ -91,15 +91,8 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
     }
     // A database that keeps crashing must not start while a task repairs its files, and vice versa.
     match (state.task(&other.id), state.task(&replica.id)) {
-        (Some(task), None) | (None, Some(task)) => {
-            let held = task.planned.schedule.written_data();
-            let mounts_it = |r: &Replica| {
-                let written =
-                    state.service_of(r).map(|own| own.schedule.written_data()).unwrap_or_default();
-                held.iter().any(|data| written.contains(data) || state.mounts_volume(r, data))
-            };
-            return task.is_sole_writer && mounts_it(other) && mounts_it(replica);
-        }
+        (Some(task), None) => return writes_any(state, replica, &task.exclusive_data),
+        (None, Some(task)) => return writes_any(state, other, &task.exclusive_data),
         (Some(_), Some(_)) => return false,
         (None, None) => {}
     }
@@ -117,6 +110,10 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
     let kept = state.revision_in_force(deployment).map(|active| written_by(active, service));
     let (kept, needed) = (kept.unwrap_or_default(), written_by(own, &replica.id.service));
     is_new && written_by(theirs, service).iter().any(|d| needed.contains(d) && !kept.contains(d))
+}
+
+fn writes_any(state: &State, replica: &Replica, data: &[String]) -> bool {
+    state.data_written_by(replica).any(|own| data.iter().any(|other| shares_data(own, other)))
 }
 
 /// Returns whether two services of a deployment, each in a revision, write to data that neither revision lets them share.

@@ -186,6 +186,7 @@ fn commands() -> Vec<Command> {
             main: Some(name("shop.db.1")),
             volumes: vec![record.clone()],
             facts: [("program".to_owned(), "psql".to_owned())].into(),
+            privileges: vec!["privileged".to_owned()],
         })),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {

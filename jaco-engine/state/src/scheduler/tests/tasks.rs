@@ -28,6 +28,7 @@ fn running() -> World {
         main: None,
         volumes: Vec::new(),
         facts: [].into(),
+        privileges: Vec::new(),
     })));
     world.settle(&[]);
     world

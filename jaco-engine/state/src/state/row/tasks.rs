@@ -16,15 +16,16 @@ impl Row for TaskDefinition {
             networks: self.networks.clone(),
             ..RevisionContent::default()
         };
-        let Self { is_attached, is_manual_run, is_sole_writer, .. } = *self;
-        pb::TaskRow { content: Some(content.write()), is_attached, is_manual_run, is_sole_writer }
+        let Self { is_attached, is_manual_run, .. } = *self;
+        let exclusive_data = self.exclusive_data.clone();
+        pb::TaskRow { content: Some(content.write()), is_attached, is_manual_run, exclusive_data }
     }
     fn read(m: pb::TaskRow) -> Result<Self, InvalidMessage> {
-        let pb::TaskRow { content, is_attached, is_manual_run, is_sole_writer } = m;
+        let pb::TaskRow { content, is_attached, is_manual_run, exclusive_data } = m;
         let RevisionContent { mut services, networks, .. } =
             Row::read(required("content", content)?)?;
         let (service, planned) = required("service", services.pop_first())?;
-        Ok(Self { service, planned, networks, is_attached, is_manual_run, is_sole_writer })
+        Ok(Self { service, planned, networks, is_attached, is_manual_run, exclusive_data })
     }
 }
 
