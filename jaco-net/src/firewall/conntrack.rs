@@ -6,7 +6,7 @@
 use std::{io, time::Duration};
 
 use netlink_sys::{
-    AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket, protocols::NETLINK_NETFILTER,
+    AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket, protocols::NETLINK_NETFILTER,
 };
 
 use super::{
@@ -32,7 +32,8 @@ pub(super) async fn forget(
         socket.socket_mut().bind_auto()?;
         let mut forgotten = 0;
         for one in list(&mut socket, held, desired, affected).await? {
-            forgotten += usize::from(request(&mut socket, &one.deletion()).await?);
+            forgotten += usize::from(delete_if_stale(socket.socket_ref(), &one, held, desired)?);
+            tokio::task::consume_budget().await;
         }
         Ok(forgotten)
     };
@@ -65,10 +66,24 @@ async fn list(
     }
 }
 
-/// Sends a request and returns false if its target does not exist any more.
-async fn request(socket: &mut TokioSocket, what: &[u8]) -> io::Result<bool> {
-    send(socket, what).await?;
-    let (datagram, _) = socket.recv_from_full().await?;
+/// Deletes a connection unless its handshake has completed since it was listed, which may be long ago. The kernel responds
+/// before a request returns, so nothing is awaited between the check and the deletion.
+fn delete_if_stale(
+    socket: &Socket,
+    listed: &TrackedConnection,
+    held: &Ruleset,
+    desired: &Ruleset,
+) -> io::Result<bool> {
+    let request = |what: &[u8]| {
+        socket.send_to(what, &SocketAddr::new(0, 0), 0)?;
+        socket.recv_from_full().map(|(datagram, _)| datagram)
+    };
+    let current =
+        messages(&request(&listed.query())?).flatten().find_map(|m| TrackedConnection::read(&m));
+    let Some(stale) = current.filter(|current| current.is_stale(held, desired)) else {
+        return Ok(false);
+    };
+    let datagram = request(&stale.deletion())?;
     let answer = messages(&datagram).next().flatten().ok_or(io::ErrorKind::InvalidData)?;
     match outcome(answer.body) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

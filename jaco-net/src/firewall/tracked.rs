@@ -132,6 +132,11 @@ impl TrackedConnection {
         to_virtual && !stays && !desired.virtuals.get(&self.destination).is_some_and(leads)
     }
 
+    /// Encodes the request for the connection's current state.
+    pub(super) fn query(&self) -> Vec<u8> {
+        encode_message(GET, REQUEST, self.family, &self.key)
+    }
+
     /// Encodes the request to delete the connection.
     pub(super) fn deletion(&self) -> Vec<u8> {
         encode_message(DELETE, REQUEST | ACKNOWLEDGE, self.family, &self.key)

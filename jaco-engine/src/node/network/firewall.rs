@@ -33,7 +33,7 @@ use crate::{
 
 /// Minimum time between two loads of the rules. Replicas start and stop in bursts, and each load is itself
 /// announced as a change.
-const MIN_LOAD_INTERVAL: Duration = Duration::from_millis(200);
+const MIN_LOAD_INTERVAL: Duration = Duration::from_millis(50);
 /// Maximum number of differences in an audit event. The event always contains the total number.
 const MAX_REPORTED_DIFFERENCES: usize = 20;
 
