@@ -19,7 +19,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use jaco_model::sync::LockExt as _;
+use jaco_model::{model::NodeName, sync::LockExt as _};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
@@ -145,6 +145,12 @@ impl Port {
         let replicas = shared.endpoints.replicas(&target.upstreams, None);
         shared.live.store(Arc::new(LiveTarget { target, replicas }));
         shared.endpoints.prune();
+    }
+
+    /// Avoids the replicas on nodes that have stopped responding, if there are others. Call it again after
+    /// [`set`](Self::set).
+    pub fn avoid_nodes(&self, silent: &BTreeSet<NodeName>) {
+        self.shared.endpoints.avoid([&self.shared.live.load().target.upstreams[..]], silent);
     }
 
     /// Serves a TCP listener until `stop` is cancelled. Then it accepts no more connections, gives open ones

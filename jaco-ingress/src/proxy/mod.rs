@@ -32,7 +32,7 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use jaco_model::sync::LockExt as _;
+use jaco_model::{model::NodeName, sync::LockExt as _};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -142,6 +142,14 @@ impl Ingress {
         shared.endpoints.prune();
         shared.counters.prune();
         left_out
+    }
+
+    /// Avoids the replicas on nodes that have stopped responding, in routes that have others. Waiting requests move to those
+    /// if they can be repeated. Call it again after [`set`](Self::set).
+    pub fn avoid_nodes(&self, silent: &BTreeSet<NodeName>) {
+        self.shared
+            .endpoints
+            .avoid(self.config().routes.iter().map(|route| &route.upstreams[..]), silent);
     }
 
     /// Returns the current configuration.

@@ -19,6 +19,7 @@ mod probe;
 mod responder;
 mod route;
 mod rules;
+mod silence;
 mod wire;
 
 use std::{
@@ -35,6 +36,7 @@ use jaco_model::model::{Check, Finding, NodeName};
 pub use compat::*;
 pub use container_query::check_container_query;
 pub use responder::{ProbeResponder, Serving};
+pub use silence::SilenceDetector;
 
 use crate::{
     Bridge, Firewall, InterfaceName, MeshConfig, MeshDevice, NetError, PublicKey, Ruleset,

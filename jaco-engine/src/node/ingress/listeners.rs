@@ -84,6 +84,11 @@ impl OpenListeners {
         }
     }
 
+    /// Lists the published ports.
+    pub(super) fn ports(&self) -> impl Iterator<Item = &Port> {
+        self.ports.values().map(|(port, _)| port)
+    }
+
     /// Returns whether all listeners are open.
     pub(super) fn is_complete(&self) -> bool {
         self.failed.is_empty()

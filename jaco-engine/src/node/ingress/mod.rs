@@ -135,6 +135,7 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
         }
     };
     let mut state = membership.state.subscribe();
+    let mut silent_nodes = task.node_ingress.silent_nodes.subscribe();
     let mut applied = AppliedConfig {
         frontends: None,
         secured: ServedCertificates::default(),
@@ -157,6 +158,9 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
             listeners.open_http(name, *at, transport, &task.node_ingress.ingress);
         }
         listeners.set_ports(ports.unwrap_or_default());
+        let silent = silent_nodes.borrow_and_update().clone();
+        task.node_ingress.ingress.avoid_nodes(&silent);
+        listeners.ports().for_each(|port| port.avoid_nodes(&silent));
         listeners.publish_status(&task.node_ingress);
         task.node_ingress.index.send_replace(Some(newest.index()));
         let is_complete = listeners.is_complete()
@@ -176,6 +180,7 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
         };
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },
+            Ok(()) = silent_nodes.changed() => {}
             () = retry => {}
             () = challenge_expiry => {}
             () = listeners.wait_for_end() => {}

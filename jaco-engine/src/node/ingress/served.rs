@@ -1,8 +1,13 @@
 //! The ingress of this node as it is now: routes, certificates and listeners. The ingress task writes it; the
 //! API, the metrics and the heartbeats read it.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
+use jaco_api::model::NodeName;
 use jaco_ingress::{Ingress, Limits, tls::Resolver};
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -30,6 +35,8 @@ pub(crate) struct NodeIngress {
     pub(crate) index: Arc<watch::Sender<Option<u64>>>,
     /// Raft index of the state whose virtual addresses and names are active. `None` while the node manages none.
     pub(crate) network_index: Arc<watch::Sender<Option<u64>>>,
+    /// The nodes that have stopped responding to this one.
+    pub(crate) silent_nodes: watch::Sender<BTreeSet<NodeName>>,
     /// Closes the listeners because the process ends.
     pub(crate) stop: CancellationToken,
     /// The tasks that have open listeners.
@@ -44,6 +51,7 @@ impl NodeIngress {
             listeners: Arc::new(watch::Sender::new(BTreeMap::new())),
             index: Arc::new(watch::Sender::new(None)),
             network_index: Arc::new(watch::Sender::new(None)),
+            silent_nodes: watch::Sender::default(),
             stop: CancellationToken::new(),
             serving: TaskTracker::new(),
         }

@@ -3,11 +3,12 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use jaco_api::{
-    model::{NodeNetworkConfig, Protocol},
+    model::{NodeName, NodeNetworkConfig, Protocol},
     sync::replace_if_different,
 };
 use tokio::{sync::watch, time::sleep};
 
+use super::silent_nodes::avoid_nodes;
 use crate::{
     assignment::{NameServers, name_servers, node_network_config},
     node::containers::documents::OpenedDocuments,
@@ -30,6 +31,7 @@ pub(crate) struct NetworkConfigSenders {
 pub(crate) async fn project_network_config(
     membership: Arc<Membership>,
     ingress_ports: BTreeSet<(u16, Protocol)>,
+    mut silent_nodes: watch::Receiver<BTreeSet<NodeName>>,
     projections: NetworkConfigSenders,
 ) {
     let NetworkConfigSenders { network_configs, name_servers: servers, index } = projections;
@@ -44,6 +46,7 @@ pub(crate) async fn project_network_config(
         servers.send_if_modified(|current| replace_if_different(current, own_servers));
         if let Some(network_config) = &mut next {
             network_config.served.extend(&ingress_ports);
+            avoid_nodes(network_config, &silent_nodes.borrow_and_update());
         }
         network_configs.send_if_modified(|current| {
             let differs = !is_same_config(current.as_deref(), next.as_ref());
@@ -53,8 +56,9 @@ pub(crate) async fn project_network_config(
             differs
         });
         index.send_replace(newest.index());
-        if state.changed().await.is_err() {
-            return;
+        tokio::select! {
+            changed = state.changed() => if changed.is_err() { return },
+            Ok(()) = silent_nodes.changed() => continue,
         }
         sleep(COALESCE_DELAY).await;
     }

@@ -33,6 +33,7 @@ mod readiness;
 mod resync;
 pub(super) mod self_test;
 mod self_test_state;
+mod silent_nodes;
 #[cfg(test)]
 mod tests;
 
@@ -59,6 +60,7 @@ use self::{
     readiness::{NetworkReadinessInputs, report_network_readiness},
     resync::ResyncTrigger,
     self_test::{NetworkCheck, NetworkChecker, check_network},
+    silent_nodes::detect_silent_nodes,
 };
 use super::{dependencies::NodeDependencies, error::NodeError, tasks::BackgroundTasks};
 use crate::{assignment::NameServers, rpc::Membership};
@@ -177,6 +179,8 @@ impl NetworkTasks {
                 let _published = PublishGuard::new(&channel, controller);
                 sync_mesh(mesh_task).await;
             });
+            let silent_nodes = dependencies.node_ingress.silent_nodes.clone();
+            background.spawn(detect_silent_nodes(network_config.clone(), silent_nodes));
         }
         if let Some(naming) = dependencies.names.clone() {
             let (status_sender, dns) = watch::channel(DnsListenerStatus::default());
@@ -211,6 +215,7 @@ impl NetworkTasks {
             background.spawn(project_network_config(
                 Arc::clone(membership),
                 ingress_ports,
+                dependencies.node_ingress.silent_nodes.subscribe(),
                 senders,
             ));
             let dns = readiness_inputs.dns.clone();

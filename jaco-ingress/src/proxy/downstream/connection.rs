@@ -1,21 +1,18 @@
 //! Accepts client connections, limits them, detects their protocol and drains them when the listener stops.
 
+mod http1;
+
 use std::{
     convert::Infallible,
-    future::{Future, pending},
+    future::Future,
     io,
     net::SocketAddr,
-    pin::Pin,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use hyper::{
-    Request,
-    body::Incoming,
-    header::HeaderValue,
-    server::conn::{http1, http2},
-    service::service_fn,
+    Request, body::Incoming, header::HeaderValue, server::conn::http2, service::service_fn,
 };
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
@@ -31,7 +28,6 @@ use tokio_util::{
 
 use super::{
     client_limits::ConnectionGuard,
-    head_timer::HeadTimer,
     preface::PrefixedStream,
     stream_counts::{StreamCounts, StreamGuard, wait_until_idle, wait_until_silent},
     streams::{ConnectionWithStreams, StreamExecutor},
@@ -50,17 +46,12 @@ use crate::proxy::{
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The longest time from the start of a connection to its first byte if the listener stops meanwhile.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The size of the read buffer of an HTTP/1.1 connection, in bytes. It is larger if `Limits::head_bytes` is.
-const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// The largest amount of unread data of one HTTP/2 request, in bytes.
 const STREAM_WINDOW_BYTES: u32 = 256 * 1024;
 /// The same for all requests of one connection.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// The largest window of HTTP/2.
 const MAX_WINDOW_BYTES: u32 = (1 << 31) - 1;
-
-/// The default limit of hyper. It is not set explicitly, because that costs time on each request.
-const DEFAULT_MAX_HEADERS: usize = 100;
 
 /// Serves connections of one listener.
 pub(crate) struct HttpServer {
@@ -88,7 +79,7 @@ type ClientStream = PrefixedStream<WriteTimeout<TcpStream>>;
 /// A connection whose transport is known.
 enum AcceptedStream {
     Plain(ClientStream),
-    Tls(Box<PrefixedStream<TlsStream<ClientStream>>>),
+    Tls(PrefixedStream<Box<TlsStream<ClientStream>>>),
 }
 
 /// The peer of a connection. The connection and the tunnel that it may become share it.
@@ -219,12 +210,14 @@ impl HttpServer {
         }
         let server = Arc::clone(self);
         self.tasks.spawn(async move {
-            match Box::pin(server.accept_client_before_stop(stream, peer)).await {
+            // As a temporary of the `match`, this large future would live as long as the connection.
+            let accepted = Box::pin(server.accept_client_before_stop(stream, peer)).await;
+            match accepted {
                 Some((AcceptedStream::Plain(stream), peer, http2)) => {
                     server.serve_client(stream, peer, http2).await;
                 }
                 Some((AcceptedStream::Tls(stream), peer, http2)) => {
-                    server.serve_client(*stream, peer, http2).await;
+                    server.serve_client(stream, peer, http2).await;
                 }
                 None => {}
             }
@@ -320,9 +313,9 @@ impl HttpServer {
                 if stream.get_ref().1.alpn_protocol() == Some(b"acme-tls/1") {
                     return None;
                 }
-                let mut stream = PrefixedStream::new(stream);
+                let mut stream = PrefixedStream::new(Box::new(stream));
                 let http2 = run_within(first_byte_time, stream.detect_http2()).await?;
-                Some((AcceptedStream::Tls(Box::new(stream)), peer, http2))
+                Some((AcceptedStream::Tls(stream), peer, http2))
             }
         }
     }
@@ -340,37 +333,6 @@ impl HttpServer {
             true => Box::pin(self.serve_http2(stream, peer)).await,
             false => Box::pin(self.serve_http1(stream, peer)).await,
         }
-    }
-
-    async fn serve_http1<S>(
-        self: &Arc<Self>,
-        mut stream: PrefixedStream<S>,
-        peer: Arc<ConnectedPeer>,
-    ) where
-        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
-        let limits = &self.shared.limits;
-        let timer = HeadTimer::new(peer.timers.clone(), limits.head_time, stream.watch());
-        let service = service_fn(|request: Request<Incoming>| {
-            let (server, peer) = (Arc::clone(self), Arc::clone(&peer));
-            async move {
-                Ok::<_, Infallible>(request::handle_request(server, peer, None, request).await)
-            }
-        });
-        let mut builder = http1::Builder::new();
-        if limits.headers != DEFAULT_MAX_HEADERS {
-            builder.max_headers(limits.headers);
-        }
-        let connection = builder
-            .timer(timer)
-            .header_read_timeout(self.idle_time(&peer))
-            .max_header_size(limits.head_bytes as usize)
-            .max_buf_size(READ_BUFFER_BYTES.max(limits.head_bytes as usize))
-            .serve_connection(TokioIo::new(stream), service)
-            .with_upgrades();
-        let finish =
-            |connection: Pin<&mut _>| http1::UpgradeableConnection::graceful_shutdown(connection);
-        self.drive(Box::pin(connection), finish, pending(), pending).await;
     }
 
     async fn serve_http2<S>(
@@ -412,32 +374,8 @@ impl HttpServer {
             .keep_alive_interval(Duration::from_secs(30))
             .keep_alive_timeout(Duration::from_secs(20))
             .serve_connection(TokioIo::new(stream), service);
-        let finish = |mut connection: Pin<&mut ConnectionWithStreams<_>>| {
-            http2::Connection::graceful_shutdown(connection.connection());
-        };
-        let connection = Box::pin(ConnectionWithStreams::new(connection, streams));
+        let mut connection = Box::pin(ConnectionWithStreams::new(connection, streams));
         let idle = wait_until_idle(Arc::clone(&counts), idle_time);
-        self.drive(connection, finish, idle, || wait_until_silent(counts, activity)).await;
-    }
-
-    /// Returns the longest time between the requests of a connection.
-    fn idle_time(&self, peer: &ConnectedPeer) -> Duration {
-        let limits = &self.shared.limits;
-        if peer.trusted { limits.proxy_idle_time } else { limits.idle_time }
-    }
-
-    /// Runs a connection to its end. When the listener stops or `idle` is ready, the connection finishes its open
-    /// requests and closes, at the latest when `silent` is ready.
-    async fn drive<C, F>(
-        &self,
-        mut connection: Pin<Box<C>>,
-        finish: impl FnOnce(Pin<&mut C>),
-        idle: impl Future<Output = ()>,
-        silent: impl FnOnce() -> F,
-    ) where
-        C: Future<Output = hyper::Result<()>>,
-        F: Future<Output = ()>,
-    {
         let ended = tokio::select! {
             biased;
             ended = connection.as_mut() => Some(ended),
@@ -447,10 +385,10 @@ impl HttpServer {
         let ended = match ended {
             Some(ended) => ended,
             None => {
-                finish(connection.as_mut());
+                connection.connection().graceful_shutdown();
                 tokio::select! {
                     ended = connection => ended,
-                    () = silent() => return,
+                    () = wait_until_silent(counts, activity) => return,
                     () = self.kill.cancelled() => return,
                 }
             }
@@ -458,6 +396,12 @@ impl HttpServer {
         if let Err(error) = ended {
             tracing::trace!(%error, "connection ended with an error");
         }
+    }
+
+    /// Returns the longest time between the requests of a connection.
+    fn idle_time(&self, peer: &ConnectedPeer) -> Duration {
+        let limits = &self.shared.limits;
+        if peer.trusted { limits.proxy_idle_time } else { limits.idle_time }
     }
 }
 

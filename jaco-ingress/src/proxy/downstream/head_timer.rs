@@ -1,14 +1,13 @@
-//! Limits how long an HTTP/1.1 connection waits for a request, and how long the head of a request takes.
+//! Limits how long the head of an HTTP/1.1 request takes, and notices when a connection has become idle.
 //!
-//! hyper has one limit for both: it starts a timer when it begins to wait for a request. While the client is silent, the
-//! timer of this module ends at that limit. Once the first byte has arrived, the head must be complete within its own
-//! limit.
+//! hyper starts one timer when it begins to wait for a request. If the client is still silent at its end, the timer of this
+//! module marks the connection as idle instead of failing it. Once the first byte has arrived, the head has its own limit.
 
 use std::{
     future::Future,
     pin::Pin,
     sync::{Arc, atomic::Ordering::Relaxed},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -69,7 +68,12 @@ impl Future for HeadSleep {
             let deadline = Instant::now() + self.timer.head_time;
             self.sleep = self.timer.timers.start(deadline);
         }
-        Pin::new(&mut self.sleep).poll(cx)
+        ready!(Pin::new(&mut self.sleep).poll(cx));
+        if self.has_begun {
+            return Poll::Ready(());
+        }
+        self.timer.activity.is_idle.store(true, Relaxed);
+        Poll::Pending
     }
 }
 

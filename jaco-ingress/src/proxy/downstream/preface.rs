@@ -30,6 +30,8 @@ pub(crate) struct PrefixedStream<S> {
 pub(crate) struct StreamActivity {
     /// Becomes true when data is read.
     pub(crate) has_data: AtomicBool,
+    /// True from the end of the wait for an HTTP/1.1 request until more data is read.
+    pub(crate) is_idle: AtomicBool,
     /// True while data cannot be written, because the client is slow.
     pub(crate) is_blocked: AtomicBool,
 }
@@ -56,6 +58,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> PrefixedStream<S> {
     /// Returns the activity of this stream, which changes while it is used.
     pub(crate) fn watch(&mut self) -> Arc<StreamActivity> {
         Arc::clone(self.activity.get_or_insert_default())
+    }
+
+    /// Puts bytes back that were read but not used.
+    pub(crate) fn unread(&mut self, bytes: &[u8]) {
+        self.buffer = bytes.iter().chain(&self.buffer).collect();
+    }
+
+    /// Waits for data with a buffer of a few bytes. Returns false at the end of the stream.
+    pub(crate) async fn wait_for_data(&mut self) -> bool {
+        !self.buffer.is_empty() || self.read_more().await.unwrap_or(false)
     }
 
     async fn read_more(&mut self) -> io::Result<bool> {
@@ -125,6 +137,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for PrefixedStream<S> {
             && let Some(activity) = &self.activity
         {
             activity.has_data.store(true, Relaxed);
+            activity.is_idle.store(false, Relaxed);
         }
         Poll::Ready(Ok(()))
     }

@@ -7,9 +7,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::{IpAddr, SocketAddr},
+    pin::Pin,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -20,7 +21,7 @@ use jaco_model::{
     sync::LockExt as _,
 };
 use sha2::{Digest as _, Sha256};
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 
 use super::{
     choose::{UpstreamCandidate, choose},
@@ -48,6 +49,9 @@ pub(crate) struct UpstreamEndpoint {
     /// The end of the ejection, in milliseconds after `since`. Zero if the upstream is not ejected.
     ejected_until: AtomicU64,
     since: Instant,
+    /// True while its node is silent and another node can take its requests.
+    is_avoided: AtomicBool,
+    became_avoided: Notify,
 }
 
 impl UpstreamEndpoint {
@@ -60,6 +64,8 @@ impl UpstreamEndpoint {
             failures: AtomicU32::new(0),
             ejected_until: AtomicU64::new(0),
             since: Instant::now(),
+            is_avoided: AtomicBool::new(false),
+            became_avoided: Notify::new(),
         }
     }
 
@@ -80,9 +86,22 @@ impl UpstreamEndpoint {
         }
     }
 
+    /// Runs an attempt that may be repeated elsewhere. Returns `None` if this upstream becomes avoided meanwhile.
+    pub(crate) async fn unless_avoided<T>(
+        &self,
+        attempt: Pin<&mut impl Future<Output = T>>,
+    ) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = attempt => Some(result),
+            () = self.became_avoided.notified() => None,
+        }
+    }
+
     fn is_ejected(&self) -> bool {
         let ejected_until = self.ejected_until.load(Relaxed);
-        ejected_until != 0 && millis(self.since.elapsed()) < ejected_until
+        self.is_avoided.load(Relaxed)
+            || (ejected_until != 0 && millis(self.since.elapsed()) < ejected_until)
     }
 }
 
@@ -156,7 +175,7 @@ pub(crate) struct UpstreamReplica {
     pub(crate) tag: Option<Box<str>>,
     /// The number that is hashed with a client's address to choose its replica. It is the same on every node.
     seed: u64,
-    local: bool,
+    pub(crate) local: bool,
     pub(crate) id: ReplicaId,
     pub(crate) node: NodeName,
 }
@@ -257,6 +276,25 @@ impl EndpointRegistry {
             seed: hash_seed(&upstream.replica),
         };
         UpstreamReplicas(upstreams.iter().filter(|u| !u.draining).map(replica).collect())
+    }
+
+    /// Avoids the upstreams on silent nodes, except in groups that have no others.
+    pub(crate) fn avoid<'a>(
+        &self,
+        groups: impl IntoIterator<Item = &'a [Upstream]>,
+        silent: &BTreeSet<NodeName>,
+    ) {
+        let is_silent = |upstream: &Upstream| silent.contains(&upstream.node);
+        let groups =
+            groups.into_iter().filter(|group| group.iter().any(|u| !u.draining && !is_silent(u)));
+        let avoided: BTreeSet<_> =
+            groups.flatten().filter(|u| is_silent(u)).map(|u| u.address).collect();
+        for endpoint in self.0.lock_anyway().values().filter_map(Weak::upgrade) {
+            let is_avoided = avoided.contains(&endpoint.address);
+            if !endpoint.is_avoided.swap(is_avoided, Relaxed) && is_avoided {
+                endpoint.became_avoided.notify_waiters();
+            }
+        }
     }
 
     /// Removes upstreams that are neither configured nor in use.

@@ -96,7 +96,15 @@ pub(super) async fn forward(
             route.counters.retries.fetch_add(1, Relaxed);
         }
         let tag = replica.tag.clone().filter(|tag| cookie_tag.as_deref() != Some(tag));
-        match send_to_replica(server, route, replica, in_flight, outbound, record).await {
+        let can_move = outbound.repeatable && !replica.local;
+        let attempt = pin!(send_to_replica(server, route, replica, in_flight, outbound, record));
+        let result = match can_move {
+            true => replica.endpoint.unless_avoided(attempt).await,
+            false => Some(attempt.await),
+        };
+        match result
+            .unwrap_or(Err(FailedAttempt { retryable: true, refusal: ProxyRefusal::Unreachable }))
+        {
             Ok(mut response) => {
                 if let (Some(name), Some(tag)) = (route.sticky_cookie(), tag) {
                     set_sticky_cookie(&mut response, name, &tag, route);

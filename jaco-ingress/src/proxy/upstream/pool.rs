@@ -5,6 +5,7 @@
 
 use std::{
     fmt, io,
+    pin::pin,
     sync::{Arc, Mutex, Weak},
     time::Duration,
 };
@@ -189,12 +190,12 @@ impl UpstreamEndpoint {
 
     /// Opens a TCP connection and records its success or failure.
     pub(crate) async fn dial(&self, timeout: Duration) -> Result<TcpStream, ConnectError> {
-        let dialed = tokio::time::timeout(timeout, TcpStream::connect(self.address)).await;
-        let result = match dialed {
-            Ok(Ok(stream)) => Ok(stream),
-            Ok(Err(source)) => Err(ConnectError::Connect(source)),
-            Err(_) => Err(ConnectError::TimedOut),
-        };
+        let dialing = pin!(tokio::time::timeout(timeout, TcpStream::connect(self.address)));
+        // This is no failure of the upstream, which must be used again as soon as its node responds.
+        let dialed = self.unless_avoided(dialing).await.ok_or(ConnectError::TimedOut)?;
+        let result = dialed.map_or(Err(ConnectError::TimedOut), |connected| {
+            connected.map_err(ConnectError::Connect)
+        });
         match &result {
             Ok(stream) => {
                 self.mark_reachable();

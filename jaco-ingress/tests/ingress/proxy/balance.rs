@@ -195,3 +195,40 @@ async fn a_large_configuration_is_served() {
     assert!(site.get("host-9999.test", "/", "").await.contains("by one"));
     assert_eq!(site.ingress.stats().len(), 10_001);
 }
+
+#[tokio::test]
+async fn only_a_repeatable_request_leaves_a_silent_node_and_only_for_another_one() {
+    for (method, other_node, expected) in
+        [("GET", "two", "by other"), ("POST", "two", "late"), ("GET", "one", "late")]
+    {
+        let gate = Arc::new(tokio::sync::Barrier::new(2));
+        let replica_gate = Arc::clone(&gate);
+        let slow = server(move |_| {
+            let gate = Arc::clone(&replica_gate);
+            async move {
+                gate.wait().await;
+                gate.wait().await;
+                text("late")
+            }
+        });
+        let mut config = route_to(&[slow.await, echo("other").await]);
+        config.routes[0].upstreams[1].node = other_node.parse().expect("a name");
+        if other_node == "one" {
+            config.routes[0].upstreams.pop();
+        }
+        let site = TestSite::new(config).await;
+        let silence =
+            |node: &str| site.ingress.avoid_nodes(&[node.parse().expect("a name")].into());
+        silence("two");
+        let request =
+            site.raw(format!("{method} / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n"));
+        let (response, ()) = tokio::join!(request, async {
+            gate.wait().await;
+            silence("one");
+            if expected == "late" {
+                gate.wait().await;
+            }
+        });
+        assert!(response.contains(expected), "{method}: {response}");
+    }
+}

@@ -8,7 +8,7 @@ use crate::proxy::{Ingress, Limits};
 
 /// Connects a client to a server without routes. Returns the token that stops the server, too.
 fn connect(trusted: bool, http2: bool) -> (DuplexStream, CancellationToken) {
-    let (client, stream) = duplex(4096);
+    let (client, stream) = duplex(128);
     let shared = Arc::clone(&Ingress::new(Limits::default()).shared);
     let address = SocketAddr::from(([127, 0, 0, 1], 80));
     let guard = shared.connections.admit(address.ip(), 1).expect("the first one");
@@ -82,4 +82,26 @@ async fn a_client_of_http2_that_is_gone_does_not_delay_the_end() {
     let began = Instant::now();
     client.read_to_end(&mut Vec::new()).await.expect("an end");
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn pauses_lose_neither_a_pipelined_request_nor_an_unread_response() {
+    let requests = b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n".repeat(3);
+    for cut in 1..requests.len() {
+        let (mut client, _stop) = connect(false, false);
+        let mut responses = Vec::new();
+        for part in [&requests[..cut], &requests[cut..]] {
+            client.write_all(part).await.expect("open");
+            if cut % 2 == 0 {
+                let _ = timeout(Duration::from_secs(1), client.read_to_end(&mut responses)).await;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        client.read_to_end(&mut responses).await.expect("an end");
+        assert_eq!(
+            String::from_utf8_lossy(&responses).matches("path\n").count(),
+            3,
+            "cut at {cut}"
+        );
+    }
 }
