@@ -30,3 +30,6 @@
 
 # error, warn, info, debug or trace. `systemctl reload jaco` is enough for this one.
 #log_level: info
+
+# Log each request to a route.
+#access_log: true

@@ -88,6 +88,8 @@ pub(crate) struct Config {
     pub(crate) log_level: DaemonLogLevel,
     /// Log format.
     pub(crate) log_format: LogFormat,
+    /// True if requests to routes are logged.
+    pub(crate) access_log: bool,
 }
 
 impl Default for Config {
@@ -119,6 +121,7 @@ impl Default for Config {
             address_pools: None,
             log_level: DaemonLogLevel::Info,
             log_format: LogFormat::Auto,
+            access_log: true,
         }
     }
 }
@@ -257,6 +260,7 @@ schema! {
     metrics_addr: Spanned<String>,
     log_level: DaemonLogLevel,
     log_format: LogFormat,
+    access_log: bool,
 }
 
 /// Parses the text of the file `file`.
@@ -345,6 +349,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
         metrics_addr: socket_address("metrics_addr", &read.metrics_addr, value)?,
         log_level: read.log_level.unwrap_or(defaults.log_level),
         log_format: read.log_format.unwrap_or(defaults.log_format),
+        access_log: read.access_log.unwrap_or(defaults.access_log),
     };
     if config.listen_addr.port() == config.cluster_addr.port() && config.listen_addr.port() != 0 {
         let (key, written) = match (read.cluster_addr, read.listen_addr) {

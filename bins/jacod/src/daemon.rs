@@ -71,7 +71,7 @@ impl DaemonError {
 
 /// Runs until a signal arrives or the node stops.
 pub(crate) fn run(config: Config, path: PathBuf, is_explicit: bool) -> Result<(), DaemonError> {
-    let logging = LogLevelHandle::start(config.log_level, config.log_format)?;
+    let logging = LogLevelHandle::start(&config)?;
     sandbox::check_paths(&config, &MountTable::from_process())?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()

@@ -5,7 +5,6 @@ mod daemon;
 mod detect;
 mod export;
 mod ingress;
-mod journal;
 mod logging;
 mod reload;
 mod sandbox;

@@ -16,7 +16,7 @@ pub(crate) struct Reload {
 }
 
 impl Reload {
-    /// Reads the file again. Only the log level changes. The log names the other keys that differ.
+    /// Reads the file again. Only `log_level` and `access_log` change. The log names the other keys that differ.
     pub(crate) fn run(&self, logging: &LogLevelHandle, has_started: bool) {
         // Until the daemon is ready, the service manager would take the end of the reload for that of the start.
         if has_started {
@@ -38,7 +38,7 @@ impl Reload {
                 return;
             }
         };
-        logging.set_level(config.log_level);
+        logging.reconfigure(&config);
         tracing::info!(log_level = config.log_level.as_str(), "reloaded the configuration");
         let waiting = keys_that_need_a_restart(&self.started, &config);
         if !waiting.is_empty() {
@@ -80,6 +80,7 @@ fn keys_that_need_a_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         metrics_addr,
         address_pools,
         log_level: _,
+        access_log: _,
         log_format,
     } = new;
     let dns_differs = *forwarders != old.forwarders

@@ -47,6 +47,7 @@ fn every_key_has_an_effect() {
         "metrics_addr: 127.0.0.1:9",
         "log_level: debug",
         "log_format: json",
+        "access_log: false",
     ];
     let named: Vec<_> = lines.iter().map(|l| l.split(':').next().unwrap()).collect();
     assert_eq!(named, KEYS);
@@ -103,6 +104,7 @@ fn every_key_has_an_effect() {
     assert_eq!(all.address_pools.unwrap().to_string(), "10.128.0.0/12:26");
     assert_eq!(all.metrics_addr, Some("127.0.0.1:9".parse().unwrap()));
     assert_eq!((all.log_level, all.log_format), (DaemonLogLevel::Debug, LogFormat::Json));
+    assert!(!all.access_log);
 }
 
 #[test]

@@ -5,18 +5,11 @@
 
 use std::{fmt, io, os::unix::net::UnixDatagram, path::Path};
 
-use jaco_ingress::proxy::ACCESS_LOG;
 use rustix::net::{SendFlags, SocketAddrUnix, sendto};
 use tracing::{Event, Level, Subscriber, field::Field};
-use tracing_subscriber::{
-    Layer,
-    field::Visit,
-    fmt::{
-        FormatFields as _,
-        format::{DefaultFields, Writer},
-    },
-    layer::Context,
-};
+use tracing_subscriber::{Layer, field::Visit, layer::Context};
+
+use super::lines::format_fields;
 
 /// The socket of the journal.
 pub(crate) const SOCKET: &str = "/run/systemd/journal/socket";
@@ -35,54 +28,56 @@ impl Journal {
         UnixDatagram::unbound()?.connect(path)?;
         Ok(Self { socket: UnixDatagram::unbound()?, address: SocketAddrUnix::new(path)? })
     }
+
+    pub(super) fn send(&self, entry: &[u8]) {
+        // A failure to log cannot be logged.
+        let _ = sendto(&self.socket, entry, SendFlags::empty(), &self.address);
+    }
 }
 
 impl<S: Subscriber> Layer<S> for Journal {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        // Requests must not wait for a journal that is slower than they are.
-        let is_request = event.metadata().target() == ACCESS_LOG;
-        let flags = if is_request { SendFlags::DONTWAIT } else { SendFlags::empty() };
-        // A failure to log cannot be logged.
-        let _ = sendto(&self.socket, &JournalEntry::of(event).0, flags, &self.address);
+        let mut entry = Vec::new();
+        encode(event, &mut entry);
+        self.send(&entry);
     }
 }
 
-/// The encoded fields of a log line.
-struct JournalEntry(Vec<u8>);
-
-impl JournalEntry {
-    fn of(event: &Event<'_>) -> Self {
-        let metadata = event.metadata();
-        let mut message = String::new();
-        // If a value cannot be formatted, the line has those before it.
-        let _ = DefaultFields::new().format_fields(Writer::new(&mut message), event);
-        let mut entry = Self(Vec::new());
-        entry.add("MESSAGE", &message);
-        entry.add("PRIORITY", priority(*metadata.level()));
-        entry.add("SYSLOG_IDENTIFIER", "jacod");
-        entry.add("TARGET", metadata.target());
-        if let (Some(file), Some(line)) = (metadata.file(), metadata.line()) {
-            entry.add("CODE_FILE", file);
-            entry.add("CODE_LINE", &line.to_string());
-        }
-        event.record(&mut entry);
-        entry
+/// Appends the fields of a log line.
+pub(super) fn encode(event: &Event<'_>, bytes: &mut Vec<u8>) {
+    let (metadata, mut entry) = (event.metadata(), JournalEntry(bytes));
+    entry.add("MESSAGE", &format_fields(event));
+    entry.add("PRIORITY", priority(*metadata.level()));
+    entry.add("SYSLOG_IDENTIFIER", "jacod");
+    entry.add("TARGET", metadata.target());
+    if let (Some(file), Some(line)) = (metadata.file(), metadata.line()) {
+        entry.add("CODE_FILE", file);
+        entry.add("CODE_LINE", itoa::Buffer::new().format(line));
     }
+    event.record(&mut entry);
+}
 
+struct JournalEntry<'a>(&'a mut Vec<u8>);
+
+impl JournalEntry<'_> {
     /// Writes the value with its length, so that a line break in it cannot begin another field.
     fn add(&mut self, name: &str, value: &str) {
+        self.0.extend(
+            name.bytes().map(|byte| if byte == b'.' { b'_' } else { byte.to_ascii_uppercase() }),
+        );
         let value = &value[..value.floor_char_boundary(MAX_VALUE_BYTES)];
         let length = (value.len() as u64).to_le_bytes();
-        for part in [name.as_bytes(), b"\n", &length, value.as_bytes(), b"\n"] {
+        for part in [b"\n", &length[..], value.as_bytes(), b"\n"] {
             self.0.extend_from_slice(part);
         }
     }
 }
 
-impl Visit for JournalEntry {
+impl Visit for JournalEntry<'_> {
     fn record_str(&mut self, field: &Field, value: &str) {
         if field.name() != "message" {
-            self.add(&format!("F_{}", field.name().replace('.', "_").to_uppercase()), value);
+            self.0.extend_from_slice(b"F_");
+            self.add(field.name(), value);
         }
     }
 
@@ -151,13 +146,6 @@ mod tests {
         assert_eq!(entries[0]["F_PATH"], "/\nPRIORITY=0");
         assert_eq!(entries[0]["PRIORITY"], "5");
         assert_eq!(entries[0]["F_LONG"], "€".repeat(MAX_VALUE_BYTES / 3));
-    }
-
-    #[test]
-    fn requests_do_not_wait_for_the_journal() {
-        let log = || (0..10_000).for_each(|n| tracing::info!(target: ACCESS_LOG, n, "request"));
-        let entries = entries_of(log);
-        assert!((1..10_000).contains(&entries.len()), "{}", entries.len());
     }
 
     #[test]

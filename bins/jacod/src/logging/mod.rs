@@ -3,21 +3,28 @@
 //! Every line contains its subsystem as `target`. No line can contain a secret, because secrets have no text
 //! form.
 
-use std::io::{self, IsTerminal as _};
+mod access;
+mod journal;
+mod lines;
 
+use std::io::{self, IsTerminal as _, Write as _};
+
+use jaco_ingress::proxy::ACCESS_LOG;
 use tracing_subscriber::{
     EnvFilter, Layer, Registry, filter::LevelFilter, layer::SubscriberExt as _, reload,
     util::SubscriberInitExt as _,
 };
 
-use crate::{
-    config::{DaemonLogLevel, LogFormat},
-    journal::{self, Journal},
+use self::{
+    access::{AccessLog, AccessLogGuard, Batch},
+    journal::Journal,
 };
+use crate::config::{Config, DaemonLogLevel, LogFormat};
 
 /// Changes the log level while the daemon runs.
 pub(crate) struct LogLevelHandle {
     filter: reload::Handle<EnvFilter, Registry>,
+    _access: AccessLogGuard,
 }
 
 /// An error that prevents logging.
@@ -25,33 +32,42 @@ pub(crate) struct LogLevelHandle {
 pub(crate) enum LoggingError {
     #[error("cannot connect to the journal (`log_format: journald` in jacod.yaml)")]
     Journal(#[source] io::Error),
+    #[error("cannot start the thread that writes the access log")]
+    Thread(#[source] io::Error),
     #[error("logging was started already")]
     AlreadyStarted(#[from] tracing_subscriber::util::TryInitError),
 }
 
 impl LogLevelHandle {
-    pub(crate) fn start(level: DaemonLogLevel, format: LogFormat) -> Result<Self, LoggingError> {
-        let (filter, handle) = reload::Layer::new(build_filter(level));
-        let writer: Box<dyn Layer<_> + Send + Sync> = match resolve_format(format) {
+    pub(crate) fn start(config: &Config) -> Result<Self, LoggingError> {
+        let (filter, handle) = reload::Layer::new(build_filter(config));
+        let stderr = tracing_subscriber::fmt::layer().with_writer(io::stderr);
+        // A failure to log cannot be logged.
+        let print = |batch: &Batch| drop(io::stderr().write_all(&batch.bytes));
+        let (writer, access) = match resolve_format(config.log_format) {
             LogFormat::Journald => {
-                Box::new(Journal::connect(journal::SOCKET.as_ref()).map_err(LoggingError::Journal)?)
+                let connect =
+                    || Journal::connect(journal::SOCKET.as_ref()).map_err(LoggingError::Journal);
+                let journal = connect()?;
+                let send = move |batch: &Batch| batch.lines().for_each(|line| journal.send(line));
+                (connect()?.boxed(), AccessLog::start(journal::encode, send))
             }
-            LogFormat::Text => Box::new(
-                tracing_subscriber::fmt::layer()
-                    .with_ansi(io::stderr().is_terminal())
-                    .with_writer(io::stderr),
+            LogFormat::Text => (
+                stderr.with_ansi(io::stderr().is_terminal()).boxed(),
+                AccessLog::start(lines::encode_text, print),
             ),
             LogFormat::Json | LogFormat::Auto => {
-                Box::new(tracing_subscriber::fmt::layer().json().with_writer(io::stderr))
+                (stderr.json().boxed(), AccessLog::start(lines::encode_json, print))
             }
         };
-        tracing_subscriber::registry().with(filter).with(writer).try_init()?;
-        Ok(Self { filter: handle })
+        let (access, guard) = access.map_err(LoggingError::Thread)?;
+        tracing_subscriber::registry().with(filter).with(writer).with(access).try_init()?;
+        Ok(Self { filter: handle, _access: guard })
     }
 
-    /// Changes the log level.
-    pub(crate) fn set_level(&self, level: DaemonLogLevel) {
-        if let Err(error) = self.filter.reload(build_filter(level)) {
+    /// Changes the log level, and turns the access log on or off.
+    pub(crate) fn reconfigure(&self, config: &Config) {
+        if let Err(error) = self.filter.reload(build_filter(config)) {
             tracing::error!(%error, "cannot change the log level");
         }
     }
@@ -69,7 +85,8 @@ fn resolve_format(format: LogFormat) -> LogFormat {
 
 /// Returns a filter for JACO's own lines of this level. Lines of libraries start at `warn`, except for `error`
 /// and `trace`.
-fn build_filter(level: DaemonLogLevel) -> EnvFilter {
+fn build_filter(config: &Config) -> EnvFilter {
+    let level = config.log_level;
     let libraries = match level {
         DaemonLogLevel::Trace => LevelFilter::TRACE,
         DaemonLogLevel::Error => LevelFilter::ERROR,
@@ -85,6 +102,7 @@ fn build_filter(level: DaemonLogLevel) -> EnvFilter {
         "jaco_api",
     ];
     let directives = OWN_CRATES.iter().map(|name| format!("{name}={}", level.as_str()));
-    let directives = directives.collect::<Vec<_>>().join(",");
+    let access = (!config.access_log).then(|| format!("{ACCESS_LOG}=off"));
+    let directives = directives.chain(access).collect::<Vec<_>>().join(",");
     EnvFilter::builder().with_default_directive(libraries.into()).parse_lossy(directives)
 }
