@@ -63,7 +63,7 @@ pub use error::{Error, InvalidEndpoint, describe_missed_goal};
 pub use exec::{Deaf, Exec, ExecEvent, ExecInput, ExecOutput, ReplicaPlace, ReplicaTarget};
 pub use files::{FileSet, SetFile};
 pub use forward::Forwarded;
-pub use images::{ClusterImages, ImageTransfer, PushedImage};
+pub use images::{ClusterImages, ImageLayers, ImageTransfer, PushedImage};
 pub use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{ComposeFiles, Diagnostic, Severity},

@@ -231,9 +231,11 @@ fn fields<V: Serialize>(value: Option<&V>) -> Fields {
             k.as_str(),
             "stateful" | "volumes" | "files" | "networks" | "networks_beside" | "beside.lead"
         );
-        let is_storage =
-            k.strip_prefix("service_labels.").is_some_and(ServiceSchedule::is_storage_label);
-        !k.starts_with("references.") && !derived && !is_storage
+        let is_reserved = k.strip_prefix("service_labels.").is_some_and(|label| {
+            ServiceSchedule::is_storage_label(label)
+                || label == ServiceSchedule::IMAGE_PLATFORMS_LABEL
+        });
+        !k.starts_with("references.") && !derived && !is_reserved
     });
     out
 }

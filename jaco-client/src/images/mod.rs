@@ -5,6 +5,7 @@ pub(super) mod registries;
 mod saved;
 
 use std::{
+    collections::BTreeSet,
     io::{self, Read},
     sync::{
         Arc,
@@ -16,7 +17,7 @@ use futures::future::pending;
 use jaco_api::{
     convert::{InvalidMessage, parse, parse_digest},
     error::ErrorCode,
-    model::{ImageName, ImageSummary, NodeName, StoredImage},
+    model::{Digest, ImageName, ImageSummary, NodeName, StoredImage},
     pb::{self, image_piece::Piece, images_client::ImagesClient},
 };
 use serde::Serialize;
@@ -29,7 +30,7 @@ use crate::{
     exec::message_stream,
     retry::{self, Idempotent},
 };
-pub use saved::ImageTransfer;
+pub use saved::{ImageLayers, ImageTransfer};
 
 /// Number of times that a node may miss a layer that it has received. It deletes unused ones after a while.
 const MAX_LOST_LAYERS: u32 = 3;
@@ -56,8 +57,9 @@ pub struct ClusterImages {
     pub silent_nodes: Vec<NodeName>,
 }
 
-/// Opens the archive in which an engine has saved an image.
-type OpenArchive<R> = Arc<dyn Fn() -> io::Result<R> + Send + Sync>;
+/// Reads what a node lacks of an image, and passes it on in pieces.
+type ImageSource =
+    Arc<dyn Fn(&ImageTransfer, &dyn Fn(Piece) -> io::Result<()>) -> io::Result<()> + Send + Sync>;
 
 fn service(channel: Channel) -> ImagesClient<Channel> {
     ImagesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -101,14 +103,33 @@ impl Client {
         open: impl Fn() -> io::Result<R> + Send + Sync + 'static,
         progress: impl Fn(u64) + Send + Sync + 'static,
     ) -> Result<PushedImage, Error> {
-        let open: OpenArchive<R> = Arc::new(open);
+        self.push_image_layers(name, image, |_| None, open, progress).await
+    }
+
+    /// Works like [`push_image`](Self::push_image), but reads only what has changed. `export` gets the layers that the node
+    /// lacks, and may block. The archive is opened only if it returns `None`.
+    ///
+    /// # Errors
+    /// The same as for `push_image`.
+    pub async fn push_image_layers<R: Read + 'static>(
+        &self,
+        name: &ImageName,
+        image: &StoredImage,
+        export: impl Fn(&BTreeSet<Digest>) -> Option<ImageLayers> + Send + Sync + 'static,
+        open: impl Fn() -> io::Result<R> + Send + Sync + 'static,
+        progress: impl Fn(u64) + Send + Sync + 'static,
+    ) -> Result<PushedImage, Error> {
+        let source: ImageSource = Arc::new(move |transfer, send| match export(&transfer.missing) {
+            Some(layers) => transfer.send_layers(layers, send),
+            None => transfer.send(&open, send),
+        });
         let sent = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&sent);
         let progress: Arc<dyn Fn(u64) + Send + Sync> = Arc::new(move |bytes: u64| {
             counter.fetch_add(bytes, Ordering::Relaxed);
             progress(bytes);
         });
-        let pushing = self.push_with_retries(name, image, &open, &progress, &sent);
+        let pushing = self.push_with_retries(name, image, &source, &progress, &sent);
         let answer = match self.inner.timeout {
             None => pushing.await?,
             Some(after) => tokio::time::timeout(after, pushing)
@@ -125,18 +146,18 @@ impl Client {
     }
 
     /// Tries again after each interruption, as long as there is progress.
-    async fn push_with_retries<R: Read + 'static>(
+    async fn push_with_retries(
         &self,
         name: &ImageName,
         image: &StoredImage,
-        open: &OpenArchive<R>,
+        source: &ImageSource,
         progress: &Arc<dyn Fn(u64) + Send + Sync>,
         sent: &AtomicU64,
     ) -> Result<pb::PushImageResponse, Error> {
         let (mut outage, mut attempts, mut lost_layers) = (Instant::now(), 0, 0);
         let mut sent_before = 0;
         loop {
-            let attempt = self.push_once(name, image, Arc::clone(open), Arc::clone(progress));
+            let attempt = self.push_once(name, image, Arc::clone(source), Arc::clone(progress));
             let error = match Box::pin(attempt).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
@@ -163,11 +184,11 @@ impl Client {
         }
     }
 
-    async fn push_once<R: Read + 'static>(
+    async fn push_once(
         &self,
         name: &ImageName,
         image: &StoredImage,
-        open: OpenArchive<R>,
+        source: ImageSource,
         progress: Arc<dyn Fn(u64) + Send + Sync>,
     ) -> Result<pb::PushImageResponse, Error> {
         let start = pb::ImageStart {
@@ -192,7 +213,7 @@ impl Client {
         } else {
             let transfer = self.transfer(image, &missing).map_err(Error::answer)?;
             Some(tokio::task::spawn_blocking(move || {
-                let sent = transfer.send(&*open, |next| {
+                let sent = source(&transfer, &|next| {
                     let bytes = match &next {
                         Piece::Data(data) | Piece::Deflated(data) => data.len() as u64,
                         Piece::Start(_) | Piece::File(_) | Piece::End(_) => 0,

@@ -8,7 +8,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs::File,
     io::{self, Read, Write as _},
+    os::unix::fs::FileExt as _,
+    sync::Arc,
 };
 
 use flate2::{Compression, write::DeflateEncoder};
@@ -55,28 +58,52 @@ impl ImageTransfer {
         mut open: impl FnMut() -> io::Result<R>,
         send: impl FnMut(Piece) -> io::Result<()>,
     ) -> io::Result<()> {
-        let mut sender = LayerSender {
-            transfer: self,
-            send,
-            unsent: self.missing.clone(),
-            files: BTreeMap::new(),
-            documents: BTreeMap::new(),
-            incompressible: 0,
-        };
+        let mut sender = LayerSender::new(self, send);
         sender.read(open()?, &BTreeMap::new())?;
         let (config, paths) = sender.find_image()?;
         if !sender.unsent.is_empty() {
             sender.read(open()?, &paths)?;
         }
-        if let Some(layer) = sender.unsent.first() {
-            return Err(invalid(format!("the saved image lacks layer {}", layer.short())));
+        sender.finish(config)
+    }
+
+    /// Sends the image from the files of its missing layers. Blocks the thread.
+    ///
+    /// # Errors
+    /// The errors of the files and of `send`. [`io::ErrorKind::InvalidData`] when a missing layer has no file.
+    pub fn send_layers(
+        &self,
+        image: ImageLayers,
+        send: impl FnMut(Piece) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut sender = LayerSender::new(self, send);
+        for (layer, (digest, file)) in image.files {
+            if sender.unsent.remove(&layer) {
+                sender.send_file(digest, file.metadata()?.len(), &mut FileReader(&file, 0))?;
+                sender.files.insert(layer, digest);
+            }
         }
-        let bytes = |digest: &Digest| digest.0.to_vec();
-        let layers = sender.files.iter();
-        let layers = layers
-            .map(|(layer, file)| pb::ImageLayer { digest: bytes(layer), file: bytes(file) })
-            .collect();
-        (sender.send)(Piece::End(pb::ImageEnd { config, layers }))
+        sender.finish(image.config)
+    }
+}
+
+/// The configuration of an image and some of its layers.
+#[derive(Debug, Clone, Default)]
+pub struct ImageLayers {
+    /// The configuration.
+    pub config: Vec<u8>,
+    /// Each layer's file, which may be compressed, and the file's digest. The key is the digest of the uncompressed layer.
+    pub files: BTreeMap<Digest, (Digest, Arc<File>)>,
+}
+
+/// Reads a file from its own position, because an interrupted attempt may still be reading it.
+struct FileReader<'a>(&'a File, u64);
+
+impl Read for FileReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.0.read_at(buffer, self.1)?;
+        self.1 += length as u64;
+        Ok(length)
     }
 }
 
@@ -112,7 +139,30 @@ struct LayerSender<'a, S> {
     incompressible: u32,
 }
 
-impl<S: FnMut(Piece) -> io::Result<()>> LayerSender<'_, S> {
+impl<'a, S: FnMut(Piece) -> io::Result<()>> LayerSender<'a, S> {
+    fn new(transfer: &'a ImageTransfer, send: S) -> Self {
+        let (files, documents) = Default::default();
+        Self {
+            transfer,
+            send,
+            unsent: transfer.missing.clone(),
+            files,
+            documents,
+            incompressible: 0,
+        }
+    }
+
+    fn finish(mut self, config: Vec<u8>) -> io::Result<()> {
+        if let Some(layer) = self.unsent.first() {
+            return Err(invalid(format!("the saved image lacks layer {}", layer.short())));
+        }
+        let layers = self.files.iter().map(|(layer, file)| pb::ImageLayer {
+            digest: layer.0.to_vec(),
+            file: file.0.to_vec(),
+        });
+        (self.send)(Piece::End(pb::ImageEnd { config, layers: layers.collect() }))
+    }
+
     /// Reads an archive to its end. Sends the missing layers at these paths, and those whose names tell what they are. Keeps
     /// the documents if no paths are known yet.
     fn read(&mut self, archive: impl Read, paths: &BTreeMap<String, Digest>) -> io::Result<()> {
@@ -175,7 +225,7 @@ impl<S: FnMut(Piece) -> io::Result<()>> LayerSender<'_, S> {
         (self.send)(Piece::File(pb::ImageFile { digest: file.0.to_vec(), size, offset }))?;
         let mut position = io::copy(&mut content.by_ref().take(offset), &mut io::sink())?;
         while position < size {
-            let mut data = Vec::new();
+            let mut data = Vec::with_capacity(MAX_PIECE_BYTES.try_into().unwrap_or_default());
             content.by_ref().take(MAX_PIECE_BYTES).read_to_end(&mut data)?;
             if data.is_empty() {
                 return Err(io::ErrorKind::UnexpectedEof.into());

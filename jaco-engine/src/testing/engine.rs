@@ -179,6 +179,9 @@ impl ContainerRuntime for EngineLink {
     ) -> Result<Option<String>, RuntimeError> {
         self.query(self.engine.registry_digest(image, credential)).await
     }
+    async fn registry_platforms(&self, digest: &str) -> Result<BTreeSet<String>, RuntimeError> {
+        self.engine.registry_platforms(digest).await
+    }
     async fn images(&self) -> Result<Vec<EngineImage>, RuntimeError> {
         self.query(self.engine.images()).await
     }
@@ -202,6 +205,9 @@ impl ContainerRuntime for EngineLink {
     }
     async fn load_image(&self, archive: TarSource) -> Result<(), RuntimeError> {
         self.query(self.engine.load_image(archive)).await
+    }
+    fn reuses_blobs(&self) -> bool {
+        self.engine.reuses_blobs()
     }
     fn completes_images(&self) -> bool {
         self.engine.completes_images()

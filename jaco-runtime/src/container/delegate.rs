@@ -27,6 +27,7 @@ macro_rules! for_all_methods {
             fn capabilities() -> BTreeSet<Capability>;
             fn keeps_containers() -> bool;
             fn completes_images() -> bool;
+            fn reuses_blobs() -> bool;
             fn mounts_subpaths() -> bool;
 
             async ping() -> ();
@@ -45,6 +46,7 @@ macro_rules! for_all_methods {
                 image: &str,
                 credential: Option<&Credential>
             ) -> Option<String>;
+            async registry_platforms(digest: &str) -> BTreeSet<String>;
             async images() -> Vec<EngineImage>;
             async remove_image(image: &EngineImage) -> ();
             async image_disk() -> Option<DiskSpace>;

@@ -109,6 +109,12 @@ pub trait ContainerRuntime: Send + Sync + 'static {
         let _ = (image, credential);
         Ok(None)
     }
+    /// Returns the platforms of a digest that [`registry_digest`](Self::registry_digest) has returned, without asking the
+    /// registry again. Empty if they are unknown.
+    async fn registry_platforms(&self, digest: &str) -> Result<BTreeSet<String>, RuntimeError> {
+        let _ = digest;
+        Ok(BTreeSet::new())
+    }
     /// Lists all images, with the containers that were created from them. Without this list, a node removes no images.
     async fn images(&self) -> Result<Vec<EngineImage>, RuntimeError> {
         Err(RuntimeError::Unsupported { operation: "list images" })
@@ -149,6 +155,11 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     /// Returns true when an archive need not contain the lowest layers of an image if another image of the engine has them.
     /// Does not ask the engine: the answer is that of the last connection.
     fn completes_images(&self) -> bool {
+        false
+    }
+    /// Returns whether the engine loads an OCI image layout without the blobs that it has from other images. The image's id
+    /// is then the digest of its manifest.
+    fn reuses_blobs(&self) -> bool {
         false
     }
 

@@ -28,6 +28,8 @@ pub(super) struct EngineConfig {
     pub(super) protects_networks: bool,
     /// True when the engine adds the layers that it has to an image that it loads.
     pub(super) completes_images: bool,
+    /// True when the engine keeps its images in containerd.
+    pub(super) has_containerd_images: bool,
     /// Features that do not work, because the engine is separated from its host.
     pub(super) limitation: Option<&'static str>,
     /// Directories of the engine's host that images take space in.
@@ -55,6 +57,7 @@ impl EngineConfig {
             live_restore: info.live_restore_enabled.unwrap_or_default(),
             protects_networks: uses_nftables(info),
             completes_images: info.driver_status.is_some() && !has_containerd_images(info),
+            has_containerd_images: has_containerd_images(info),
             limitation,
             image_directories: image_directories(info, containerd),
         }

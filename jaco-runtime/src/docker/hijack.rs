@@ -6,7 +6,7 @@
 use std::{io, path::Path, pin::Pin};
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use http::{Request, StatusCode, header};
+use http::{Request, Response, StatusCode, header, request::Builder};
 use hyper::{
     body::{Body as _, Incoming},
     client::conn::http1,
@@ -28,38 +28,64 @@ pub(super) async fn hijack(
     body: String,
     operation: &'static str,
 ) -> Result<RawStream, RuntimeError> {
-    let lost = |source: Box<dyn std::error::Error + Send + Sync>| RuntimeError::Unreachable {
-        endpoint: socket.display().to_string(),
-        source,
-    };
-    let stream = UnixStream::connect(socket).await.map_err(|e| lost(e.into()))?;
-    let (mut sender, connection) =
-        http1::handshake(TokioIo::new(stream)).await.map_err(|e| lost(e.into()))?;
-    // The task ends with the connection, or when the connection is taken over.
-    tokio::spawn(connection.with_upgrades());
     let request = Request::post(path)
-        .header(header::HOST, "docker")
         .header(header::CONTENT_TYPE, "application/json")
         .header(header::CONNECTION, "Upgrade")
-        .header(header::UPGRADE, "tcp")
-        .body(body)
-        .map_err(|e| RuntimeError::NotUnderstood { operation, source: e.into() })?;
-    let response = sender.send_request(request).await.map_err(|e| lost(e.into()))?;
-    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        .header(header::UPGRADE, "tcp");
+    let response =
+        send(socket, (request, body), StatusCode::SWITCHING_PROTOCOLS, operation).await?;
+    Ok(TokioIo::new(hyper::upgrade::on(response).await.map_err(|e| lost(socket, e))?))
+}
+
+/// Gets a response that the client library cannot parse.
+pub(super) async fn get(
+    socket: &Path,
+    path: &str,
+    operation: &'static str,
+) -> Result<Vec<u8>, RuntimeError> {
+    let response =
+        send(socket, (Request::get(path), String::new()), StatusCode::OK, operation).await?;
+    Ok(read_body(response.into_body()).await)
+}
+
+async fn send(
+    socket: &Path,
+    (request, body): (Builder, String),
+    expected: StatusCode,
+    operation: &'static str,
+) -> Result<Response<Incoming>, RuntimeError> {
+    let stream = UnixStream::connect(socket).await.map_err(|e| lost(socket, e))?;
+    let (mut sender, connection) =
+        http1::handshake(TokioIo::new(stream)).await.map_err(|e| lost(socket, e))?;
+    // The task ends with the connection, or when the connection is taken over.
+    tokio::spawn(connection.with_upgrades());
+    let request = request.header(header::HOST, "docker").body(body);
+    let request =
+        request.map_err(|e| RuntimeError::NotUnderstood { operation, source: e.into() })?;
+    let response = sender.send_request(request).await.map_err(|e| lost(socket, e))?;
+    if response.status() != expected {
         let status = response.status().as_u16();
         return Err(error::answer(status, message(response.into_body()).await));
     }
-    let upgraded = hyper::upgrade::on(response).await.map_err(|e| lost(e.into()))?;
-    Ok(TokioIo::new(upgraded))
+    Ok(response)
 }
 
-/// Reads the message of an error response.
-async fn message(mut body: Incoming) -> String {
+fn lost(socket: &Path, error: impl std::error::Error + Send + Sync + 'static) -> RuntimeError {
+    RuntimeError::Unreachable { endpoint: socket.display().to_string(), source: error.into() }
+}
+
+async fn read_body(mut body: Incoming) -> Vec<u8> {
     let mut text = Vec::new();
     while let Some(Ok(frame)) = std::future::poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await
     {
         text.extend_from_slice(frame.data_ref().map_or(&[][..], Bytes::as_ref));
     }
+    text
+}
+
+/// Reads the message of an error response.
+async fn message(body: Incoming) -> String {
+    let text = read_body(body).await;
     let parsed: Option<serde_json::Value> = serde_json::from_slice(&text).ok();
     match parsed.as_ref().and_then(|v| v["message"].as_str()) {
         Some(message) => message.to_owned(),

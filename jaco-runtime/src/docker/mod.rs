@@ -65,6 +65,8 @@ pub struct DockerRuntime {
     socket: PathBuf,
     session: Arc<Mutex<Option<EngineSession>>>,
     files: memory::MemoryFiles,
+    /// The platforms that registries have listed, by digest.
+    platforms: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,
     /// Limit for the logs of a container, in bytes. Absent when the engine decides.
     log_limit: Option<u64>,
 }
@@ -120,7 +122,7 @@ impl DockerRuntime {
         }
         let files = memory::MemoryFiles::default();
         let (socket, log_limit) = (PathBuf::from(path), Some(DEFAULT_LOG_LIMIT));
-        Ok(Self { socket, session: Arc::default(), files, log_limit })
+        Ok(Self { socket, session: Arc::default(), platforms: Arc::default(), files, log_limit })
     }
 
     /// Stores secrets and configs of containers below this absolute path instead of `/run/jaco/files`. A tmpfs is
@@ -264,6 +266,9 @@ impl ContainerRuntime for DockerRuntime {
     ) -> Result<Option<String>, RuntimeError> {
         self.find_digest_in_registry(image, credential).await
     }
+    async fn registry_platforms(&self, digest: &str) -> Result<BTreeSet<String>, RuntimeError> {
+        Ok(self.platforms.lock_anyway().get(digest).cloned().unwrap_or_default())
+    }
     async fn images(&self) -> Result<Vec<EngineImage>, RuntimeError> {
         self.list_images().await
     }
@@ -287,6 +292,9 @@ impl ContainerRuntime for DockerRuntime {
     }
     async fn load_image(&self, archive: TarSource) -> Result<(), RuntimeError> {
         self.import(archive).await
+    }
+    fn reuses_blobs(&self) -> bool {
+        self.cached_session().as_ref().is_some_and(|session| session.config.has_containerd_images)
     }
     fn completes_images(&self) -> bool {
         self.cached_session().as_ref().is_some_and(|session| session.config.completes_images)

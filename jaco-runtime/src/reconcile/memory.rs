@@ -128,6 +128,8 @@ pub(crate) struct WorkerMemory {
     /// No step is taken before this time, because the engine has failed unexpectedly.
     pub(crate) pause_until: Option<Duration>,
     pauses: u32,
+    /// The unexpected error of the engine, once it has occurred several times in a row.
+    pub(crate) engine_error: Option<Reason>,
     /// True when the last run ended because of the main container. The next start does not count as a restart.
     pub(crate) ended_with_main: bool,
     /// The final result, if there is one.
@@ -309,9 +311,11 @@ impl WorkerMemory {
     }
 
     /// Delays all steps after an unexpected failure of the engine. The delay grows with each failure.
-    pub(crate) fn pause(&mut self, at: Duration) -> Duration {
+    pub(crate) fn pause(&mut self, error: &dyn std::fmt::Display, at: Duration) -> Duration {
         let pause = backoff(Duration::from_secs(1), self.pauses, MAX_RESTART_DELAY);
         self.pauses += 1;
+        let reason = || Reason { code: Some(ErrorCode::EngineError), message: error.to_string() };
+        self.engine_error = (self.pauses > 1).then(reason);
         self.pause_until = Some(at + pause);
         pause
     }
@@ -325,6 +329,7 @@ impl WorkerMemory {
     pub(crate) fn clear_pauses(&mut self) {
         self.pauses = 0;
         self.pause_until = None;
+        self.engine_error = None;
     }
 
     /// Records that something that a container needs no longer exists, so that it is replaced. That is mostly a network: the

@@ -45,10 +45,13 @@ pub(crate) fn observation(
         let left = current.or(others.first().copied())?;
         let container = Some(left.id.clone());
         let waits = (!replica.waiting_on.is_empty()).then(|| waiting(&replica.waiting_on));
-        let reason = memory.hooks.stop_failure().cloned().or(waits);
+        let reason =
+            memory.hooks.stop_failure().cloned().or(waits).or_else(|| memory.engine_error.clone());
         return Some(Observation { state: ReplicaState::Stopping, container, reason, ..blank });
     }
     let (state, reason) = state(replica, current, others, main, memory, at);
+    let reason =
+        reason.or_else(|| memory.engine_error.clone().filter(|_| state != ReplicaState::Running));
     let image = replica.spec.as_deref().and_then(|spec| find_awaited_image(spec, memory));
     let pull_failures = if started.is_some() { 0 } else { image.map_or(0, |i| i.failures) };
     Some(Observation { state, reason, pull_failures, ..blank })

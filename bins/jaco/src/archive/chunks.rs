@@ -73,7 +73,7 @@ impl CopyProgress {
         if !out.draws {
             return Self(ProgressBar::hidden());
         }
-        let style = ProgressStyle::with_template("{spinner} {bytes} {bytes_per_sec}");
+        let style = ProgressStyle::with_template("{spinner} {bytes} {bytes_per_sec} {msg}");
         let bar = ProgressBar::new_spinner();
         Self(style.map_or(bar.clone(), |style| bar.with_style(style)))
     }

@@ -12,27 +12,29 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::Digest,
+    model::{Digest, RegistryPath, parse_engine_digest},
     pb::image_piece::Piece,
 };
-use jaco_client::ImageTransfer;
+use jaco_client::{ImageLayers, ImageTransfer};
 use jaco_runtime::container::{ContainerRuntime, ImageRef, TarSource, TarStream};
 use serde_json::json;
 use tokio::{runtime::Handle, sync::mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::received::RESERVED_BYTES;
+use super::{image_ref, kept::Blobs, received::RESERVED_BYTES};
 use crate::rpc::ImagePieces;
 
 /// Maximum number of pieces that wait for their receiver.
 const MAX_WAITING_PIECES: usize = 4;
 /// Size of a piece of a written archive.
 const PIECE_BYTES: usize = 256 << 10;
+const OCI_MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// Returns what a transfer sends of an image of the engine. `permit` is dropped at the end.
+/// Returns what a transfer sends of an image: from `kept`, or else from the engine. `permit` is dropped at the end.
 pub(super) fn read<P: Send + 'static>(
     runtime: Arc<dyn ContainerRuntime>,
-    image: ImageRef,
+    id: String,
+    kept: Option<ImageLayers>,
     transfer: ImageTransfer,
     permit: P,
 ) -> ImagePieces {
@@ -41,15 +43,19 @@ pub(super) fn read<P: Send + 'static>(
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let open = || -> io::Result<ArchiveReader> {
-            wait(&handle, &sender, check_space(&*runtime, &image))??;
+            let image = wait(&handle, &sender, prepare_export(&*runtime, &id))??;
             let archive = wait(&handle, &sender, runtime.save_image(&image))?;
             let archive = archive.map_err(io::Error::other)?;
             let (handle, receiver) = (handle.clone(), sender.clone());
             Ok(ArchiveReader { archive, piece: Bytes::new(), handle, receiver })
         };
         let send = |piece| sender.blocking_send(Ok(piece)).map_err(|_| gone());
-        if let Err(error) = transfer.send(open, send) {
-            let message = format!("cannot read image {}: {error}", image.name);
+        let sent = match kept {
+            Some(layers) => transfer.send_layers(layers, send),
+            None => transfer.send(open, send),
+        };
+        if let Err(error) = sent {
+            let message = format!("cannot read image {id}: {error}");
             // Without a receiver, nobody needs the error.
             let _ = sender.blocking_send(Err(ApiError::new(ErrorCode::EngineError, message)));
         }
@@ -57,19 +63,18 @@ pub(super) fn read<P: Send + 'static>(
     ReceiverStream::new(pieces).boxed()
 }
 
-/// Checks that saving an image does not fill the engine's disk: Docker's own image store writes all of it there before it
-/// sends the first byte.
-async fn check_space(runtime: &dyn ContainerRuntime, image: &ImageRef) -> io::Result<()> {
-    if !runtime.completes_images() {
-        return Ok(());
-    }
-    let (found, disk) = (runtime.stored_image(image).await, runtime.image_disk().await);
-    // If one of them is unknown, the engine finds out.
-    let (Ok(Some(found)), Ok(Some(disk))) = (found, disk) else { return Ok(()) };
+/// Returns the image with its platform. Checks that saving it does not fill the engine's disk: Docker's own image store
+/// writes all of it there before it sends the first byte.
+async fn prepare_export(runtime: &dyn ContainerRuntime, id: &str) -> io::Result<ImageRef> {
+    let found = runtime.stored_image(&image_ref(id, "")).await.ok().flatten().unwrap_or_default();
+    let image = image_ref(id, &found.platform);
+    // If the disk cannot be measured, the engine finds out.
+    let disk = runtime.image_disk().await.ok().flatten().filter(|_| runtime.completes_images());
+    let Some(disk) = disk else { return Ok(image) };
     // A nearly full disk must not keep small images from reaching other nodes.
     let reserved = found.size.min(RESERVED_BYTES);
     if disk.available_bytes >= found.size.saturating_add(reserved) {
-        return Ok(());
+        return Ok(image);
     }
     Err(io::Error::other("the disk of the container engine has too little space for a copy"))
 }
@@ -119,6 +124,7 @@ impl Read for ArchiveReader {
 }
 
 /// An image to load into an engine.
+#[derive(Default)]
 pub(super) struct LoadedImage {
     /// Its name with a tag.
     pub(super) name: String,
@@ -127,11 +133,60 @@ pub(super) struct LoadedImage {
     pub(super) layers: Vec<Digest>,
     /// The files of the layers. The engine may have the lowest ones.
     pub(super) files: BTreeMap<Digest, PathBuf>,
+    /// The descriptors of these files, and of the blobs that the engine has.
+    pub(super) blobs: Blobs,
+    /// True if the archive is an OCI image layout, in which containerd finds its own blobs.
+    pub(super) is_oci: bool,
 }
 
 impl LoadedImage {
-    /// Returns the archive in the layout that every engine loads.
-    pub(super) fn archive(self) -> TarSource {
+    /// Returns the id that the engine gives the image.
+    pub(super) fn id(&self) -> String {
+        let digest = if self.is_oci {
+            Digest::of(self.oci_manifest().as_bytes())
+        } else {
+            Digest::of(&self.config)
+        };
+        format!("sha256:{digest}")
+    }
+
+    fn oci_manifest(&self) -> String {
+        let layers: Vec<_> = self.layers.iter().map(|layer| self.blobs.get(layer)).collect();
+        let config = describe_document("application/vnd.oci.image.config.v1+json", &self.config);
+        json!({"schemaVersion": 2, "mediaType": OCI_MANIFEST, "config": config, "layers": layers})
+            .to_string()
+    }
+
+    fn layer_path(&self, layer: &Digest) -> String {
+        let blob =
+            self.blobs.get(layer).and_then(|blob| parse_engine_digest(blob["digest"].as_str()?));
+        blob_path(&blob.unwrap_or(*layer))
+    }
+
+    /// Returns the files that describe the image, with their paths.
+    fn documents(&self) -> Vec<(String, String)> {
+        if !self.is_oci {
+            let layers: Vec<_> = self.layers.iter().map(|layer| self.layer_path(layer)).collect();
+            let config = blob_path(&Digest::of(&self.config));
+            let list = json!([{"Config": config, "RepoTags": [self.name], "Layers": layers}]);
+            return vec![("manifest.json".to_owned(), list.to_string())];
+        }
+        let (manifest, tag) =
+            (self.oci_manifest(), self.name.rsplit(':').next().unwrap_or_default());
+        let mut entry = describe_document(OCI_MANIFEST, manifest.as_bytes());
+        let name = format!("{}:{tag}", RegistryPath::of_image(&self.name));
+        entry["annotations"] = json!({"io.containerd.image.name": name});
+        vec![
+            (blob_path(&Digest::of(manifest.as_bytes())), manifest),
+            (
+                "index.json".to_owned(),
+                json!({"schemaVersion": 2, "manifests": [entry]}).to_string(),
+            ),
+            ("oci-layout".to_owned(), json!({"imageLayoutVersion": "1.0.0"}).to_string()),
+        ]
+    }
+
+    pub(super) fn archive(self: Arc<Self>) -> TarSource {
         let (sender, pieces) = mpsc::channel(MAX_WAITING_PIECES);
         tokio::task::spawn_blocking(move || {
             let output = ImagePieceWriter { sender: sender.clone() };
@@ -144,11 +199,6 @@ impl LoadedImage {
     }
 
     fn write(&self, output: impl Write) -> io::Result<()> {
-        let path = |layer: &Digest| format!("{layer}.tar");
-        let config_path = format!("{}.json", Digest::of(&self.config));
-        let layers: Vec<String> = self.layers.iter().map(path).collect();
-        let manifest =
-            json!([{"Config": config_path, "RepoTags": [self.name], "Layers": layers}]).to_string();
         let mut tar = tar::Builder::new(output);
         let mut add = |path: &str, size: u64, content: &mut dyn Read| {
             let mut header = tar::Header::new_gnu();
@@ -159,12 +209,22 @@ impl LoadedImage {
         for (layer, file) in &self.files {
             let mut file = File::open(file)?;
             let size = file.metadata()?.len();
-            add(&path(layer), size, &mut file)?;
+            add(&self.layer_path(layer), size, &mut file)?;
         }
-        add(&config_path, self.config.len() as u64, &mut &*self.config)?;
-        add("manifest.json", manifest.len() as u64, &mut manifest.as_bytes())?;
+        add(&blob_path(&Digest::of(&self.config)), self.config.len() as u64, &mut &*self.config)?;
+        for (path, text) in self.documents() {
+            add(&path, text.len() as u64, &mut text.as_bytes())?;
+        }
         tar.into_inner()?.flush()
     }
+}
+
+fn blob_path(digest: &Digest) -> String {
+    format!("blobs/sha256/{digest}")
+}
+
+fn describe_document(media_type: &str, bytes: &[u8]) -> serde_json::Value {
+    json!({"mediaType": media_type, "digest": format!("sha256:{}", Digest::of(bytes)), "size": bytes.len()})
 }
 
 /// Passes what is written to the engine. Waits while the engine is slow.

@@ -1,8 +1,8 @@
 //! The files of images that clients and other nodes are sending to this node.
 //!
 //! They stay on the disk after an interruption, so that the sender continues where it was. A file has a digest, with which it
-//! is compared when it is complete. The files of a transfer are deleted once the engine has the image, or a day after an
-//! interruption.
+//! is compared when it is complete. The files of a transfer are [kept](super::kept) once the engine has the image, and
+//! deleted a day after an interruption.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -93,8 +93,11 @@ impl ReceivedImages {
             directories => directories?,
         };
         for directory in directories {
-            let directory = directory?.path();
-            if last_change(&directory)?.elapsed().is_ok_and(|age| age > LIFETIME) {
+            let directory = directory?;
+            let is_transfer =
+                !directory.file_name().to_string_lossy().starts_with(super::kept::PREFIX);
+            let directory = directory.path();
+            if is_transfer && last_change(&directory)?.elapsed().is_ok_and(|age| age > LIFETIME) {
                 fs::remove_dir_all(&directory)?;
             }
         }
@@ -151,7 +154,7 @@ pub(super) fn lost(what: &str) -> ApiError {
     ApiError::new(ErrorCode::ContentMissing, message).with("hint", "send the image again")
 }
 
-fn storage_error(error: io::Error) -> ApiError {
+pub(super) fn storage_error(error: io::Error) -> ApiError {
     let code = match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => ErrorCode::DiskFull,
         _ => ErrorCode::Internal,
@@ -216,8 +219,7 @@ impl ReceivedFiles {
     }
 
     fn check_space(&self, bytes: u64) -> Result<(), ApiError> {
-        let disk = rustix::fs::statvfs(&self.directory).map_err(|e| storage_error(e.into()))?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let free = free_bytes(&self.directory).map_err(storage_error)?;
         if free >= bytes.saturating_add(RESERVED_BYTES) {
             return Ok(());
         }
@@ -264,6 +266,11 @@ impl ReceivedFiles {
             tracing::warn!(path = %self.directory.display(), %error, "cannot delete received layers");
         }
     }
+}
+
+pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
 }
 
 fn digest_of(path: &Path) -> io::Result<Digest> {

@@ -12,7 +12,11 @@ use jaco_api::{
     pb::{self, image_piece::Piece},
 };
 use jaco_client::ImageTransfer;
-use jaco_runtime::testing::FakeRuntime;
+use jaco_runtime::{
+    RuntimeError,
+    container::{ImageRef, TarStream},
+    testing::FakeRuntime,
+};
 use tokio::sync::watch;
 
 use super::EngineImages;
@@ -150,4 +154,44 @@ async fn a_host_sends_no_image_whose_copy_would_fill_its_disk() {
         let pieces: Vec<_> = host.images.send(&image.id, transfer).unwrap().collect().await;
         assert_eq!(pieces.iter().all(Result::is_ok), is_sent, "{pieces:?}");
     }
+}
+
+/// An engine that cannot export images.
+struct WithoutExport(FakeRuntime);
+
+#[async_trait::async_trait]
+impl jaco_runtime::Delegate for WithoutExport {
+    fn inner(&self) -> &dyn jaco_runtime::ContainerRuntime {
+        &self.0
+    }
+    async fn save_image(&self, _: &ImageRef) -> Result<TarStream, RuntimeError> {
+        Err(RuntimeError::Refused { status: 500, message: "content not found".to_owned() })
+    }
+}
+
+fn host_without_export() -> Host {
+    let mut host = Host::new();
+    host.images.runtime = Arc::new(WithoutExport(host.engine.clone()));
+    host
+}
+
+#[tokio::test]
+async fn received_layers_are_passed_on_without_an_export_until_they_are_trimmed() {
+    let (a, b, c) = (Host::new(), host_without_export(), Host::new());
+    for (name, top, bytes) in [("web:1", &b"one"[..], 7), ("web:2", b"second", 6)] {
+        a.engine.build_image(name, &[b"base", top]);
+        assert_eq!((a.give(&b, name).await, b.give(&c, name).await), (bytes, bytes));
+    }
+    assert_eq!(c.give(&Host::new(), "web:2").await, 10, "the engine has what is not kept");
+    b.images.trim_kept(std::time::Duration::ZERO).await;
+    assert_eq!(b.try_give(&Host::new(), "web:1").await.unwrap_err().code, ErrorCode::EngineError);
+}
+
+#[tokio::test]
+async fn the_sender_is_asked_for_layers_that_the_engine_cannot_export() {
+    let (a, b) = (Host::new(), host_without_export());
+    b.engine.load_only_whole_archives(true).build_image("db:1", &[b"base", b"db"]);
+    a.engine.build_image("web:1", &[b"base", b"one"]);
+    assert_eq!(a.try_give(&b, "web:1").await.unwrap_err().code, ErrorCode::ContentMissing);
+    assert_eq!(a.give(&b, "web:1").await, 4, "the first attempt has sent the other layer");
 }

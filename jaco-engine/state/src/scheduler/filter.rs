@@ -194,8 +194,12 @@ fn satisfies_constraints(requirements: &NodeRequirements<'_>, node: &Node) -> Op
 }
 
 fn platform(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
-    let wanted = requirements.schedule.platform.as_deref()?;
-    (!runs_on(wanted, &node.facts.platform)).then(|| Refusal::Platform(wanted.to_owned()))
+    let (schedule, own) = (requirements.schedule, &node.facts.platform);
+    match &schedule.platform {
+        Some(wanted) => (!runs_on(wanted, own)).then(|| wanted.clone()),
+        None => (!schedule.has_image_for(own)).then(|| schedule.image_platforms().join(" or ")),
+    }
+    .map(Refusal::Platform)
 }
 
 fn has_volumes(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {

@@ -1,5 +1,6 @@
 //! Images of the Docker engine.
 
+mod incomplete;
 pub(super) mod list;
 pub(super) mod registries;
 pub(super) mod saved;
@@ -14,13 +15,14 @@ use bollard::{
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 
-use jaco_model::model::{MountSource, Timestamp, canonical_architecture, runs_on};
+use jaco_model::model::{MountSource, Timestamp, canonical_architecture};
 
 use super::{DockerRuntime, containers::time, error::EngineResult as _, request};
 use crate::container::{
     ContainerRequest, ContainerRuntime as _, Credential, ImageRef, PullProgress, RuntimeError,
     digest_as_tag, with_default_tag,
 };
+use incomplete::is_incomplete;
 use registries::login_for;
 
 /// Number of times that a pull is tried while the engine answers but the connection of the pull breaks.
@@ -106,26 +108,30 @@ impl DockerRuntime {
     /// An engine that keeps images in containerd may have an image for several platforms. It describes the one for its
     /// own platform, unless it is asked for another one. Engines before Docker 28.1 cannot be asked.
     async fn inspect_image(&self, image: &ImageRef) -> Result<ImageInspect, RuntimeError> {
-        let mut client = self.client().await?;
+        let client = self.client().await?;
         let spoken = client.client_version();
-        let requested = image.platform.as_deref();
-        if let Some(platform) = requested.and_then(|name| requested_platform(name, spoken)) {
-            client = client.with_request_modifier(move |sent| {
-                request::with_parameter(request::correct(sent, spoken), "platform", &platform)
-            });
+        let Some(platform) =
+            image.platform.as_deref().and_then(|name| requested_platform(name, spoken))
+        else {
+            return self.inspect_leniently(&image.name).await;
+        };
+        let client = client.with_request_modifier(move |sent| {
+            request::with_parameter(request::correct(sent, spoken), "platform", &platform)
+        });
+        let found = client.inspect_image(&image.name).await.engine(self, "image");
+        if !self.reuses_blobs() {
+            return found;
         }
-        client.inspect_image(&image.name).await.engine(self, "image")
+        match (found, self.inspect_leniently(&image.name).await?) {
+            // The id of one platform is the digest of its manifest, but the engine finds an image only by its index.
+            (Ok(found), whole) => Ok(ImageInspect { id: whole.id, ..found }),
+            (Err(_), whole) if is_incomplete(&whole) => Ok(whole),
+            (failed, _) => failed,
+        }
     }
 
     pub(super) async fn has_image(&self, image: &ImageRef) -> Result<bool, RuntimeError> {
-        match self.describe_image(image).await {
-            Ok(found) => {
-                let has = [found.os, found.architecture].map(Option::unwrap_or_default).join("/");
-                Ok(image.platform.as_ref().is_none_or(|requested| runs_on(requested, &has)))
-            }
-            Err(error) if error.is_not_found() => Ok(false),
-            Err(error) => Err(error),
-        }
+        Ok(self.find_image(image).await?.is_some())
     }
 
     /// Returns `Metadata.LastTagTime`. The engine writes the year 1 for never.
@@ -151,6 +157,9 @@ impl DockerRuntime {
             }
             other => other,
         })?;
+        if is_incomplete(&found) {
+            return self.probe_volumes(found.id).await;
+        }
         let volumes = found.config.and_then(|config| config.volumes);
         Ok(volumes.into_iter().flatten().collect())
     }

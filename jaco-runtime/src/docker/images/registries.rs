@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use bollard::{auth::DockerCredentials, models::RegistryServiceConfig};
 use ipnet::IpNet;
+use jaco_model::sync::LockExt as _;
 use tokio::net::lookup_host;
 
 use crate::{
@@ -16,6 +17,8 @@ const DOCKER_HUB: &str = "docker.io";
 /// The address of Docker Hub in a login. An engine with the image store of containerd sends a login only to the host in its
 /// address. This one stands for the host that has the images; `docker.io` does not, so the pull would be anonymous.
 const DOCKER_HUB_ADDRESS: &str = "https://index.docker.io/v1/";
+/// Maximum number of digests whose platforms are remembered.
+const MAX_REMEMBERED_DIGESTS: usize = 1024;
 
 impl DockerRuntime {
     /// Returns the digest of an image at its registry. The engine reaches the registry as for a pull.
@@ -27,7 +30,21 @@ impl DockerRuntime {
         let login = credential.map(|credential| login_for(image, credential));
         let client = self.client().await?;
         let found = client.inspect_registry_image(&with_default_tag(image), login).await;
-        Ok(found.engine(self, "ask a registry")?.descriptor.digest)
+        let found = found.engine(self, "ask a registry")?;
+        // Attestations have the platform `unknown/unknown`.
+        let listed = found.platforms.into_iter().filter_map(|p| {
+            Some(format!(
+                "{}/{}",
+                p.os.filter(|os| !["", "unknown"].contains(&os.as_str()))?,
+                p.architecture?
+            ))
+        });
+        let mut known = self.platforms.lock_anyway();
+        if known.len() >= MAX_REMEMBERED_DIGESTS {
+            known.clear();
+        }
+        known.extend(found.descriptor.digest.clone().map(|digest| (digest, listed.collect())));
+        Ok(found.descriptor.digest)
     }
 
     pub(in crate::docker) async fn allows_registry_without_tls(

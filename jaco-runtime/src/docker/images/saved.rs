@@ -32,7 +32,7 @@ fn stored_image(found: ImageInspect) -> StoredImage {
     StoredImage {
         id: found.id.unwrap_or_default(),
         names: found.repo_tags.unwrap_or_default(),
-        platform,
+        platform: platform.trim_matches('/').to_owned(),
         layers: layers.iter().filter_map(|layer| parse_engine_digest(layer)).collect(),
         size: found.size.and_then(|size| size.try_into().ok()).unwrap_or_default(),
         created: time(found.created.as_deref()),

@@ -98,7 +98,7 @@ impl Worker {
                 match error.is_unreachable() {
                     true => self.engine.mark_down(&error.to_string()),
                     false => {
-                        let pause = memory.pause(at);
+                        let pause = memory.pause(&error, at);
                         tracing::warn!(replica = self.key, %error, ?pause, "retrying hooks");
                     }
                 }

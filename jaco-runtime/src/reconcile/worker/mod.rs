@@ -154,7 +154,7 @@ impl Worker {
                 Err(error) if error.is_unreachable() => self.engine.mark_down(&error.to_string()),
                 Err(error) => {
                     let now = self.now().at;
-                    let pause = self.memory.get_or_insert_default().pause(now);
+                    let pause = self.memory.get_or_insert_default().pause(&error, now);
                     tracing::warn!(
                         replica = self.key, %error, ?pause,
                         "cannot reconcile the replica, retrying"

@@ -140,3 +140,20 @@ async fn the_next_image_is_fetched_again_when_the_state_has_forgotten_the_result
     node.until("it is there", |n| prepared(n) == Some(Ok(()))).await;
     assert_eq!(node.log.len(), reports + 1, "the former result is not reported again");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_error_that_keeps_repeating_is_the_reason_until_it_ends() {
+    let engine = FakeRuntime::new();
+    for _ in 0..4 {
+        engine.fail_next(
+            Op::ImagePresent,
+            RuntimeError::Refused { status: 500, message: "broken store".to_owned() },
+        );
+    }
+    let mut node = Node::start(&engine, one(sample::spec("app:1")));
+    let reason = |n: &Node<FakeRuntime>| n.seen(WEB)?.reason.clone();
+    node.until("the reason", |n| reason(n).is_some_and(|r| r.message.contains("broken store")))
+        .await;
+    node.until_state(WEB, ReplicaState::Running).await;
+    assert_eq!(reason(&node), None);
+}

@@ -2,7 +2,8 @@
 
 use clap::Args;
 use jaco_api::model::{ImageName, NodeName, StoredImage};
-use jaco_client::{Client, PushedImage};
+use jaco_client::{Client, ImageLayers, PushedImage};
+use tokio::{runtime::Handle, sync::watch};
 
 use crate::{
     archive::chunks::CopyProgress,
@@ -52,8 +53,32 @@ pub(crate) async fn send(
     let progress = CopyProgress::new(out);
     let (bar, id, platform) = (progress.counter(), image.id.clone(), platform.map(str::to_owned));
     let open = move || docker::save(&id, platform.as_deref());
-    let pushed = client.push_image(name, image, open, move |bytes| bar.inc(bytes)).await?;
+    let (source, shown) = (docker::LayerExport::new(image.clone(), bar.clone()), bar.clone());
+    // Dropping the sender ends the export, for which the end of the process would wait.
+    let (_running, ended) = watch::channel(());
+    let export = move |layers: &_| {
+        shown.set_message("exporting");
+        let mut ended = ended.clone();
+        let exported = Handle::current().block_on(async {
+            tokio::select! {
+                exported = source.export(layers) => exported,
+                _ = ended.changed() => Some(ImageLayers::default()),
+            }
+        });
+        shown.reset();
+        shown.set_message("sending");
+        exported
+    };
+    let pushed =
+        client.push_image_layers(name, image, export, open, move |bytes| bar.inc(bytes)).await?;
     drop(progress);
+    if let [only] = &pushed.nodes[..]
+        && client.nodes().await.is_ok_and(|nodes| nodes.len() > 1)
+    {
+        out.warn(&format!(
+            "{name} is only on {only}, and is lost with that node: no other node could take a copy"
+        ));
+    }
     if !pushed.silent_nodes.is_empty() {
         let silent = names(&pushed.silent_nodes, ", ");
         out.warn(&format!(

@@ -1,5 +1,6 @@
 //! Images of container engines.
 
+mod platforms;
 pub(super) mod pruned;
 
 use std::{fmt, str::FromStr};

@@ -18,6 +18,8 @@ pub(crate) struct NodeBuild {
     pub(crate) reference: String,
     /// The time of the build.
     pub(crate) created: Option<Timestamp>,
+    /// Its platform.
+    pub(crate) platform: String,
     /// True if a client has sent it.
     pub(crate) is_sent: bool,
     /// The time at which the first node received it, if a client has sent it.

@@ -62,6 +62,7 @@ pub(super) fn describe_build(name: &str, held: &[HeldImage]) -> Option<NodeBuild
     Some(NodeBuild {
         reference: NodeBuild::name(name, &Digest::of(&identity))?,
         created: image.created,
+        platform: image.platform.clone(),
         is_sent: image.sent,
         sent_at: same
             .clone()

@@ -133,6 +133,8 @@ pub async fn fetch(
     loop {
         let asked = from.clone().map_or_else(|| others(membership), |node| vec![node]);
         let ImageSearch { mut found, silent } = ask(api, asked, name, &platform).await;
+        // An engine cannot export an image that it cannot describe.
+        found.retain(|found| !found.image.platform.is_empty());
         let newest = found.iter().map(|found| found.image.created).max().flatten();
         found.retain(|found| found.image.created == newest);
         // Nodes that need the image at the same time fetch it from different ones.

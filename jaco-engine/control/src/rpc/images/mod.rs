@@ -1,6 +1,6 @@
 //! `jaco.v1.Images`, and the transfer of images between members.
 //!
-//! Only the container engines store images. A client sends an image to one node, which gives it to another one, so that it
+//! A client sends an image to one node, which gives it to another one, so that it
 //! outlives the loss of a node. All others fetch it when they need it. No state says who has an image: nodes ask each other.
 
 mod held;
@@ -25,7 +25,10 @@ use tonic::{Request, Response, Status, Streaming};
 
 pub use self::members::fetch;
 pub use self::own::{ImagePieces, IncomingImage, MissingParts, OwnImages};
-pub(super) use self::{pruning::of_this_node as prune_own, tags::resolve_tags};
+pub(super) use self::{
+    pruning::of_this_node as prune_own,
+    tags::{find_platforms, resolve_tags},
+};
 use super::{
     Api, Membership,
     transport::{
@@ -58,7 +61,11 @@ impl images_server::Images for ImageService {
         let image = image.unwrap_or_default();
         let (_, incoming) = self.admit(&who, &image)?;
         let layers: Vec<Digest> = digests("layers", &layers)?;
-        let missing = self.0.images()?.missing(&incoming, &layers).await?;
+        let (images, has_peers) = (self.0.images()?, self.0.state()?.1.nodes().count() > 1);
+        let missing = match who.uid {
+            Some(_) if has_peers => images.missing_for_peers(&incoming, &layers).await?,
+            _ => images.missing(&incoming, &layers).await?,
+        };
         Ok(Response::new(pb::MissingLayersResponse {
             has_image: missing.has_image,
             layers: missing.layers.iter().map(|layer| layer.0.to_vec()).collect(),
@@ -79,7 +86,11 @@ impl images_server::Images for ImageService {
         let (name, incoming) = self.admit(&who, &image)?;
         let membership = self.0.membership()?;
         record_push(&membership, &who, &name, &image.id).await?;
-        self.0.images()?.load(&incoming, pieces(messages, ApiError::from)).await?;
+        let (images, pieces) = (self.0.images()?, pieces(messages, ApiError::from));
+        match who.uid {
+            Some(_) => images.load_for_peers(&incoming, pieces).await?,
+            None => images.load(&incoming, pieces).await?,
+        }
         let spread = members::spread(&self.0, &membership, &incoming.name, &image.platform).await?;
         Ok(Response::new(spread))
     }

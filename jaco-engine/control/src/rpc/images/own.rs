@@ -63,6 +63,10 @@ pub trait OwnImages: Send + Sync {
     async fn registry_digest(&self, name: &str) -> Result<Option<String>, ApiError>;
     /// Returns the last answer of a registry that must not be asked often. The tag may have moved since.
     fn remembered_digest(&self, name: &str) -> Option<String>;
+    /// Returns the platforms of a digest that a registry has returned. Empty if they are unknown.
+    async fn registry_platforms(&self, _digest: &str) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
     /// Lists all images.
     ///
     /// # Errors
@@ -83,6 +87,30 @@ pub trait OwnImages: Send + Sync {
     /// `content_missing` when a part is missing that this node had before, `disk_full`, `conflict` when another transfer of
     /// the image has begun, or the engine's error.
     async fn load(&self, image: &IncomingImage, pieces: ImagePieces) -> Result<(), ApiError>;
+    /// Works like [`missing`](Self::missing) for a client on this host. If the engine has built the image, the layers that
+    /// other nodes will need count as missing, because the client exports them faster than this node.
+    ///
+    /// # Errors
+    /// The engine's error.
+    async fn missing_for_peers(
+        &self,
+        image: &IncomingImage,
+        layers: &[Digest],
+    ) -> Result<MissingParts, ApiError> {
+        self.missing(image, layers).await
+    }
+    /// Works like [`load`](Self::load) after [`missing_for_peers`](Self::missing_for_peers). Nothing checks that such layers
+    /// belong to the image, so the sender must be trusted.
+    ///
+    /// # Errors
+    /// The same as for `load`.
+    async fn load_for_peers(
+        &self,
+        image: &IncomingImage,
+        pieces: ImagePieces,
+    ) -> Result<(), ApiError> {
+        self.load(image, pieces).await
+    }
     /// Returns an image of the engine by its id, without what the receiver has.
     ///
     /// # Errors

@@ -78,6 +78,34 @@ pub(crate) async fn resolve_tags(
     images.into_keys().zip(meanings).collect()
 }
 
+/// Returns the platforms of the builds that tags stand for, by the references that containers get. Omits unknown ones.
+pub(crate) async fn find_platforms(
+    api: &Api,
+    tags: &TagMeanings,
+) -> BTreeMap<String, BTreeSet<String>> {
+    let mut platforms = BTreeMap::new();
+    for (image, meaning) in tags {
+        match (meaning, api.images()) {
+            (TagMeaning::InRegistry { digest, .. }, Ok(own)) => {
+                let mut listed = own.registry_platforms(digest).await;
+                // Engines fall back to the 32-bit image.
+                for (narrow, wide) in [("linux/386", "linux/amd64"), ("linux/arm", "linux/arm64")] {
+                    if listed.contains(narrow) {
+                        listed.insert(wide.to_owned());
+                    }
+                }
+                platforms.insert(format!("{}@{digest}", image.name), listed);
+            }
+            (TagMeaning::Build(build), _) => {
+                platforms.insert(build.reference.clone(), [build.platform.clone()].into());
+            }
+            _ => {}
+        }
+    }
+    platforms.retain(|_, listed| listed.iter().any(|platform| !platform.is_empty()));
+    platforms
+}
+
 fn held_image(name: &str, found: FoundImage) -> HeldImage {
     let FoundImage { node, image, in_registry, sent, tagged_at } = found;
     let repository = RegistryPath::of_image(name);

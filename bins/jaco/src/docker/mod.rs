@@ -2,6 +2,9 @@
 //!
 //! It knows where the container engine is: from its own context, from `DOCKER_HOST`, or on another machine over SSH.
 
+mod export;
+mod registry;
+
 use std::{
     io::{self, Read},
     path::Path,
@@ -12,6 +15,7 @@ use jaco_api::model::{StoredImage, parse_engine_digest};
 use serde::Deserialize;
 use tokio::io::AsyncWriteExt as _;
 
+pub(crate) use self::export::LayerExport;
 use crate::error::Error;
 
 /// Name of the program.
@@ -64,6 +68,15 @@ fn with_platform<'a>(arguments: &[&'a str], platform: Option<&'a str>) -> Vec<&'
 /// # Errors
 /// [`Error::Docker`] when the engine does not have it.
 pub(crate) async fn image(name: &str, platform: Option<&str>) -> Result<StoredImage, Error> {
+    let whole = inspect(name, None).await?;
+    match platform {
+        // The engine finds an image with an index only by the id of that index.
+        Some(_) => Ok(StoredImage { id: whole.id, ..inspect(name, platform).await? }),
+        None => Ok(whole),
+    }
+}
+
+async fn inspect(name: &str, platform: Option<&str>) -> Result<StoredImage, Error> {
     let mut arguments = with_platform(&["image", "inspect"], platform);
     arguments.push(name);
     let described = run(&arguments).await?;

@@ -1,0 +1,222 @@
+//! A registry on loopback that takes one image from this machine's engine, and serves nothing.
+//!
+//! It claims to have every blob that it does not want, so that the engine skips them. Uploads need a random password, and go to
+//! files without a name.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env,
+    fs::File,
+    io::{self, Write as _},
+    net::{Ipv4Addr, SocketAddr},
+    sync::{Arc, Mutex},
+};
+
+use axum::{
+    Router,
+    body::{Body, to_bytes},
+    extract::{Request, State},
+    response::Response,
+};
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use futures::TryStreamExt as _;
+use http::{Method, StatusCode, header};
+use indicatif::ProgressBar;
+use jaco_api::{
+    model::{Digest, parse_engine_digest},
+    sync::LockExt as _,
+};
+use serde_json::{Value, json};
+use tokio::{net::TcpListener, task::JoinSet};
+
+/// The repository to which the engine pushes.
+pub(super) const REPOSITORY: &str = "jaco-export";
+/// Docker's own image store compresses small layers again for each new address, so this port is preferred.
+const USUAL_PORT: u16 = 27001;
+const MAX_MANIFEST_BYTES: usize = 4 << 20;
+const USER: &str = "jaco";
+
+/// What the engine has sent, and what it is asked for.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub(super) has_logged_in: bool,
+    pub(super) wanted: BTreeSet<Digest>,
+    pub(super) blobs: BTreeMap<Digest, Arc<File>>,
+    pub(super) manifests: Vec<Value>,
+    uploads: Vec<Arc<File>>,
+}
+
+struct Shared {
+    /// The digest of the expected `Authorization` header. Comparing digests reveals nothing about the password.
+    login: Digest,
+    contents: Arc<Mutex<Contents>>,
+    progress: ProgressBar,
+}
+
+/// The running registry. Dropping it closes its port.
+pub(super) struct LoopbackRegistry {
+    pub(super) address: SocketAddr,
+    /// The login, as the engine expects it.
+    pub(super) login: Value,
+    pub(super) contents: Arc<Mutex<Contents>>,
+    _server: JoinSet<io::Result<()>>,
+}
+
+impl LoopbackRegistry {
+    pub(super) async fn start(progress: ProgressBar) -> io::Result<Self> {
+        let addresses = [USUAL_PORT, 0].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
+        let listener = TcpListener::bind(&addresses[..]).await?;
+        let (address, password) = (listener.local_addr()?, uuid::Uuid::new_v4());
+        let header = format!("Basic {}", BASE64_STANDARD.encode(format!("{USER}:{password}")));
+        let (contents, mut server) = (Arc::default(), JoinSet::new());
+        let shared = Shared {
+            login: Digest::of(header.as_bytes()),
+            contents: Arc::clone(&contents),
+            progress,
+        };
+        server.spawn(
+            axum::serve(listener, Router::new().fallback(handle).with_state(Arc::new(shared)))
+                .into_future(),
+        );
+        let login = json!({"username": USER, "password": password, "serveraddress": address});
+        Ok(Self { address, login, contents, _server: server })
+    }
+}
+
+type Reply = (StatusCode, Vec<(&'static str, String)>);
+
+async fn handle(State(shared): State<Arc<Shared>>, request: Request) -> Response {
+    let login = request.headers().get(header::AUTHORIZATION);
+    let (status, headers) = if login
+        .is_some_and(|login| Digest::of(login.as_bytes()) == shared.login)
+    {
+        shared.contents.lock_anyway().has_logged_in = true;
+        // The engine would retry other statuses for a minute.
+        shared.reply(request).await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot take a layer from the engine");
+            (StatusCode::UNAUTHORIZED, Vec::new())
+        })
+    } else {
+        (StatusCode::UNAUTHORIZED, vec![("www-authenticate", "Basic realm=\"jaco\"".to_owned())])
+    };
+    let response = Response::builder()
+        .status(status)
+        .header("docker-distribution-api-version", "registry/2.0");
+    let response =
+        headers.into_iter().fold(response, |response, (name, value)| response.header(name, value));
+    response.body(Body::empty()).unwrap_or_default()
+}
+
+impl Shared {
+    async fn reply(&self, request: Request) -> io::Result<Reply> {
+        let (head, body) = request.into_parts();
+        let named = |digest: Digest| ("docker-content-digest", format!("sha256:{digest}"));
+        let path: Vec<_> = head.uri.path().split('/').filter(|part| !part.is_empty()).collect();
+        Ok(match (head.method, &path[..]) {
+            (Method::GET, ["v2"]) => (StatusCode::OK, Vec::new()),
+            (Method::HEAD, ["v2", _, "blobs", digest]) => {
+                let contents = self.contents.lock_anyway();
+                match parse_engine_digest(digest)
+                    .filter(|d| contents.blobs.contains_key(d) || !contents.wanted.contains(d))
+                {
+                    Some(digest) => {
+                        (StatusCode::OK, vec![named(digest), ("content-length", "1".to_owned())])
+                    }
+                    None => (StatusCode::NOT_FOUND, Vec::new()),
+                }
+            }
+            (Method::POST, ["v2", _, "blobs", "uploads"]) => {
+                // `/tmp` is often in memory.
+                let file =
+                    tempfile::tempfile_in(env::var_os("TMPDIR").unwrap_or("/var/tmp".into()))?;
+                let uploads = &mut self.contents.lock_anyway().uploads;
+                uploads.push(Arc::new(file));
+                accept_upload(uploads.len() - 1, 0)
+            }
+            (Method::PATCH | Method::PUT, ["v2", _, "blobs", "uploads", number]) => {
+                let number = number.parse().map_err(io::Error::other)?;
+                let file = self.append(number, body).await?;
+                let query = head.uri.query().unwrap_or_default().replace("%3A", ":");
+                // The node compares the file with this digest.
+                match query
+                    .split('&')
+                    .find_map(|pair| parse_engine_digest(pair.strip_prefix("digest=")?))
+                {
+                    Some(digest) => {
+                        self.contents.lock_anyway().blobs.insert(digest, file);
+                        (StatusCode::CREATED, vec![named(digest)])
+                    }
+                    None => accept_upload(number, file.metadata()?.len()),
+                }
+            }
+            (Method::PUT, ["v2", _, "manifests", _]) => {
+                let text = to_bytes(body, MAX_MANIFEST_BYTES).await.map_err(io::Error::other)?;
+                self.contents.lock_anyway().manifests.push(serde_json::from_slice(&text)?);
+                (StatusCode::CREATED, vec![named(Digest::of(&text))])
+            }
+            _ => (StatusCode::NOT_FOUND, Vec::new()),
+        })
+    }
+
+    async fn append(&self, upload: usize, body: Body) -> io::Result<Arc<File>> {
+        let mut file = self
+            .contents
+            .lock_anyway()
+            .uploads
+            .get(upload)
+            .cloned()
+            .ok_or(io::ErrorKind::NotFound)?;
+        let mut pieces = body.into_data_stream();
+        while let Some(piece) = pieces.try_next().await.map_err(io::Error::other)? {
+            file.write_all(&piece)?;
+            self.progress.inc(piece.len() as u64);
+        }
+        Ok(file)
+    }
+}
+
+fn accept_upload(number: usize, length: u64) -> Reply {
+    let headers = vec![
+        ("location", format!("/v2/{REPOSITORY}/blobs/uploads/{number}")),
+        ("docker-upload-uuid", number.to_string()),
+        ("range", format!("0-{}", length.saturating_sub(1))),
+    ];
+    (StatusCode::ACCEPTED, headers)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpStream,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_engine_can_upload_and_nobody_can_download() {
+        let registry = LoopbackRegistry::start(ProgressBar::hidden()).await.unwrap();
+        let status = async |request: &str, password: &str| {
+            let (mut stream, mut response) =
+                (TcpStream::connect(registry.address).await.unwrap(), [0; 12]);
+            let login = BASE64_STANDARD.encode(format!("{USER}:{password}"));
+            let request = format!("{request} HTTP/1.1\r\nAuthorization: Basic {login}\r\n\r\n");
+            stream.write_all(request.as_bytes()).await.unwrap();
+            stream.read_exact(&mut response).await.unwrap();
+            String::from_utf8_lossy(&response[9..]).into_owned()
+        };
+        let digest = Digest::of(b"");
+        for (request, expected) in [
+            ("POST /v2/a/blobs/uploads/".to_owned(), "202"),
+            (format!("PUT /v2/a/blobs/uploads/0?digest=sha256%3A{digest}"), "201"),
+            (format!("HEAD /v2/a/blobs/sha256:{digest}"), "200"),
+            (format!("GET /v2/a/blobs/sha256:{digest}"), "404"),
+        ] {
+            assert_eq!(status(&request, "guess").await, "401");
+            assert_eq!(
+                status(&request, registry.login["password"].as_str().unwrap()).await,
+                expected
+            );
+        }
+    }
+}
