@@ -13,8 +13,10 @@ use crate::{
 /// The ways to build `jaco` and `jacod`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BuildKind {
-    /// As they are shipped, but without link-time optimisation: for people and for measurements.
+    /// As they are shipped, but without link-time optimisation: for people and for tests of limits.
     Shipped,
+    /// Exactly as they are shipped: for benchmarks.
+    Released,
     /// With the tests, so that nothing is compiled twice. Assertions and checks of overflows are on.
     Tested,
 }
@@ -34,6 +36,11 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
             );
             run(&mut cargo(&["build", "--profile", "rig", "-p", "jaco-cli", "-p", "jacod"]))?;
             target().join("rig")
+        }
+        BuildKind::Released => {
+            say::step("Building jaco and jacod as they are shipped");
+            run(&mut cargo(&["build", "--profile", "dist", "-p", "jaco-cli", "-p", "jacod"]))?;
+            target().join("dist")
         }
         BuildKind::Tested => {
             programs::build()?;

@@ -4,7 +4,7 @@
 //! the daemon starts and they run under JACO. So neither side finds firewall rules of the other.
 
 mod case;
-mod compose_program;
+pub(crate) mod compose_program;
 mod images;
 mod normalise;
 mod observe;

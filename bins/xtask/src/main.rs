@@ -63,7 +63,6 @@ enum Command {
     /// Packs the published crates as for a release.
     Package(package::Package),
     /// Runs benchmarks and comparisons with other programs.
-    #[command(subcommand)]
     Bench(bench::Bench),
     /// Compares JACO with Docker Compose for the same compose files.
     #[command(subcommand)]

@@ -4,17 +4,27 @@
 #![deny(missing_docs)]
 
 mod contender;
+mod engines;
+mod host_loss;
+mod images;
 mod ingress;
 mod jaco;
 mod names;
+mod nomad;
 mod race;
+mod samples;
 mod swarm;
 mod tunnel;
 
 pub use contender::Contender;
-pub use ingress::{ConnectionMemory, Gateway, Latency, ProxyTestbed, RealtimePriority};
+pub use engines::{start_with_compose, start_with_engines};
+pub use host_loss::lose_host;
+pub use images::{ImageProject, compare_images, count_written_bytes};
+pub use ingress::compare_proxies;
 pub use jaco::Jaco;
 pub use names::{NameServer, QueryRate};
-pub use race::{Times, median, race};
+pub use nomad::Nomad;
+pub use race::{Times, race};
+pub use samples::{Measure, Samples, median};
 pub use swarm::Swarm;
 pub use tunnel::{Cable, JacoMesh, Traffic, Tunnel, WireguardGo, throughput};

@@ -38,7 +38,7 @@ fn running(rig: &Rig, hosts: &[usize], label: &str) -> usize {
     })
 }
 
-fn wait(rig: &Rig, hosts: &[usize], label: &str, replicas: usize) -> Result<()> {
+pub(crate) fn wait(rig: &Rig, hosts: &[usize], label: &str, replicas: usize) -> Result<()> {
     let what = format!("{replicas} containers on {} hosts", hosts.len());
     until(Timeout::LONG, &what, || match running(rig, hosts, label) {
         count if count >= replicas => Ok(()),
@@ -84,25 +84,4 @@ pub fn race(contender: &mut dyn Contender, rig: &Rig, replicas: usize) -> Result
     contender.wait_ready(rig)?;
     contender.remove(rig)?;
     Ok(Times { start, update, recovery })
-}
-
-/// Returns the median.
-///
-/// # Panics
-/// Panics if `times` is empty.
-#[must_use]
-pub fn median(mut times: Vec<Duration>) -> Duration {
-    times.sort();
-    times[times.len() / 2]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_median_is_not_moved_by_an_outlier() {
-        let seconds = [9, 1, 2].map(Duration::from_secs).to_vec();
-        assert_eq!(median(seconds), Duration::from_secs(2));
-    }
 }

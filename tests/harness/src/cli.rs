@@ -17,6 +17,8 @@ pub struct Cli {
     dial: Vec<String>,
     home: PathBuf,
     environment: Vec<(&'static str, String)>,
+    /// The network namespace, if it is not this machine's own.
+    namespace: Option<PathBuf>,
 }
 
 /// The result of running `jaco`.
@@ -39,7 +41,7 @@ impl Cli {
     #[must_use]
     pub fn over_socket(program: PathBuf, socket: &std::path::Path, home: PathBuf) -> Self {
         let dial = vec!["--socket".to_owned(), socket.display().to_string()];
-        Self { program, dial, home, environment: Vec::new() }
+        Self { program, dial, home, environment: Vec::new(), namespace: None }
     }
 
     /// Runs `jaco` over TLS with `server` and further flags.
@@ -56,6 +58,12 @@ impl Cli {
         Self { environment: engine.environment(), ..self.clone() }
     }
 
+    /// Runs `jaco` on a host, where it shares loopback with the engine.
+    #[must_use]
+    pub fn on_host(&self, host: &crate::Host) -> Self {
+        Self { namespace: Some(host.namespace()), ..self.with_engine(host.engine()) }
+    }
+
     /// Runs another `jaco` binary, such as a released one, with the same flags.
     #[must_use]
     pub fn with_binary(&self, binary: impl Into<PathBuf>) -> Self {
@@ -66,6 +74,10 @@ impl Cli {
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
+        if let Some(namespace) = &self.namespace {
+            command = Command::new("nsenter");
+            command.arg(format!("--net={}", namespace.display())).arg(&self.program);
+        }
         // The words after `--` are not for `jaco`.
         let own = arguments.iter().position(|word| *word == "--").unwrap_or(arguments.len());
         command.args(&arguments[..own]).args(&self.dial).args(&arguments[own..]);

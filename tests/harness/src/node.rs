@@ -72,7 +72,8 @@ impl Node {
             text,
             "unix_socket: {directory}/jaco.sock\nlisten_addr: 0.0.0.0:{api}\n\
              cluster_addr: 0.0.0.0:{raft}\nengine_socket: {engine}\nfiles_dir: {files}\n\
-             log_level: debug\n{quiet}{further}",
+             {level}{quiet}{further}",
+            level = if options.config.contains("log_level") { "" } else { "log_level: debug\n" },
             // Nodes cannot reach a certificate authority unless the further lines configure one.
             quiet = if options.config.contains("acme_") { "" } else { "acme_enabled: false\n" },
             directory = node.directory.display(),

@@ -105,6 +105,12 @@ impl Rig {
         }
     }
 
+    /// Returns the address at which all engines accept a registry without TLS.
+    #[must_use]
+    pub fn registry_address(&self) -> String {
+        format!("{}:{}", self.gateway(), crate::registry::PORT)
+    }
+
     /// Opens a kept rig.
     ///
     /// # Errors

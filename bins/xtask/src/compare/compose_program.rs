@@ -24,14 +24,14 @@ const PACKAGE: &str = "docker-compose";
 
 /// The command that runs Docker Compose, and its version.
 #[derive(Debug, Clone)]
-pub(super) struct ComposeProgram {
+pub(crate) struct ComposeProgram {
     words: Vec<OsString>,
-    pub(super) version: String,
+    pub(crate) version: String,
 }
 
 impl ComposeProgram {
     /// Returns the program that `COMPOSE_BIN` names, an installed one that is new enough, or a downloaded one.
-    pub(super) fn find() -> Result<Self> {
+    pub(crate) fn find() -> Result<Self> {
         if let Some(named) = env::var_os("COMPOSE_BIN") {
             let what = format!("{} does not print its version", named.to_string_lossy());
             return Self::with_version(vec![named]).ok_or(TaskError::Check { what });
@@ -79,7 +79,7 @@ impl ComposeProgram {
     }
 
     /// Returns a command to which arguments can be added.
-    pub(super) fn command(&self) -> Command {
+    pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.words[0]);
         command.args(&self.words[1..]);
         command

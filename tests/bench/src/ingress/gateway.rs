@@ -1,93 +1,57 @@
 //! The compared proxies. Each keeps connections to the upstream open and adds headers with the client's
 //! address, the scheme and a request id.
 
-use std::{
-    fmt::Write as _,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{path::PathBuf, process::Command};
 
-use jaco_harness::{Process, Result};
+use jaco_harness::{Process, Result, Run as _, Timeout, until};
 
-use super::{
-    DOMAIN, ProxyTestbed, ROUTES, UPSTREAM, pin_to_proxy_cpu, stop, wait_for_response, write,
-};
-
-pub(super) const PLAIN: u16 = 8080;
-pub(super) const TLS: u16 = 8443;
-pub(super) const LAYER4: u16 = 8081;
+use super::{DOMAIN, ProxyTestbed, ROUTES, SECURE, write};
 
 /// A running proxy.
-#[derive(Debug)]
-pub struct Gateway {
-    name: &'static str,
-    pub(super) address: IpAddr,
-    pub(super) routes: usize,
+pub(super) struct Gateway {
+    pub(super) name: &'static str,
+    /// True if this instance exists to be measured with its access log.
+    pub(super) logs: bool,
+    /// The port for HTTP. Those for TLS and layer 4 follow it.
+    pub(super) port: u16,
+    pub(super) pid: i32,
     pub(super) directory: PathBuf,
-    pub(super) process: Process,
+    process: Option<Process>,
 }
 
 impl Drop for Gateway {
     fn drop(&mut self) {
-        stop(&mut self.process);
+        // After a SIGKILL, its workers would stay.
+        let _ = self.process.as_mut().map(|process| process.stop(Timeout::SHORT));
     }
 }
 
+fn list_hosts() -> Vec<String> {
+    (0..ROUTES).map(|number| format!("site-{number}.{DOMAIN}")).chain([SECURE.to_owned()]).collect()
+}
+
 impl Gateway {
-    /// Starts JACO's ingress from the program `proxy-node`.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not start or does not respond.
-    pub fn jaco(program: &Path, testbed: &ProxyTestbed) -> Result<Self> {
-        Self::jaco_with("JACO", 1, program, testbed, ROUTES)
-    }
-
-    /// Starts JACO's ingress with 10,000 routes.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not start or does not respond.
-    pub fn jaco_with_many_routes(program: &Path, testbed: &ProxyTestbed) -> Result<Self> {
-        Self::jaco_with("JACO, 10,000 routes", 2, program, testbed, 10_000)
-    }
-
-    fn jaco_with(
-        name: &'static str,
-        number: u8,
-        program: &Path,
-        testbed: &ProxyTestbed,
-        routes: usize,
-    ) -> Result<Self> {
-        let address = address(number);
-        let mut command = pin_to_proxy_cpu(program);
-        for port in [PLAIN, TLS, LAYER4] {
-            command.arg(format!("{address}:{port}"));
+    pub(super) fn jaco(pid: i32, testbed: &ProxyTestbed) -> Result<Self> {
+        Self {
+            name: "JACO",
+            logs: false,
+            port: 8000,
+            pid,
+            directory: testbed.directory.clone(),
+            process: None,
         }
-        command.args([UPSTREAM, DOMAIN, &routes.to_string()]);
-        command.arg(testbed.directory.join("both.pem"));
-        Self::start(name, address, routes, &mut command, testbed)
+        .wait_until_ready()
     }
 
-    /// Starts HAProxy.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not start or does not respond.
-    pub fn haproxy(testbed: &ProxyTestbed) -> Result<Self> {
-        let (address, directory) = (address(3), &testbed.directory);
-        let mut hosts = String::new();
-        for number in 0..ROUTES {
-            let _ = writeln!(hosts, "site-{number}.{DOMAIN} web");
-        }
-        let map = directory.join("haproxy.map");
-        write(&map, &hosts)?;
-        let config = directory.join("haproxy.cfg");
-        let both = directory.join("both.pem");
-        let (map, both) = (map.display(), both.display());
-        write(
-            &config,
-            &format!(
-                "global
-  nbthread 1
+    pub(super) fn haproxy(testbed: &ProxyTestbed, logs: bool) -> Result<Self> {
+        let (name, port, log) = match logs {
+            true => ("HAProxy with log", 8010, "log stdout format raw daemon\n  option httplog"),
+            false => ("HAProxy", 8020, ""),
+        };
+        write(&testbed.directory.join("haproxy.map"), &(list_hosts().join(" web\n") + " web\n"))?;
+        let (tls, layer4, upstream) = (port + 1, port + 2, &testbed.upstream);
+        let config = format!(
+            "global
   maxconn 9000
 defaults
   timeout connect 3s
@@ -95,161 +59,127 @@ defaults
   timeout server 60s
 frontend http
   mode http
-  bind {address}:{PLAIN}
-  bind {address}:{TLS} ssl crt {both} alpn h2,http/1.1
+  {log}
+  bind 127.0.0.1:{port}
+  bind 127.0.0.1:{tls} ssl crt both.pem alpn h2,http/1.1
   option forwardfor
   unique-id-format %[uuid()]
   unique-id-header X-Request-Id
   http-request set-header X-Forwarded-Proto https if {{ ssl_fc }}
   http-request set-header X-Forwarded-Proto http unless {{ ssl_fc }}
-  use_backend %[req.hdr(host),field(1,:),lower,map({map})]
+  use_backend %[req.hdr(host),field(1,:),lower,map(haproxy.map)]
 backend web
   mode http
   http-reuse always
-  server web {UPSTREAM}
+  server web {upstream}
 listen layer4
   mode tcp
-  bind {address}:{LAYER4}
-  server web {UPSTREAM}
+  bind 127.0.0.1:{layer4}
+  server web {upstream}
 "
-            ),
-        )?;
-        let mut command = pin_to_proxy_cpu("haproxy");
-        command.arg("-db").arg("-f").arg(&config);
-        Self::start("HAProxy", address, ROUTES, &mut command, testbed)
+        );
+        Self::start((name, logs, port), &["haproxy", "-db", "-f"], &config, testbed)
     }
 
-    /// Starts nginx.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not start or does not respond.
-    pub fn nginx(testbed: &ProxyTestbed) -> Result<Self> {
-        let (address, directory) = (address(4), &testbed.directory);
-        let mut servers = String::new();
-        for number in 0..ROUTES {
-            let _ = writeln!(
-                servers,
-                "server {{
-    listen {address}:{PLAIN};
-    listen {address}:{TLS} ssl http2;
-    server_name site-{number}.{DOMAIN};
-    location / {{ proxy_pass http://web; }}
-  }}"
-            );
-        }
-        let config = directory.join("nginx.conf");
-        let (chain, key) = (directory.join("chain.pem"), directory.join("key.pem"));
-        let (chain, key) = (chain.display(), key.display());
-        let text = format!(
-            "{}
+    pub(super) fn nginx(testbed: &ProxyTestbed, logs: bool) -> Result<Self> {
+        let (name, port, log) =
+            if logs { ("nginx with log", 8030, "nginx.access") } else { ("nginx", 8040, "off") };
+        let (tls, hosts, upstream) = (port + 1, list_hosts().join(" "), &testbed.upstream);
+        let config = format!(
+            "daemon off;
+user root;
+worker_processes auto;
+pid {port}.pid;
+error_log stderr;
+events {{ worker_connections 9000; }}
 http {{
-  access_log off;
+  access_log {log};
   keepalive_requests 1000000000;
-  ssl_certificate {chain};
-  ssl_certificate_key {key};
-  upstream web {{ server {UPSTREAM}; keepalive 128; keepalive_requests 1000000000; }}
+  ssl_certificate chain.pem;
+  ssl_certificate_key key.pem;
+  ssl_protocols TLSv1.3;
+  upstream web {{ server {upstream}; keepalive 512; keepalive_requests 1000000000; }}
   proxy_http_version 1.1;
   proxy_set_header Connection \"\";
   proxy_set_header Host $http_host;
   proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;
   proxy_set_header X-Forwarded-Proto $scheme;
   proxy_set_header X-Request-Id $request_id;
-  {servers}
+  server {{
+    listen 127.0.0.1:{port};
+    listen 127.0.0.1:{tls} ssl http2;
+    server_name {hosts};
+    location / {{ proxy_pass http://web; }}
+  }}
 }}
-",
-            head("nginx.pid", "nginx.error")
+"
         );
-        write(&config, &text)?;
-        let mut command = pin_to_proxy_cpu("nginx");
-        command.arg("-p").arg(directory).arg("-c").arg(&config);
-        Self::start("nginx", address, ROUTES, &mut command, testbed)
+        Self::start((name, logs, port), &["nginx", "-p", ".", "-c"], &config, testbed)
     }
 
-    /// Starts Caddy.
-    ///
-    /// # Errors
-    /// Fails if the proxy does not start or does not respond.
-    pub fn caddy(testbed: &ProxyTestbed) -> Result<Self> {
-        let (address, directory) = (address(5), &testbed.directory);
-        let (chain, key) = (directory.join("chain.pem"), directory.join("key.pem"));
-        let (chain, key) = (chain.display(), key.display());
-        let mut text = "{\n  admin off\n  auto_https off\n}\n".to_owned();
-        for number in 0..ROUTES {
-            let host = format!("site-{number}.{DOMAIN}");
-            let proxy = format!("bind {address}\n  reverse_proxy {UPSTREAM}");
-            let _ = writeln!(text, "http://{host}:{PLAIN} {{\n  {proxy}\n}}");
-            let _ = writeln!(text, "https://{host}:{TLS} {{\n  tls {chain} {key}\n  {proxy}\n}}");
-        }
-        let config = directory.join("Caddyfile");
-        write(&config, &text)?;
-        let mut command = pin_to_proxy_cpu("caddy");
-        command.args(["run", "--adapter", "caddyfile", "--config"]).arg(&config);
-        command.env("GOMAXPROCS", "1").env("HOME", directory).env("XDG_DATA_HOME", directory);
-        command.env("XDG_CONFIG_HOME", directory);
-        Self::start("Caddy", address, ROUTES, &mut command, testbed)
+    pub(super) fn caddy(testbed: &ProxyTestbed) -> Result<Self> {
+        let (hosts, upstream) = (list_hosts().join(":8050, http://"), &testbed.upstream);
+        let config = format!(
+            "{{
+  admin off
+  auto_https off
+}}
+http://{hosts}:8050 {{
+  reverse_proxy {upstream}
+}}
+https://{SECURE}:8051 {{
+  tls chain.pem key.pem
+  reverse_proxy {upstream}
+}}
+"
+        );
+        Self::start(
+            ("Caddy", false, 8050),
+            &["caddy", "run", "--adapter", "caddyfile", "--config"],
+            &config,
+            testbed,
+        )
     }
 
     fn start(
-        name: &'static str,
-        address: IpAddr,
-        routes: usize,
-        command: &mut Command,
+        (name, logs, port): (&'static str, bool, u16),
+        words: &[&str],
+        config: &str,
         testbed: &ProxyTestbed,
     ) -> Result<Self> {
         let directory = testbed.directory.clone();
-        let process = Process::start(command, &directory.join(format!("{address}.log")))?;
-        let gateway = Self { name, address, routes, directory, process };
-        for (scheme, port) in [("http", PLAIN), ("https", TLS)] {
-            wait_for_response(scheme, SocketAddr::new(address, port), name)?;
-        }
-        Ok(gateway)
+        let (file, mut command) = (directory.join(format!("{port}.conf")), Command::new(words[0]));
+        write(&file, config)?;
+        command.args(&words[1..]).arg(&file).current_dir(&directory);
+        command.envs(["HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"].map(|name| (name, &directory)));
+        let process = Process::start(&mut command, &file.with_extension("log"))?;
+        Self { name, logs, port, pid: process.pid(), directory, process: Some(process) }
+            .wait_until_ready()
     }
 
-    /// Returns true if the proxy has a layer 4 port.
-    #[must_use]
-    pub fn has_layer4_port(&self) -> bool {
+    fn wait_until_ready(self) -> Result<Self> {
+        until(Timeout::NORMAL, &format!("{} to respond", self.name), || {
+            let mut curl = Command::new("curl");
+            curl.args([
+                "-sSfk",
+                "--noproxy",
+                "*",
+                "--connect-to",
+                "::127.0.0.1:",
+                &self.secure_url(),
+            ]);
+            curl.text().map_err(|error| {
+                format!("{error} {:?}", self.process.as_ref().map(|process| process.tail(5)))
+            })
+        })?;
+        Ok(self)
+    }
+
+    pub(super) fn secure_url(&self) -> String {
+        format!("https://{SECURE}:{}/small", self.port + 1)
+    }
+
+    pub(super) fn has_layer4_port(&self) -> bool {
         matches!(self.name, "JACO" | "HAProxy")
     }
-
-    /// Returns the name for the table.
-    #[must_use]
-    pub fn name(&self) -> &'static str {
-        self.name
-    }
-}
-
-fn address(number: u8) -> IpAddr {
-    Ipv4Addr::new(127, 81, 0, number).into()
-}
-
-/// Returns the configuration of the upstream, an nginx that serves files.
-pub(super) fn upstream(root: &Path) -> String {
-    format!(
-        "{}
-http {{
-  access_log off;
-  sendfile on;
-  tcp_nopush on;
-  keepalive_requests 1000000000;
-  keepalive_timeout 600s;
-  open_file_cache max=10;
-  server {{ listen {UPSTREAM}; root {}; }}
-}}
-",
-        head("upstream.pid", "upstream.error"),
-        root.display()
-    )
-}
-
-/// Returns the first part of an nginx configuration: one worker, in the foreground.
-fn head(pid: &str, log: &str) -> String {
-    format!(
-        "daemon off;
-user root;
-worker_processes 1;
-worker_rlimit_nofile 20000;
-pid {pid};
-error_log {log};
-events {{ worker_connections 20000; }}"
-    )
 }

@@ -3,17 +3,14 @@
 use std::{
     fs,
     io::{Read as _, Write as _},
-    net::TcpStream,
+    net::{SocketAddr, TcpStream},
     process::Command,
 };
 
 use jaco_harness::{HarnessError, Result, Run as _};
+use rustix::net::{self, AddressFamily, SocketType};
 
-use super::{
-    BIG, DOMAIN, Gateway, UPSTREAM, failed,
-    gateway::{LAYER4, PLAIN, TLS},
-    pin_to_other_cpus, usage, write,
-};
+use super::{BIG, DOMAIN, Gateway, ROUTES, failed, usage, write};
 
 /// The script for wrk. It sends requests to all hosts in turn.
 const SCRIPT: &str = "\
@@ -31,101 +28,65 @@ function request()
 end
 ";
 
-/// The response times.
-#[derive(Debug, Clone, Copy)]
-pub struct Latency {
-    /// The median, in microseconds.
-    pub p50: f64,
-    /// The 99th percentile, in microseconds.
-    pub p99: f64,
-}
-
-/// The memory that idle connections need.
-#[derive(Debug, Clone, Copy)]
-pub struct ConnectionMemory {
-    /// Memory of the proxy before the connections, in KiB.
-    pub before: u64,
-    /// Memory with the connections, in KiB.
-    pub with: u64,
-}
-
 /// Results are requests or MiB per second of the proxy's processor time.
 impl Gateway {
     /// Sends HTTP/1.1 requests without TLS over 64 open connections for a second.
-    ///
-    /// # Errors
-    /// Fails if a request fails.
-    pub fn http1(&self, path: &str) -> Result<f64> {
+    pub(super) fn http1(&self) -> Result<f64> {
         let script = self.directory.join("requests.lua");
         write(&script, SCRIPT)?;
-        let mut wrk = pin_to_other_cpus("wrk");
+        let mut wrk = Command::new("wrk");
         wrk.args(["-t1", "-c64", "-d1s", "-s"]).arg(&script);
-        wrk.arg(format!("http://{}:{PLAIN}/{path}", self.address));
-        wrk.args(["--", &self.routes.to_string(), DOMAIN]);
+        wrk.arg(format!("http://127.0.0.1:{}/small", self.port));
+        wrk.args(["--", &ROUTES.to_string(), DOMAIN]);
         self.measure_per_cpu_second(&mut wrk, requests_of_wrk)
     }
 
-    /// Sends this many requests over TLS, each with its own handshake.
-    ///
-    /// # Errors
-    /// Fails if a request fails.
-    pub fn handshakes(&self, requests: u32) -> Result<f64> {
-        let mut h2load = pin_to_other_cpus("h2load");
-        h2load.args(["--h1", "-t", "1", "-c", "32", "-n", &requests.to_string()]);
+    /// Sends requests over TLS, each with its own handshake.
+    pub(super) fn handshakes(&self) -> Result<f64> {
+        let mut h2load = Command::new("h2load");
+        h2load.args(["--h1", "-t", "1", "-c", "32", "-n", "1500"]);
         h2load.args(["-H", "Connection: close"]);
         self.over_tls(&mut h2load)
     }
 
     /// Sends HTTP/2 requests over TLS for a second: 16 connections with 16 streams each.
-    ///
-    /// # Errors
-    /// Fails if a request fails.
-    pub fn http2(&self) -> Result<f64> {
-        let mut h2load = pin_to_other_cpus("h2load");
+    pub(super) fn http2(&self) -> Result<f64> {
+        let mut h2load = Command::new("h2load");
         h2load.args(["-t", "1", "-c", "16", "-m", "16", "-D", "1"]);
         self.over_tls(&mut h2load)
     }
 
     fn over_tls(&self, h2load: &mut Command) -> Result<f64> {
-        h2load.arg(format!("--connect-to={}:{TLS}", self.address));
-        h2load.arg(format!("https://site-1.{DOMAIN}:{TLS}/small"));
+        h2load.arg("--connect-to=127.0.0.1");
+        h2load.arg(self.secure_url());
         self.measure_per_cpu_second(h2load, requests_of_h2load)
     }
 
-    /// Measures response times at a constant rate for a second. `direct` sends the requests to the upstream
-    /// itself. The client has the same realtime priority as the processes of `RealtimePriority`.
-    ///
-    /// # Errors
-    /// Fails if the client cannot run.
-    pub fn latency(&self, direct: bool, per_second: f64) -> Result<Latency> {
-        const CLIENTS: f64 = 8.0;
+    /// Returns the median response time in microseconds, at 4,000 requests in one second.
+    pub(super) fn latency(&self) -> Result<f64> {
         let log = self.directory.join("latency");
         let _ = fs::remove_file(&log);
-        let own = format!("{}:{PLAIN}", self.address);
-        let mut h2load = pin_to_other_cpus("chrt");
-        h2load.args(["-f", "1", "h2load", "--h1", "-t", "1", "-c", &CLIENTS.to_string()]);
-        h2load.arg(format!("-n{per_second:.0}"));
-        h2load.arg(format!("--rps={:.0}", per_second / CLIENTS));
-        h2load.arg(format!("--connect-to={}", if direct { UPSTREAM } else { &own }));
-        h2load.arg(format!("--log-file={}", log.display()));
-        h2load.arg(format!("http://site-1.{DOMAIN}:{PLAIN}/small")).text()?;
+        let mut h2load = Command::new("h2load");
+        h2load
+            .args(["--h1", "-c8", "-n4000", "--rps=500", "--connect-to=127.0.0.1", "--log-file"])
+            .arg(&log);
+        h2load.arg(format!("http://site-1.{DOMAIN}:{}/small", self.port)).text()?;
         let text = fs::read_to_string(&log).map_err(failed("read", &log))?;
-        let mut times: Vec<f64> =
+        let times: Vec<f64> =
             text.lines().filter_map(|line| line.split('\t').nth(2)?.parse().ok()).collect();
-        times.sort_by(f64::total_cmp);
-        let share = |part: usize| times.get(times.len() * part / 100).copied().unwrap_or(f64::NAN);
-        Ok(Latency { p50: share(50), p99: share(99) })
+        Ok(crate::median(&times))
     }
 
-    /// Opens connections, sends one request on each, and measures the memory while they are idle.
-    ///
-    /// # Errors
-    /// Fails if a connection or its request fails.
-    pub fn idle(&self, connections: usize) -> Result<ConnectionMemory> {
-        let before = usage::memory(self.process.pid());
+    /// Opens connections, sends one request on each, and returns the MiB that they add while they are idle.
+    pub(super) fn idle(&self, connections: usize) -> Result<f64> {
+        let before = usage::memory(self.pid);
         let request = format!("GET /small HTTP/1.1\r\nHost: site-0.{DOMAIN}\r\n\r\n");
-        let open = || -> std::io::Result<TcpStream> {
-            let mut stream = TcpStream::connect((self.address, PLAIN))?;
+        let open = |number: usize| -> std::io::Result<TcpStream> {
+            // JACO limits the connections of one address.
+            let socket = net::socket(AddressFamily::INET, SocketType::STREAM, None)?;
+            net::bind(&socket, &SocketAddr::from(([127, 1, number.to_le_bytes()[0], 1], 0)))?;
+            net::connect(&socket, &SocketAddr::from(([127, 0, 0, 1], self.port)))?;
+            let mut stream = TcpStream::from(socket);
             stream.write_all(request.as_bytes())?;
             let mut answer = Vec::new();
             while !answer.ends_with(b"answer\n") {
@@ -137,23 +98,20 @@ impl Gateway {
             }
             Ok(stream)
         };
-        let opened: std::io::Result<Vec<TcpStream>> = (0..connections).map(|_| open()).collect();
+        let opened: std::io::Result<Vec<TcpStream>> = (0..connections).map(open).collect();
         let held = opened.map_err(|source| HarnessError::Start {
-            program: format!("a connection to {}", self.name()),
+            program: format!("a connection to {}", self.name),
             source,
         })?;
-        let with = usage::memory(self.process.pid());
+        let with = usage::memory(self.pid);
         drop(held);
-        Ok(ConnectionMemory { before, with })
+        Ok(with.saturating_sub(before) as f64 / 1024.0)
     }
 
     /// Downloads a GiB through the layer 4 port, over four connections at the same time.
-    ///
-    /// # Errors
-    /// Fails if a download fails.
-    pub fn layer4(&self) -> Result<f64> {
-        let url = format!("http://{}:{LAYER4}/big", self.address);
-        let mut curl = pin_to_other_cpus("curl");
+    pub(super) fn layer4(&self) -> Result<f64> {
+        let url = format!("http://127.0.0.1:{}/big", self.port + 2);
+        let mut curl = Command::new("curl");
         curl.args(["-sSf", "-Z", "--parallel-immediate"]);
         for _ in 0..4 {
             curl.args(["-o", "/dev/null", &url]);
@@ -167,9 +125,9 @@ impl Gateway {
         command: &mut Command,
         done: impl Fn(&str) -> Option<u64>,
     ) -> Result<f64> {
-        let before = usage::processor(self.process.pid());
+        let before = usage::processor(self.pid);
         let printed = command.text()?;
-        let used = usage::processor(self.process.pid()).saturating_sub(before);
+        let used = usage::processor(self.pid).saturating_sub(before);
         let done = done(&printed).ok_or_else(|| HarnessError::Command {
             line: format!("{command:?}"),
             status: "not everything was answered well".to_owned(),

@@ -1,72 +1,186 @@
-//! Compares proxies. Each runs in one thread on one processor, in turn, with the same upstream and the same load.
+//! Compares `jacod` with other proxies. All run on one test host with their default number of threads, and get the same load
+//! for the same upstream in turn.
 //!
-//! The result is the processor time of the proxy. The load and the upstream use the other processors. Other
-//! programs on the machine share its caches, so only ratios within one run are meaningful.
+//! The speed of a machine changes within seconds, so each load runs many times for a second, and in changing order.
 
 mod gateway;
 mod load;
-mod quiet;
 mod usage;
 
 use std::{
     fs,
-    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
-    thread::available_parallelism,
 };
 
-use jaco_harness::{HarnessError, Process, Result, Run as _, Timeout, until};
+use jaco_harness::{
+    ApplicationImage, Cluster, HarnessError, NetworkProbe, Node, NodeOptions, Result, Run as _,
+    Signal, Stack,
+};
 
-pub use gateway::Gateway;
-pub use load::{ConnectionMemory, Latency};
-pub use quiet::RealtimePriority;
+use self::gateway::Gateway;
+use crate::{
+    Measure::{self, Cost, Rate},
+    Samples,
+};
 
 /// The domain of all routes: `site-0.bench.test`, `site-1.bench.test` and so on.
 const DOMAIN: &str = "bench.test";
-/// The default number of routes.
+/// The route with TLS.
+const SECURE: &str = "secure.bench.test";
+/// The number of routes without TLS.
 const ROUTES: usize = 10;
-/// The address of the upstream.
-const UPSTREAM: &str = "127.81.0.9:8080";
 /// The size of the file for layer 4, in bytes.
 const BIG: u64 = 256 << 20;
+const IDLE_CONNECTIONS: usize = 5000;
+
+const MEMORY: Measure = Cost("Memory added by 5,000 idle connections (MiB)");
+
+/// A load, its measure without access logs, and its measure with JACO's access log.
+type ProxyLoad = (fn(&Gateway) -> Result<f64>, Measure, Option<Measure>);
+const LOADS: [ProxyLoad; 5] = [
+    (
+        Gateway::http1,
+        Rate("HTTP/1.1 requests per CPU second, no access log"),
+        Some(Rate("HTTP/1.1 requests per CPU second, access log on")),
+    ),
+    (
+        Gateway::http2,
+        Rate("HTTP/2 requests per CPU second, no access log"),
+        Some(Rate("HTTP/2 requests per CPU second, access log on")),
+    ),
+    (Gateway::handshakes, Rate("TLS handshakes per CPU second"), None),
+    (Gateway::layer4, LAYER4, None),
+    (Gateway::latency, Cost("Median response time at 4,000 requests per second (µs)"), None),
+];
+const LAYER4: Measure = Rate("TCP MiB per CPU second");
 
 /// The certificate and the upstream that all proxies share.
-#[derive(Debug)]
-pub struct ProxyTestbed {
+struct ProxyTestbed {
     directory: PathBuf,
-    upstream: Process,
+    upstream: String,
 }
 
-impl ProxyTestbed {
-    /// Writes the files into a directory and starts the upstream.
-    ///
-    /// # Errors
-    /// Fails if a program is missing or the upstream does not respond.
-    pub fn create(directory: &Path) -> Result<Self> {
-        usage::raise_descriptors();
-        let root = directory.join("files");
-        fs::create_dir_all(&root).map_err(failed("create", &root))?;
-        write(&root.join("small"), "a small answer\n")?;
-        write(&root.join("medium"), &"0123456789abcdef".repeat(640))?;
-        let big = root.join("big");
-        let file = fs::File::create(&big).map_err(failed("create", &big))?;
-        file.set_len(BIG).map_err(failed("write", &big))?;
-        certificate(directory)?;
-        let config = directory.join("upstream.conf");
-        write(&config, &gateway::upstream(&root))?;
-        let mut nginx = pin_to_other_cpus("nginx");
-        nginx.arg("-p").arg(directory).arg("-c").arg(&config);
-        let upstream = Process::start(&mut nginx, &directory.join("upstream.log"))?;
-        wait_for_response("http", UPSTREAM.parse().expect("an address"), "the upstream")?;
-        Ok(Self { directory: directory.to_owned(), upstream })
-    }
+/// Compares the proxies on a cluster of one host. Each round restarts them, and runs each load `seconds` times.
+///
+/// # Errors
+/// Fails if a proxy does not start, or a request fails.
+pub fn compare_proxies(mut cluster: Cluster, rounds: u8, seconds: u8) -> Result<Samples> {
+    usage::raise_descriptors();
+    let testbed = deploy_upstream(&mut cluster)?;
+    // The cluster returns, because only the machine's own network namespace can remove its rig.
+    let (_cluster, samples) = NetworkProbe::of_host(cluster.rig().host(0)).enter(move || {
+        let mut samples = Samples::default();
+        let measured = (0..rounds)
+            .try_for_each(|_| measure_round(cluster.node_mut(0), &testbed, seconds, &mut samples));
+        Ok((cluster, measured.map(|()| samples)))
+    })?;
+    samples
 }
 
-impl Drop for ProxyTestbed {
-    fn drop(&mut self) {
-        stop(&mut self.upstream);
+fn measure_round(
+    node: &mut Node,
+    testbed: &ProxyTestbed,
+    seconds: u8,
+    samples: &mut Samples,
+) -> Result<()> {
+    set_access_log(node, true)?;
+    node.stop()?;
+    node.start()?;
+    let pid = node.process().map_or(0, |process| process.pid());
+    let mut gateways = vec![Gateway::jaco(pid, testbed)?];
+    for logs in [false, true] {
+        gateways.extend([Gateway::haproxy(testbed, logs)?, Gateway::nginx(testbed, logs)?]);
     }
+    gateways.push(Gateway::caddy(testbed)?);
+    for gateway in gateways.iter().filter(|gateway| !gateway.logs) {
+        samples.add(MEMORY, gateway.name, gateway.idle(IDLE_CONNECTIONS)?);
+    }
+    for (load, silent, logged) in LOADS.into_iter().flat_map(|load| vec![load; seconds.into()]) {
+        for gateway in
+            gateways.iter().filter(|gateway| silent != LAYER4 || gateway.has_layer4_port())
+        {
+            match logged {
+                Some(logged) if gateway.logs => samples.add(logged, gateway.name, load(gateway)?),
+                Some(logged) if gateway.pid == pid => {
+                    for (logs, measure) in [(false, silent), (true, logged)] {
+                        set_access_log(node, logs)?;
+                        samples.add(measure, gateway.name, load(gateway)?);
+                    }
+                }
+                _ if gateway.logs => {}
+                _ => {
+                    let value = load(gateway)?;
+                    [silent]
+                        .into_iter()
+                        .chain(logged)
+                        .for_each(|measure| samples.add(measure, gateway.name, value));
+                }
+            }
+        }
+        gateways.reverse();
+    }
+    Ok(())
+}
+
+fn set_access_log(node: &mut Node, is_on: bool) -> Result<()> {
+    let config = fs::read_to_string(node.config()).map_err(failed("read", node.config()))?;
+    let others = config.split("access_log").next().unwrap_or_default();
+    write(node.config(), &format!("{others}access_log: {is_on}\n"))?;
+    node.process().into_iter().for_each(|process| process.signal(Signal::HUP));
+    Ok(())
+}
+
+/// Starts the daemon with an nginx container behind its routes.
+fn deploy_upstream(cluster: &mut Cluster) -> Result<ProxyTestbed> {
+    let config = "log_level: info\nhttp_addr: 0.0.0.0:8000\nhttps_addr: 0.0.0.0:8001\n".to_owned();
+    cluster.prepare(&NodeOptions { config, ..NodeOptions::default() })?;
+    cluster.start()?;
+    cluster.form()?;
+    let (engine, directory) =
+        (cluster.rig().host(0).engine(), cluster.rig().directory().join("proxies"));
+    engine.load_applications(&[ApplicationImage::Nginx])?;
+    let routes = (0..ROUTES).map(|number| format!("domain: site-{number}.{DOMAIN}, tls: off"));
+    let routes = routes.chain([format!("domain: {SECURE}, tls: {SECURE}")]);
+    let routes: Vec<_> =
+        routes.map(|route| format!("{{service: web, port: 80, {route}}}")).collect();
+    let compose = format!(
+        r#"services:
+  web:
+    image: nginx:stable
+    command: [sh, -c, "truncate -s {BIG} /tmp/big && exec nginx"]
+    ports: ["8002:80"]
+    configs: [{{source: web, target: /etc/nginx/nginx.conf}}]
+configs:
+  web:
+    content: |
+      daemon off;
+      events {{ worker_connections 8000; }}
+      http {{
+        access_log off; sendfile on; keepalive_requests 1000000000; keepalive_timeout 600s;
+        server {{ root /tmp; location /small {{ return 200 "a small answer\n"; }} }}
+      }}
+"#
+    );
+    let stack = Stack::write(
+        &directory,
+        &format!("deployment: bench\nroutes: [{}]", routes.join(", ")),
+        &compose,
+    )?;
+    certificate(&directory)?;
+    cluster.cli(0).run(&["apply", &stack.manifest(), "--wait=90s"])?;
+    cluster
+        .cli(0)
+        .command(&["cert", "import", SECURE, "--cert", "chain.pem", "--key", "key.pem"])
+        .current_dir(&directory)
+        .text()?;
+    let address = engine.docker(&[
+        "inspect",
+        "-f",
+        "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}",
+        "jaco.bench.web.1",
+    ])?;
+    Ok(ProxyTestbed { directory, upstream: format!("{}:80", address.trim()) })
 }
 
 /// Creates the certificate: one file with chain and key, and one file for each, because the proxies differ.
@@ -81,39 +195,6 @@ fn certificate(directory: &Path) -> Result<()> {
     write(&directory.join("both.pem"), &(read(&chain)? + &read(&key)?))
 }
 
-fn wait_for_response(scheme: &str, at: SocketAddr, who: &str) -> Result<()> {
-    until(Timeout::SHORT, &format!("{who} to answer"), || {
-        let port = at.port();
-        let mut curl = Command::new("curl");
-        curl.args(["-sSfk", "-o", "/dev/null", "--connect-to", &format!("::{at}")]);
-        curl.arg(format!("{scheme}://site-0.{DOMAIN}:{port}/small"));
-        curl.text().map(drop).map_err(|error| error.to_string())
-    })
-}
-
-/// Stops a program with SIGTERM. After a SIGKILL, its workers would stay.
-fn stop(process: &mut Process) {
-    // Only `drop` calls this, so an error cannot be reported.
-    let _ = process.stop(Timeout::SHORT);
-}
-
-/// Returns a command that runs on the processor of the proxies.
-fn pin_to_proxy_cpu(program: impl AsRef<std::ffi::OsStr>) -> Command {
-    pinned("0", program)
-}
-
-/// Returns a command that runs on the other processors, if there are any.
-fn pin_to_other_cpus(program: impl AsRef<std::ffi::OsStr>) -> Command {
-    let last = available_parallelism().map_or(0, |count| count.get() - 1);
-    pinned(&format!("{}-{last}", last.min(1)), program)
-}
-
-fn pinned(processors: &str, program: impl AsRef<std::ffi::OsStr>) -> Command {
-    let mut command = Command::new("taskset");
-    command.args(["-c", processors]).arg(program);
-    command
-}
-
 fn failed<'a>(
     operation: &'static str,
     path: &'a Path,
@@ -121,6 +202,6 @@ fn failed<'a>(
     move |source| HarnessError::File { operation, path: path.to_owned(), source }
 }
 
-fn write(path: &Path, text: &str) -> Result<()> {
+pub(crate) fn write(path: &Path, text: &str) -> Result<()> {
     fs::write(path, text).map_err(failed("write", path))
 }

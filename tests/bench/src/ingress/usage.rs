@@ -36,12 +36,6 @@ pub(super) fn memory(group: i32) -> u64 {
     kib.sum()
 }
 
-/// Returns the ids of the processes of a group.
-pub(super) fn processes(group: i32) -> Vec<String> {
-    let name = |(path, _): (PathBuf, _)| Some(path.file_name()?.to_str()?.to_owned());
-    members(group).into_iter().filter_map(name).collect()
-}
-
 /// Returns the `/proc` directory of each process of a group, and the part of its `stat` file after the name.
 fn members(group: i32) -> Vec<(PathBuf, String)> {
     let Ok(processes) = fs::read_dir("/proc") else { return Vec::new() };

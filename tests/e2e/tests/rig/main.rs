@@ -38,11 +38,11 @@ use std::process::ExitCode;
 
 use fleet::{
     addresses, anywhere, builds, catching_up, certificates, client_load, clients, cron,
-    daemon_restarts, data, deleted_images, doctor, draining, hostile, images, incarnations,
-    instruments, issuers, jobs, joining, leadership, membership, minority, months, networks,
-    non_members, operators, ordinary, outages, own_certificates, ports, power, private_images,
-    protocols, recovery, rejoining, route_options, secrecy, sidecars, singleton, spread, tags,
-    teams, updates, upgrades, volumes, week, wire, zero_downtime,
+    daemon_restarts, data, deleted_images, doctor, draining, hostile, image_stores, images,
+    incarnations, instruments, issuers, jobs, joining, leadership, membership, minority, months,
+    networks, non_members, operators, ordinary, outages, own_certificates, ports, power,
+    private_images, protocols, recovery, rejoining, route_options, secrecy, sidecars, singleton,
+    spread, tags, teams, updates, upgrades, volumes, week, wire, zero_downtime,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -58,6 +58,7 @@ const MEASURED_ON_ONE: &[Scenario<Bench>] =
 const MEASURED_ON_MANY: &[Scenario<Fleet>] = scenarios![
     instruments::the_instruments_work,
     spread::replicas_of_a_lost_host_run_elsewhere,
+    zero_downtime::requests_avoid_a_host_that_is_cut_off,
     leadership::writes_go_on_when_the_leader_is_killed,
 ];
 
@@ -110,6 +111,8 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     week::a_week_loses_nothing,
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::tasks_restore_and_repair_a_database_and_leave_nothing,
+    image_stores::a_changed_line_costs_its_layer_and_reaches_a_released_node,
+    image_stores::containerd_passes_on_indexes_and_runs_incomplete_images,
     zero_downtime::a_pushed_tag_that_has_moved_is_rolled_out_and_back,
     zero_downtime::updates_of_every_kind_fail_no_request_by_route_port_or_name,
     zero_downtime::jobs_end_runs_give_up_and_killed_processes_are_events,

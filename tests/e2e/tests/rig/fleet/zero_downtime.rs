@@ -234,3 +234,15 @@ pub(crate) fn jobs_end_runs_give_up_and_killed_processes_are_events(fleet: &mut 
     shows(&["get", "deployments"], "restart_exhausted: failed 3 times in a row")?;
     Ok(())
 }
+
+pub(crate) fn requests_avoid_a_host_that_is_cut_off(fleet: &mut Fleet) -> Outcome {
+    fleet.form()?;
+    // Only its client can repeat a request on a TCP connection that is open at the moment of the cut.
+    for (((way, _), requests), open) in
+        WAYS.into_iter().zip(jaco_bench::lose_host(fleet.cluster())?).zip([0, 1, 1])
+    {
+        fleet.record(way, format!("{requests:.2?}"));
+        assert!(requests.answered > 50 && requests.failed.len() <= open, "{way}: {requests:?}");
+    }
+    Ok(())
+}

@@ -1,0 +1,189 @@
+//! Prepares and runs each comparison. The programs take turns, so that other load on the machine affects all of them.
+
+use std::fs;
+
+use jaco_bench::{
+    Cable, Contender, Jaco, JacoMesh,
+    Measure::{Cost, Rate},
+    NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_images,
+    compare_proxies, lose_host, race, start_with_compose, start_with_engines, throughput,
+};
+use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
+
+use crate::{
+    build::{self, BuildKind},
+    compare::compose_program::ComposeProgram,
+    error::{Result, file_error},
+    machine::{cargo, has, run, target},
+    rig::load_images,
+    say, setup,
+};
+
+const REPLICAS: usize = 30;
+
+/// The results of a comparison.
+pub(super) struct Results {
+    pub(super) samples: Samples,
+    /// The other programs with their versions.
+    pub(super) peers: Vec<String>,
+}
+
+/// Installs programs from Debian's packages, and returns the packages with their versions.
+fn install(programs: &[(&'static str, &'static str)]) -> Result<Vec<String>> {
+    setup::install_all(programs)?;
+    let describe = |(_, package): &(&str, &str)| {
+        jaco_harness::run("dpkg-query", &["-Wf", "${Package} ${source:Upstream-Version}", package])
+            .unwrap_or_else(|_| (*package).to_owned())
+    };
+    Ok(programs.iter().map(describe).collect())
+}
+
+/// Starts hosts for the shipped binaries, and returns them with a description of their engine.
+fn start_hosts(hosts: u8) -> Result<(Cluster, String)> {
+    setup::install()?;
+    let (_, binaries) = build::binaries(BuildKind::Released)?;
+    // All hosts need the same engine: a swarm of different releases would be slower.
+    let engine = EngineRelease::chosen()?.or(Some(EngineRelease::Installed));
+    let rig = Rig::up(&RigOptions { hosts, engine, ..RigOptions::default() })?;
+    load_images(&rig, &binaries)?;
+    let engine = rig.host(0).engine();
+    let engine = format!(
+        "Docker {} with the {} image store",
+        engine.version()?,
+        engine.image_store()?.name()
+    );
+    Ok((Cluster::on(rig, binaries), engine))
+}
+
+fn start_daemons(hosts: u8) -> Result<(Cluster, String)> {
+    let (mut cluster, engine) = start_hosts(hosts)?;
+    cluster.prepare(&NodeOptions {
+        config: "log_level: info\n".to_owned(),
+        ..NodeOptions::default()
+    })?;
+    cluster.start()?;
+    Ok((cluster, engine))
+}
+
+pub(super) fn images(rounds: u8) -> Result<Results> {
+    let (mut peers, compose) =
+        (install(&[("docker-registry", "docker-registry")])?, ComposeProgram::find()?);
+    let (cluster, engine) = start_daemons(4)?;
+    peers.extend([format!("Compose {}", compose.version), engine]);
+    Ok(Results { samples: compare_images(&cluster, || compose.command(), rounds)?, peers })
+}
+
+pub(super) fn replicas(rounds: u8) -> Result<Results> {
+    setup::install_all(&[("curl", "curl")])?;
+    let (compose, (cluster, engine)) = (ComposeProgram::find()?, start_hosts(3)?);
+    let (rig, mut samples) = (cluster.rig(), Samples::default());
+    let mut peers = vec![format!("Compose {}", compose.version), engine];
+    let mut contenders: Vec<Box<dyn Contender>> =
+        vec![Box::new(Jaco::new(cluster.binaries().clone())), Box::new(Swarm::default())];
+    if has("nomad") {
+        peers.extend(jaco_harness::run("nomad", &["version"])?.lines().next().map(str::to_owned));
+        contenders.push(Box::new(Nomad::default()));
+    } else {
+        say::loud("Skipping Nomad, which is not in PATH; conda-forge has it");
+    }
+    let start = Cost("30 replicas start (s)");
+    for _ in 0..rounds {
+        for contender in &mut contenders {
+            let (name, times) = (contender.name(), race(contender.as_mut(), rig, REPLICAS)?);
+            say::note(&format!("{name}: {times:.1?}"));
+            samples.add(start, name, times.start.as_secs_f64());
+            samples.add(
+                Cost("30 replicas are updated, three at a time (s)"),
+                name,
+                times.update.as_secs_f64(),
+            );
+            samples.add(
+                Cost("A host is cut off, until 30 replicas run again (s)"),
+                name,
+                times.recovery.as_secs_f64(),
+            );
+        }
+        samples.add(
+            start,
+            "Docker Compose",
+            start_with_compose(rig, compose.command(), REPLICAS)?.as_secs_f64(),
+        );
+        samples.add(start, "bare engines", start_with_engines(rig, REPLICAS)?.as_secs_f64());
+    }
+    Ok(Results { samples, peers })
+}
+
+pub(super) fn failover(rounds: u8) -> Result<Results> {
+    let ((cluster, engine), mut samples) = (start_daemons(3)?, Samples::default());
+    cluster.form()?;
+    let ways = [
+        ["By route: failed requests", "By route: slowest request (s)"],
+        ["By published port: failed requests", "By published port: slowest request (s)"],
+        ["By service name: failed requests", "By service name: slowest request (s)"],
+    ];
+    for _ in 0..rounds {
+        for ([failed, slowest], requests) in ways.into_iter().zip(lose_host(&cluster)?) {
+            samples.add(Cost(failed), "JACO", requests.failed.len() as f64);
+            samples.add(Cost(slowest), "JACO", requests.slowest.as_secs_f64());
+        }
+    }
+    Ok(Results { samples, peers: vec![engine] })
+}
+
+pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {
+    install(&[
+        ("wrk", "wrk"),
+        ("h2load", "nghttp2-client"),
+        ("curl", "curl"),
+        ("openssl", "openssl"),
+    ])?;
+    let peers = install(&[("haproxy", "haproxy"), ("nginx", "nginx-light"), ("caddy", "caddy")])?;
+    Ok(Results { samples: compare_proxies(start_hosts(1)?.0, rounds, seconds)?, peers })
+}
+
+pub(super) fn names(rounds: u8) -> Result<Results> {
+    let peers = install(&[("dnsmasq", "dnsmasq-base"), ("dnsperf", "dnsperf")])?;
+    build_parts()?;
+    let (directory, mut samples) = (target().join("bench-names"), Samples::default());
+    fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
+    let servers = [
+        NameServer::jaco(&target().join("dist/responder"), &directory)?,
+        NameServer::dnsmasq(&directory)?,
+    ];
+    for (name, server) in (0..rounds).flat_map(|_| ["JACO", "dnsmasq"].into_iter().zip(&servers)) {
+        samples.add(Rate("DNS answers per second"), name, server.measure(&directory)?.per_second);
+    }
+    Ok(Results { samples, peers })
+}
+
+pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
+    install(&[
+        ("ip", "iproute2"),
+        ("iperf3", "iperf3"),
+        ("ping", "iputils-ping"),
+        ("wg", "wireguard-tools"),
+    ])?;
+    let peers = install(&[("wireguard-go", "wireguard-go")])?;
+    build_parts()?;
+    let (cable, mut samples) = (Cable::create()?, Samples::default());
+    let traffic = [1, 4].map(|streams| Traffic { streams, seconds });
+    let mut tunnels: [Box<dyn Tunnel>; 2] = [
+        Box::new(JacoMesh::new(target().join("dist/mesh-node"))),
+        Box::new(WireguardGo::default()),
+    ];
+    for _ in 0..rounds {
+        for (name, tunnel) in ["JACO", "wireguard-go"].into_iter().zip(&mut tunnels) {
+            let rates = throughput(tunnel.as_mut(), &cable, &traffic)?;
+            samples.add(Rate("Mesh, one TCP connection (Mbit/s)"), name, rates[0]);
+            samples.add(Rate("Mesh, four TCP connections (Mbit/s)"), name, rates[1]);
+        }
+    }
+    Ok(Results { samples, peers })
+}
+
+/// Builds the DNS server and the mesh as programs of their own, with the profile and the features of the daemon.
+fn build_parts() -> Result<()> {
+    let packages = ["-p", "jaco-bench", "-p", "jaco-cli", "-p", "jacod"];
+    run(cargo(&["build", "--profile", "dist", "--bin", "mesh-node", "--bin", "responder"])
+        .args(packages))
+}
