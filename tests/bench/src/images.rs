@@ -157,8 +157,14 @@ pub fn compare_images(
             let began = Instant::now();
             push.text()?;
             let pushed = began.elapsed().as_secs_f64();
+            // A node that fetches a pinned image gives it a longer tag.
+            let pattern = format!("{name}*");
             time_until(pulls, || {
-                nodes.iter().all(|node| node.engine().has_image(name).unwrap_or(false))
+                nodes.iter().all(|node| {
+                    node.engine()
+                        .docker(&["images", "-q", &pattern])
+                        .is_ok_and(|ids| !ids.is_empty())
+                })
             })
             .map(|pulled| pushed + pulled)
         };

@@ -53,6 +53,21 @@ fn platforms_compare_by_what_both_sides_say() {
 }
 
 #[test]
+fn a_replica_needs_a_node_for_which_its_image_exists() {
+    let mut schedule = service(1);
+    schedule.set_image_platforms(&["linux/arm64".into(), "linux/s390x".into()].into());
+    let requirements =
+        NodeRequirements { schedule: &schedule, placement: &Placement::Spread, pins: &[] };
+    let refusal =
+        |platform: &str| refuses(&requirements, &node(|n| n.facts.platform = platform.into()));
+    assert_eq!(refusal("linux/aarch64"), None);
+    assert_eq!(
+        refusal("linux/amd64"),
+        Some(Refusal::Platform("linux/arm64 or linux/s390x".into()))
+    );
+}
+
+#[test]
 fn every_refusal_explains_itself() {
     let refusals = [
         (Refusal::Status(NodeStatus::Cordoned), 1),
