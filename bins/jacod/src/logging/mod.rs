@@ -11,15 +11,14 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use jaco_ingress::proxy::ACCESS_LOG;
 use tracing_subscriber::{
-    EnvFilter, Layer, Registry, filter::LevelFilter, layer::SubscriberExt as _, reload,
-    util::SubscriberInitExt as _,
+    EnvFilter, Layer, Registry, layer::SubscriberExt as _, reload, util::SubscriberInitExt as _,
 };
 
 use self::{
     access::{AccessLog, AccessLogGuard, Batch},
     journal::Journal,
 };
-use crate::config::{Config, DaemonLogLevel, LogFormat};
+use crate::config::{Config, LogFormat};
 
 /// Changes the log level while the daemon runs.
 pub(crate) struct LogLevelHandle {
@@ -83,26 +82,28 @@ fn resolve_format(format: LogFormat) -> LogFormat {
     }
 }
 
-/// Returns a filter for JACO's own lines of this level. Lines of libraries start at `warn`, except for `error`
-/// and `trace`.
+/// Returns a filter for JACO's own lines. The names of all its crates begin with `jaco`.
 fn build_filter(config: &Config) -> EnvFilter {
-    let level = config.log_level;
-    let libraries = match level {
-        DaemonLogLevel::Trace => LevelFilter::TRACE,
-        DaemonLogLevel::Error => LevelFilter::ERROR,
-        _ => LevelFilter::WARN,
-    };
-    const OWN_CRATES: &[&str] = &[
-        "jacod",
-        "jaco_engine",
-        "jaco_runtime",
-        "jaco_net",
-        "jaco_ingress",
-        "jaco_client",
-        "jaco_api",
-    ];
-    let directives = OWN_CRATES.iter().map(|name| format!("{name}={}", level.as_str()));
-    let access = (!config.access_log).then(|| format!("{ACCESS_LOG}=off"));
-    let directives = directives.chain(access).collect::<Vec<_>>().join(",");
-    EnvFilter::builder().with_default_directive(libraries.into()).parse_lossy(directives)
+    let level = config.log_level.as_str();
+    let access = if config.access_log { level } else { "off" };
+    EnvFilter::new(format!("jaco={level},{ACCESS_LOG}={access}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::{Level, enabled};
+
+    use super::*;
+
+    #[test]
+    fn all_crates_are_logged_with_and_without_the_access_log() {
+        for access_log in [true, false] {
+            let filter = build_filter(&Config { access_log, ..Config::default() });
+            tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+                assert!(enabled!(target: "jaco_control::rpc", Level::INFO));
+                assert!(!enabled!(target: "jaco_raft", Level::DEBUG));
+                assert_eq!(enabled!(target: ACCESS_LOG, Level::INFO), access_log);
+            });
+        }
+    }
 }
