@@ -27,6 +27,15 @@ pub(super) fn are_draining(
     old.any(|replica| replica.intent == Intent::Remove || goes(replica))
 }
 
+/// Lists the old replicas that serve on a port or network that the new version lacks.
+pub(super) fn list_with_dropped_endpoint<'a>(
+    state: &State,
+    service: &ServiceInput<'a>,
+) -> impl Iterator<Item = &'a Replica> {
+    let old = service.outgoing.iter().filter(|o| o.outdated).map(|o| o.replica);
+    old.filter(|replica| service.serves(replica) && state.has_dropped_endpoint(replica))
+}
+
 /// Returns the services whose last old replica must stay for now.
 pub(super) fn list_needed<'a>(
     state: &State,
@@ -36,7 +45,7 @@ pub(super) fn list_needed<'a>(
         service.rolled
             && !service.replaces_in_place()
             && !service.planned.schedule.has_data()
-            && service.outgoing.iter().any(|o| o.outdated && state.has_dropped_endpoint(o.replica))
+            && list_with_dropped_endpoint(state, service).next().is_some()
     });
     let dropping: BTreeSet<_> = dropping.map(|service| service.name).collect();
     let needs = |(client, counters): &(ServiceInput<'_>, ReplacementCounters<'_>),

@@ -53,8 +53,8 @@ pub(super) struct ServiceInput<'a> {
     pub(super) wake_at: Option<Timestamp>,
     /// The watch over its new version, during a rollout.
     pub(super) watch: Option<VersionWatch>,
-    /// True if its last old replica must stay for the old replicas of other services.
-    pub(super) has_old_clients: bool,
+    /// The old replicas of which one must stay for the old replicas of other services.
+    pub(super) for_old_clients: Vec<&'a Replica>,
 }
 
 /// A replica that is to be replaced.
@@ -103,7 +103,7 @@ impl<'a> ServiceInput<'a> {
             blocking: 0,
             wake_at: None,
             watch: None,
-            has_old_clients: false,
+            for_old_clients: Vec::new(),
         };
         if let Some(main) = &planned.schedule.beside {
             for replica in state.replicas_of_service(&deployment.name, name) {

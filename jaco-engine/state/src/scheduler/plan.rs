@@ -114,7 +114,9 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     }
     let needed = clients::list_needed(state, &services);
     for (service, _) in &mut services {
-        service.has_old_clients = needed.contains(service.name);
+        if needed.contains(service.name) {
+            service.for_old_clients = clients::list_with_dropped_endpoint(state, service).collect();
+        }
     }
     let mut progress = Vec::new();
     for (service, counters) in &services {

@@ -51,7 +51,7 @@ impl<'a> Steps<'_, 'a> {
             created += self.create_replacements(pass, replacements);
         }
         self.drop_replaced(current + created);
-        self.waiting |= service.has_old_clients;
+        self.waiting |= !service.for_old_clients.is_empty();
         let comes = created > 0 || self.under_way() > 0 || service.wake_at.is_some();
         if !comes && !self.waiting {
             let given_up = self.give_up_forced();
@@ -164,7 +164,7 @@ impl<'a> Steps<'_, 'a> {
         let settled = self.counters.settled.min(self.desired);
         let enough = settled + serving >= self.desired;
         let mut spare = (settled + serving).saturating_sub(self.desired);
-        if service.has_old_clients {
+        if !service.for_old_clients.is_empty() {
             spare = spare.min(serving.saturating_sub(1));
         }
         let mut candidates = service.outgoing.clone();
@@ -174,6 +174,7 @@ impl<'a> Steps<'_, 'a> {
         candidates.sort_by_key(|o| {
             (
                 service.serves(o.replica),
+                service.for_old_clients.iter().any(|kept| kept.id == o.replica.id),
                 !o.forced,
                 !o.moves,
                 Reverse(replicas_on_node(o)),
