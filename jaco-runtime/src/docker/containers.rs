@@ -104,7 +104,8 @@ impl DockerRuntime {
         }
         let request = self.without_missing_time_zones(request).await?;
         let request = &self.with_known_images(request).await?;
-        let files = self.provide_files(&request.name, &request.spec, &request.files).await?;
+        let (files, _lock) =
+            self.provide_files(&request.name, &request.spec, &request.files).await?;
         let body = body::container(request, &files, &config, self.log_limit);
         let created = client.create_container(Some(options.build()), body).await;
         if created.is_err() {

@@ -104,6 +104,16 @@ impl MemoryFiles {
             .chain(self.engine_directory())
     }
 
+    async fn lock(&self, lock: fn(&fs::File) -> io::Result<()>) -> Result<fs::File, RuntimeError> {
+        let directory = Arc::clone(&self.directory);
+        blocking("lock the files of containers", move || {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+            let file = fs::File::open(directory)?;
+            lock(&file).map(|()| file)
+        })
+        .await
+    }
+
     /// Returns true when no container has files.
     fn is_empty(&self) -> bool {
         let is_empty = |directory: &Path| {
@@ -152,13 +162,14 @@ impl MemoryFiles {
 }
 
 impl DockerRuntime {
-    /// Writes the files of a container before its creation.
+    /// Writes the files of a container before its creation. The returned lock keeps other runtimes with the same directory from
+    /// taking them for leftovers, and must be held until the container exists.
     pub(super) async fn provide_files(
         &self,
         container: &str,
         spec: &ContainerSpec,
         files: &[AssignedFile],
-    ) -> Result<Binds, RuntimeError> {
+    ) -> Result<(Binds, Option<fs::File>), RuntimeError> {
         // The initial content of a volume is copied into the volume instead.
         let is_volume = |file: &AssignedFile| {
             let mut mounts = spec.mounts.iter().filter(|mount| mount.target == file.target);
@@ -167,8 +178,9 @@ impl DockerRuntime {
         let files: Vec<_> = files.iter().filter(|file| !is_volume(file)).cloned().collect();
         self.prepare_directories(!files.is_empty()).await?;
         if files.is_empty() {
-            return Ok(Binds::new());
+            return Ok((Binds::new(), None));
         }
+        let lock = self.files.lock(fs::File::lock_shared).await?;
         let binds = self.files.binds(container, spec, &files);
         let directories = self.files.container_directories(binds.keys());
         blocking("write the files of a container", move || {
@@ -178,7 +190,7 @@ impl DockerRuntime {
             if written.is_err() {
                 directories.iter().for_each(|directory| discard(directory));
             }
-            written.map(|()| binds)
+            written.map(|()| (binds, Some(lock)))
         })
         .await
     }
@@ -260,6 +272,7 @@ impl DockerRuntime {
         let prepare = async {
             let directory = Arc::clone(&self.files.directory);
             blocking("keep files in memory", move || ensure_tmpfs(&directory)).await?;
+            let _lock = self.files.lock(fs::File::lock).await?;
             let used = self.used_directories().await?;
             let directories: Vec<_> = self.files.directories().map(Path::to_owned).collect();
             blocking("look for files of containers", move || {

@@ -77,6 +77,21 @@ async fn files_are_in_memory_alone_and_go_with_their_container() {
     next.remove(&second).await.expect("remove");
     assert_eq!(fs::read_dir(&memory).unwrap().count(), 0);
 
+    // Runtimes that start meanwhile leave the files of a container that is being created.
+    let keep_starting = async {
+        loop {
+            let _ = docker::engine().await.unwrap().remove("jaco-test-files-none").await;
+        }
+    };
+    let create_some = async {
+        for _ in 0..10 {
+            let id = next.create(&request("jaco-test-files-4")).await.expect("create");
+            assert_eq!(holding(&memory).len(), 1);
+            next.remove(&id).await.expect("remove");
+        }
+    };
+    tokio::select! { () = create_some => {}, () = keep_starting => {} }
+
     // A container that cannot be created leaves nothing behind.
     let mut broken = request("jaco-test-files-3");
     broken.spec = Arc::new(ContainerSpec { image: "nope:1".into(), ..Default::default() });
