@@ -108,6 +108,17 @@ impl ObservationStore {
             self.changed.notify_one();
         }
     }
+    /// Adds a reason to the last known state of a replica that has not started.
+    pub(crate) fn record_reason(&self, replica: &AssignedReplica, session: u64, reason: Reason) {
+        let last = lock(&self.replicas).get(&replica.id).cloned().unwrap_or_default();
+        let mut known = last.observation.iter().chain([&replica.observed]);
+        let seen =
+            known.find(|seen| seen.generation == replica.generation).cloned().unwrap_or_default();
+        if seen.container.is_none() && replica.intent == Intent::Run {
+            let seen = Observation { generation: replica.generation, reason: Some(reason), ..seen };
+            self.record(&replica.id, ObservedReplica { session, observation: Some(seen), ..last });
+        }
+    }
     /// Records the volumes that the container of a replica mounts.
     pub(crate) fn record_mounted(&self, id: &ReplicaId, volumes: MountedVolumes) {
         self.mounted.send_if_modified(|all| {

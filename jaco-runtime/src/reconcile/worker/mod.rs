@@ -196,7 +196,9 @@ impl Worker {
         if let Some(replica) = &replica {
             self.memory.get_or_insert_with(|| WorkerMemory::seeded(replica)).align(replica);
         }
-        let mut containers = self.inspect_containers(&assigned).await?;
+        let inspected = self.inspect_containers(&assigned).await;
+        let mut containers =
+            inspected.inspect_err(|_| self.record_engine_error(replica.as_deref()))?;
         let runtime = &*self.engine.runtime;
         let hooks = self.memory.as_ref().map(|memory| &memory.hooks);
         self.last_output.explain_failure(runtime, replica.as_deref(), hooks, &mut containers).await;
@@ -244,12 +246,24 @@ impl Worker {
         let next = step::next(desired, current, &others, main, &memory, now.at);
         if !memory.is_paused(now.at) {
             self.cancel_superseded_hooks(desired, current, &next, &mut memory);
+            if matches!(next, step::WorkerStep::Wait(_)) && memory.engine_error.is_some() {
+                memory.clear_pauses();
+                self.shared.wake.notify_one();
+            }
         }
         self.memory = Some(memory);
         if replica.is_none() && assigned.caught_up && containers.is_empty() {
             return Ok(NextPass::Never);
         }
         self.execute(&assigned, desired, next, (&containers, main_container.as_ref())).await
+    }
+
+    /// Explains why a replica does not start while the engine cannot even describe its containers.
+    fn record_engine_error(&self, replica: Option<&AssignedReplica>) {
+        let reason = self.memory.as_ref().and_then(|memory| memory.engine_error.clone());
+        if let Some((replica, reason)) = replica.zip(reason) {
+            self.observations.record_reason(replica, self.session, reason);
+        }
     }
 
     /// Returns whether a container accepts connections on one of these ports.

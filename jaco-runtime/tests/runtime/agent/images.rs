@@ -157,3 +157,18 @@ async fn an_error_that_keeps_repeating_is_the_reason_until_it_ends() {
     node.until_state(WEB, ReplicaState::Running).await;
     assert_eq!(reason(&node), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_engine_that_cannot_inspect_the_container_is_the_reason() {
+    let engine = FakeRuntime::new();
+    for _ in 0..4 {
+        engine.fail_next(
+            Op::Inspect,
+            RuntimeError::Refused { status: 500, message: "no layer".to_owned() },
+        );
+    }
+    let mut node = Node::start(&engine, one(sample::spec("app:1")));
+    let reason = |n: &Node<FakeRuntime>| n.seen(WEB)?.reason.clone();
+    node.until("the reason", |n| reason(n).is_some_and(|r| r.message.contains("no layer"))).await;
+    assert_eq!(node.until_state(WEB, ReplicaState::Running).await.reason, None);
+}
