@@ -21,6 +21,9 @@ impl TestNode {
     async fn start(name: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let runtime = Arc::new(FakeRuntime::new());
+        if name == "arm" {
+            runtime.set_platform("linux/arm64");
+        }
         let node = start_node(dir.path().join("data"), name, &runtime).await;
         Self { node, runtime, dir }
     }
@@ -40,7 +43,7 @@ async fn token(host: &TestNode) -> (String, String) {
     (issued.peer, issued.token)
 }
 
-/// Starts a cluster of these nodes. The first one creates it.
+/// Starts a cluster of these nodes. The first one creates it. A node named `arm` has that architecture.
 pub(super) async fn cluster(names: &[&str]) -> Vec<TestNode> {
     let mut hosts: Vec<TestNode> = Vec::new();
     for name in names {

@@ -103,3 +103,25 @@ async fn a_name_means_the_same_image_on_every_node_that_has_it() {
     let [image] = &listed.images[..] else { panic!("{listed:#?}") };
     assert_eq!((image.name.as_str(), image.nodes.len()), ("web:1", 3));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pushed_and_built_images_avoid_nodes_of_another_architecture() {
+    let hosts = cluster(&["a", "arm"]).await;
+    let (client, laptop) = (hosts[0].client(), FakeRuntime::new());
+    eventually(&client, "the platforms", |c| async move {
+        c.nodes().await.ok()?.iter().any(|n| n.node.facts.platform == "linux/arm64").then_some(())
+    })
+    .await;
+    for (name, image) in [("pushed", "pushed.web:1"), ("built", "built.web:0123456789ab")] {
+        laptop.build_image(image, &[name.as_bytes()]);
+        assert_eq!(push(&client, &laptop, image).await.nodes.len(), 1);
+        let jaco = format!("deployment: {name}\nservices: [{{name: web, replicas: 2}}]\n");
+        client.apply(Apply { jaco, ..on("a", image) }).await.unwrap();
+    }
+    eventually(&client, "all replicas to run", |c| async move {
+        let view = c.status(&Default::default()).await.ok()?;
+        (view.replicas().filter(|r| r.state == ReplicaState::Running).count() == 4).then_some(())
+    })
+    .await;
+    assert!(hosts[1].runtime.containers().is_empty());
+}

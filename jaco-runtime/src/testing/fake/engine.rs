@@ -44,7 +44,7 @@ impl ContainerRuntime for FakeRuntime {
             name: "Fake".to_owned(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             api: "1.41".to_owned(),
-            platform: "linux/amd64".to_owned(),
+            platform: self.lock().platform.clone(),
             cpus: 4,
             memory_bytes: 8 << 30,
         })

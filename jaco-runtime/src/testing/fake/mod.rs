@@ -234,6 +234,11 @@ impl FakeRuntime {
         self.lock().keeps_containers = keeps;
         self
     }
+    /// Sets the platform that the engine reports. Images that it builds are always for `linux/amd64`.
+    pub fn set_platform(&self, platform: &str) -> &Self {
+        platform.clone_into(&mut self.lock().platform);
+        self
+    }
     /// Answers requests again.
     pub fn reconnect(&self) -> &Self {
         self.lock().down = false;

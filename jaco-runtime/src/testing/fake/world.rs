@@ -30,6 +30,7 @@ use crate::{
 
 pub(super) struct FakeWorld {
     pub(super) down: bool,
+    pub(super) platform: String,
     /// True when containers keep running while the engine restarts.
     pub(super) keeps_containers: bool,
     /// Milliseconds that the host's clock is ahead.
@@ -96,6 +97,7 @@ impl FakeWorld {
     pub(super) fn new() -> Self {
         Self {
             down: false,
+            platform: "linux/amd64".to_owned(),
             keeps_containers: false,
             ahead: 0,
             serial: 0,

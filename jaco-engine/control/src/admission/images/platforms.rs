@@ -2,14 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::builds::has_content_tag;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node},
+    model::{Feature, Node, PullPolicy},
 };
 
 use crate::{admission::Admitted, state::State};
 
 impl Admitted {
+    /// Returns the images that `jaco apply --build` has sent.
+    pub(crate) fn built_images(&self) -> BTreeSet<String> {
+        let images = self.document.services.values().map(|(_, spec)| spec);
+        let built = images
+            .filter(|spec| spec.pull_policy == PullPolicy::Never && has_content_tag(&spec.image));
+        built.map(|spec| spec.image.clone()).collect()
+    }
+
     /// Records the platforms of pinned images, and refuses an image that no node can run.
     pub(crate) fn record_platforms(
         &mut self,
@@ -19,20 +28,26 @@ impl Admitted {
         let deployment = &self.document.deployment;
         for (name, (schedule, spec)) in &mut self.document.services {
             let is_chosen = schedule.platform.is_some() || !state.supports(Feature::PinnedBuilds);
-            let listed = platforms.get(&spec.image).filter(|_| !is_chosen);
+            let old = state.service(deployment, name);
+            let known: BTreeSet<_> = old
+                .iter()
+                .flat_map(|old| old.schedule.image_platforms())
+                .map(str::to_owned)
+                .collect();
+            // The digest stays while its registry is unreachable.
+            let is_same = schedule.image != spec.image
+                && old.is_some_and(|old| old.schedule.image == schedule.image);
+            let listed =
+                platforms.get(&spec.image).or(is_same.then_some(&known)).filter(|_| !is_chosen);
             schedule.set_image_platforms(listed.unwrap_or(&BTreeSet::new()));
             let fits = |node: &Node| schedule.has_image_for(&node.facts.platform);
             let mut replicas = state.replicas_of_service(deployment, name);
             let is_stuck = replicas.any(|r| {
                 r.running_since.is_none() && state.node(r.node).is_some_and(|node| !fits(node))
             });
-            let unchanged =
-                state.service(deployment, name).filter(|old| old.container == spec.digest());
-            if let Some(old) = unchanged.filter(|_| !is_stuck) {
+            if !is_stuck && old.is_some_and(|old| old.container == spec.digest()) {
                 // What has become known since the last apply is no change by itself.
-                schedule.set_image_platforms(
-                    &old.schedule.image_platforms().into_iter().map(str::to_owned).collect(),
-                );
+                schedule.set_image_platforms(&known);
             } else if !state.nodes().any(|node| fits(node)) {
                 let (image, listed) = (&schedule.image, schedule.image_platforms().join(" and "));
                 let message = format!(

@@ -82,7 +82,8 @@ async fn try_apply(
         allowed.check(&admitted.warnings)?;
     }
     let (state, tags) = pin_images(api, membership, who, &mut admitted).boxed().await;
-    admitted.record_platforms(&state, &images::find_platforms(api, &tags).await)?;
+    let platforms = images::find_platforms(api, &state, &tags, admitted.built_images()).await;
+    admitted.record_platforms(&state, &platforms)?;
     let paths = admitted.host_paths();
     if !paths.is_empty() {
         let found = host_paths::ask_nodes(api, membership, &paths).await;

@@ -24,6 +24,7 @@ use super::{
 use crate::{
     admission::{TagMeaning, TagMeanings, TagUse, TaggedImage, permit_unlimited},
     rpc::{Api, Membership},
+    state::State,
 };
 
 /// Maximum time for all answers together.
@@ -78,12 +79,18 @@ pub(crate) async fn resolve_tags(
     images.into_keys().zip(meanings).collect()
 }
 
-/// Returns the platforms of the builds that tags stand for, by the references that containers get. Omits unknown ones.
+/// Returns the platforms of the builds that tags stand for, and of `built` images, by the references that containers get. Omits unknown ones.
 pub(crate) async fn find_platforms(
     api: &Api,
+    state: &State,
     tags: &TagMeanings,
+    built: BTreeSet<String>,
 ) -> BTreeMap<String, BTreeSet<String>> {
-    let mut platforms = BTreeMap::new();
+    let of_built = built.into_iter().map(|name| async move {
+        let ImageSearch { found, .. } = ask(api, state.nodes().cloned().collect(), &name, "").await;
+        (name, found.into_iter().map(|found| found.image.platform).collect())
+    });
+    let mut platforms: BTreeMap<_, BTreeSet<_>> = join_all(of_built).await.into_iter().collect();
     for (image, meaning) in tags {
         match (meaning, api.images()) {
             (TagMeaning::InRegistry { digest, .. }, Ok(own)) => {
