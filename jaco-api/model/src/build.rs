@@ -29,7 +29,9 @@ pub fn describe() -> &'static str {
 }
 
 fn own_version() -> NodeVersion {
-    NodeVersion { version: VERSION.to_owned(), commit: COMMIT.map(str::to_owned), held: None }
+    // Keeps the number a string in optimised binaries, where tests of upgrades replace it.
+    let version = std::hint::black_box(VERSION).to_owned();
+    NodeVersion { version, commit: COMMIT.map(str::to_owned), held: None }
 }
 
 /// Returns the part of a commit that versions contain. An empty variable names no commit.

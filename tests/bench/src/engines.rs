@@ -14,7 +14,7 @@ use crate::{
     race::wait,
 };
 
-/// Starts all containers at once through the APIs of the engines, and returns the time until they run.
+/// Starts all containers concurrently through the APIs of the engines, and returns the time until they run.
 ///
 /// # Errors
 /// Fails if they do not run in time.

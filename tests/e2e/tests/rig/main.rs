@@ -125,6 +125,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::an_upgrade_keeps_every_container_on_its_storage,
     builds::common_projects_are_built_and_run_on_three_hosts,
     images::an_image_is_sent_once_and_outlives_its_host,
+    images::an_interrupted_push_of_single_layers_is_resumed,
     power::a_full_stop_of_live_restoring_engines_touches_nothing,
     draining::a_drain_loses_nothing,
     outages::after_a_power_failure_services_start_in_order,

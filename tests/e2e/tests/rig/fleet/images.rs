@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File},
     io::Read as _,
+    net::Ipv4Addr,
     path::Path,
     process::{Command, Stdio},
 };
@@ -105,6 +106,19 @@ fn size(directory: &Path) -> u64 {
 }
 
 pub(crate) fn an_image_is_sent_once_and_outlives_its_host(fleet: &mut Fleet) -> Outcome {
+    send_with_interruptions(fleet, false)?;
+    fleet.cluster().join(2, 0)?;
+    fleet.cluster().wait_ready(Timeout::NORMAL)?;
+    fleet.cluster().wait_voters(&[0, 1, 2], Timeout::NORMAL, 3)?;
+    runs_everywhere_even_after_a_loss(fleet)
+}
+
+pub(crate) fn an_interrupted_push_of_single_layers_is_resumed(fleet: &mut Fleet) -> Outcome {
+    send_with_interruptions(fleet, true)
+}
+
+/// Sends two versions of an image. Only a client on its engine's host can export single layers instead of the archive.
+fn send_with_interruptions(fleet: &mut Fleet, is_on_host: bool) -> Outcome {
     fleet.daemons()?;
     let init = fleet.cluster().init()?;
     // The last host joins later, because its engine is that of the developer.
@@ -114,6 +128,9 @@ pub(crate) fn an_image_is_sent_once_and_outlives_its_host(fleet: &mut Fleet) -> 
     let (token, fingerprint) = (text("token"), text("ca_fingerprint"));
     let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
     let cli = fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags);
+    let (rig, host) = (fleet.cluster().rig(), fleet.cluster().rig().host(2));
+    let (cli, from) =
+        if is_on_host { (cli.on_host(host), host.address()) } else { (cli, rig.gateway()) };
     let laptop = Laptop { cli, engine: fleet.engine(2) };
 
     let source = fleet.scratch()?;
@@ -124,21 +141,18 @@ pub(crate) fn an_image_is_sent_once_and_outlives_its_host(fleet: &mut Fleet) -> 
     fs::write(source.join("Dockerfile"), format!("{DOCKERFILE}COPY change /\n"))?;
     laptop.build(VERSIONS[1], &source)?;
     let max_growth = MAX_BASE_GROWTH + layer_bytes() / 8;
-    memory::grows_at_most(fleet, 0, max_growth >> 10, |fleet| push_versions(fleet, &laptop))?;
+    memory::grows_at_most(fleet, 0, max_growth >> 10, |fleet| push_versions(fleet, &laptop, from))?;
 
     laptop.engine.docker(&["image", "rm", VERSIONS[0], VERSIONS[1]])?;
-    fleet.cluster().join(2, 0)?;
-    fleet.cluster().wait_ready(Timeout::NORMAL)?;
-    fleet.cluster().wait_voters(&[0, 1, 2], Timeout::NORMAL, 3)?;
-    runs_everywhere_even_after_a_loss(fleet)
+    Ok(())
 }
 
 /// Sends both versions of the image to the first node, and checks that each byte is sent about once. Returns what was sent.
-fn push_versions(fleet: &Fleet, laptop: &Laptop) -> Outcome<String> {
+fn push_versions(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<String> {
     let (host, size) = (fleet.cluster().rig().host(0), layer_bytes());
     let before = received(host)?;
-    let rest = size - interrupt(fleet, laptop)?;
-    let pushed = push_through_reset(fleet, laptop)?;
+    let rest = size - interrupt(fleet, laptop, from)?;
+    let pushed = push_through_reset(fleet, laptop, from)?;
     let expected = rest.saturating_sub(MAX_IN_FLIGHT)..rest + MAX_IN_FLIGHT + MIB;
     assert!(expected.contains(&pushed.sent), "{} bytes, not {expected:?}", pushed.sent);
     assert_eq!(pushed.nodes, 2);
@@ -154,10 +168,10 @@ fn push_versions(fleet: &Fleet, laptop: &Laptop) -> Outcome<String> {
 }
 
 /// Kills a client when the first node has received a part of the image. Returns the size of this part.
-fn interrupt(fleet: &Fleet, laptop: &Laptop) -> Outcome<u64> {
+fn interrupt(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<u64> {
     let (host, data) = (fleet.cluster().rig().host(0), fleet.cluster().node(0).data_dir());
     // However fast the machine is, the image cannot arrive completely.
-    host.lose_after(Direction::From, fleet.cluster().rig().gateway(), layer_bytes() / 2)?;
+    host.lose_after(Direction::From, from, layer_bytes() / 2)?;
     let mut push = laptop.command(&["image", "push", VERSIONS[0]]);
     let mut pushing = push.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     let arrived = fleet.cluster().until(Timeout::LONG, "a part of the image to arrive", || {
@@ -172,9 +186,9 @@ fn interrupt(fleet: &Fleet, laptop: &Laptop) -> Outcome<u64> {
 }
 
 /// Sends the rest of the image while the connection is reset once. The client continues by itself.
-fn push_through_reset(fleet: &Fleet, laptop: &Laptop) -> Outcome<Pushed> {
+fn push_through_reset(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<Pushed> {
     let host = fleet.cluster().rig().host(0);
-    host.reset_after(fleet.cluster().rig().gateway(), layer_bytes() * 3 / 8)?;
+    host.reset_after(from, layer_bytes() * 3 / 8)?;
     let messages = fleet.scratch()?.join("messages");
     let mut push = laptop.command(&["image", "push", VERSIONS[0], "-o", "json"]);
     push.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(File::create(&messages)?);
@@ -204,7 +218,8 @@ fn runs_everywhere_even_after_a_loss(fleet: &mut Fleet) -> Outcome {
     stack.edit("compose.yml", VERSIONS[1], VERSIONS[0])?;
     fleet.cli(1).run(&["apply", &stack.manifest(), "--wait=60s"])?;
     let running = fleet.engine(2).containers(Some("jaco.service=web"))?;
-    assert!(running.iter().any(|container| container.image == VERSIONS[0]), "{running:#?}");
+    let pinned = format!("{}.jaco-", VERSIONS[0]);
+    assert!(running.iter().any(|container| container.image.starts_with(&pinned)), "{running:#?}");
     Ok(())
 }
 

@@ -12,6 +12,7 @@ pub(crate) fn an_order_survives_its_leaders(fleet: &mut Fleet) -> Outcome {
     let authority = authority(fleet, &options)?;
     fleet.form_with(&authority.config())?;
     apply(fleet, 0, &["first.example"])?;
+    shown(fleet, "first.example")?;
     // Kills the leader after it has placed the order and, from the second round, while the domain is being validated.
     for (round, domain) in ["second.example", "third.example", "fourth.example"].iter().enumerate()
     {

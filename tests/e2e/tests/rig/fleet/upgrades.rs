@@ -5,9 +5,10 @@ use std::{
     net::SocketAddr,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
+    time::{Duration, Instant},
 };
 
-use jaco_e2e::{Fleet, Outcome};
+use jaco_e2e::{Fleet, Outcome, observe};
 use jaco_harness::{
     Balancer, Host, Load, NodeOptions, Process, Target, Targets, Timeout, http_get, until,
 };
@@ -234,6 +235,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     let site = fleet.stack(route, &pages("one", REPLICAS, ""))?;
     fleet.cli(0).run(&["apply", &site.manifest(), "--wait=90s"])?;
     let (balancer, load) = start_load(fleet)?;
+    let began = Instant::now();
     let mut containers = start_times(fleet, "app")?;
 
     let mut is_changed = false;
@@ -255,6 +257,8 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     fleet.cluster().wait_ready(Timeout::NORMAL)?;
     assert_eq!(start_times(fleet, "app")?, containers);
 
+    // A fast machine gets here before a thousand requests were sent.
+    observe(Duration::from_secs(21).saturating_sub(began.elapsed()), || Ok(()))?;
     let requests = load.finish();
     fleet.record("connections of each host", format!("{:?}", balancer.served()));
     let summary = format!("{} answered, slowest {:.0?}", requests.answered, requests.slowest);
