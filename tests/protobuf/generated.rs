@@ -14,7 +14,8 @@ use prost_types::FileDescriptorSet;
 use tonic_prost_build::Builder;
 
 /// Messages that carry data streams. Their `Bytes` fields avoid copies.
-const STREAMED: [&str; 11] = [
+const STREAMED: [&str; 12] = [
+    "VolumeChunk",
     "ExecInput",
     "ExecOutput",
     "CopyPiece",

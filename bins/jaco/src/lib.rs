@@ -137,7 +137,14 @@ fn changes_cluster(command: &Command) -> bool {
     match command {
         Command::Cluster(c) => !matches!(c, cluster::Command::Status | cluster::Command::Get(_)),
         Command::Node(c) => !matches!(c, node::Command::List | node::Command::Inspect(_)),
-        Command::Volume(c) => !matches!(c, volume::Command::List | volume::Command::Inspect { .. }),
+        Command::Volume(c) => !matches!(
+            c,
+            volume::Command::List
+                | volume::Command::Inspect { .. }
+                | volume::Command::Copies
+                | volume::Command::Transfers(_)
+                | volume::Command::Export(_)
+        ),
         Command::Secret(c) | Command::Config(c) => !matches!(c, file::Command::List),
         Command::Registry(c) => !matches!(c, registry::Command::List),
         Command::Image(c) => !matches!(c, image::Command::List),

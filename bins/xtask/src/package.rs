@@ -17,6 +17,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-runtime",
     "jaco-net",
     "jaco-ingress",
+    "jaco-volumes",
     "jaco-state",
     "jaco-raft",
     "jaco-control",

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::{
-    compose, cron,
+    compose,
+    copies::{self, CopyDraft},
+    cron,
     fields::{Schema, Supported, accepted, planned},
     report::{Mark, ProblemList, cut},
     route::{self, RouteDraft},
@@ -20,6 +22,7 @@ pub(super) struct JacoDraft {
     pub(super) environment: Option<(String, Mark)>,
     pub(super) services: Vec<OverrideDraft>,
     pub(super) routes: Vec<RouteDraft>,
+    pub(super) volumes: Vec<CopyDraft>,
     pub(super) acme_off: bool,
     /// Email address of the ACME account for certificates.
     pub(super) acme_email: Option<String>,
@@ -82,6 +85,13 @@ static JACO: Schema<JacoDraft> = Schema {
         accepted("routes", "HTTP routes from domains and paths to services.", |j, n, r| {
             values::items(n, r, |item, r| j.routes.push(route::route(item, r)));
         }),
+        accepted(
+            "volumes",
+            "Copy options, by volume of the compose file or by relative directory.",
+            |j, n, r| {
+                j.volumes = copies::decode(n, r).unwrap_or_default();
+            },
+        ),
         accepted(
             "acme",
             "`on` (default) obtains certificates for routes without `tls`; `off` serves these routes over plain HTTP.",
@@ -162,7 +172,7 @@ static SERVICE: Schema<OverrideDraft> = Schema {
 /// Lists every key of `jaco.yaml`.
 pub(super) fn describe() -> Vec<Supported> {
     let services = SERVICE.describe().chain(cron::describe());
-    JACO.describe().chain(services).chain(route::describe()).collect()
+    JACO.describe().chain(services).chain(route::describe()).chain(copies::describe()).collect()
 }
 
 /// Decodes `jaco.yaml` and reports all its problems.

@@ -14,6 +14,7 @@
 
 mod compat;
 mod compose;
+mod copies;
 mod cron;
 mod diff;
 mod dotenv;

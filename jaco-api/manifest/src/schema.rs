@@ -34,6 +34,12 @@ enum Shape {
     Tables(&'static MappingSchema),
     /// A simple value, or a mapping with more options.
     Either(&'static Shape, &'static MappingSchema),
+    /// Mappings by name.
+    Named(&'static MappingSchema),
+    /// A string or a list of strings.
+    Command,
+    /// A duration or `off`, which many editors parse as a boolean.
+    Interval,
     /// A mapping.
     Mapping(&'static MappingSchema),
     /// `true` or `false`, in any spelling of YAML 1.1.
@@ -47,8 +53,8 @@ enum Shape {
 }
 
 use Shape::{
-    Certificate, Either, Headers, Mapping, Number, OneOrMore, Pairs, Switch, Tables, Text, Texts,
-    Truth, Words,
+    Certificate, Command, Either, Headers, Interval, Mapping, Named, Number, OneOrMore, Pairs,
+    Switch, Tables, Text, Texts, Truth, Words,
 };
 
 /// A DNS label.
@@ -78,6 +84,7 @@ static JACO: MappingSchema = MappingSchema {
         ),
         SchemaKey("services", "Settings for services of the compose file.", Tables(&SERVICE)),
         SchemaKey("routes", "Routes from domains and paths to services.", Tables(&ROUTE)),
+        SchemaKey("volumes", "Copy options, by volume or relative directory.", Named(&VOLUME)),
         SchemaKey(
             "acme",
             "`on` obtains certificates. With `off`, routes without `tls` use plain HTTP.",
@@ -88,6 +95,32 @@ static JACO: MappingSchema = MappingSchema {
             "Contact address for the CA that issues the certificates of this deployment.",
             Text("^[^@\\s]{1,64}@[^@\\s.]+(\\.[^@\\s.]+)+$"),
         ),
+    ],
+};
+
+static VOLUME: MappingSchema = MappingSchema {
+    of: "a volume of jaco.yaml",
+    required: &[],
+    keys: &[
+        SchemaKey("copy", "Interval of the standing copy, such as `5m`, or `off`.", Interval),
+        SchemaKey(
+            "consistency",
+            "Treatment of the writers during the last pass.",
+            Words(&["pause", "stop", "live"]),
+        ),
+        SchemaKey("max_pause", "Longest pause; default `5s`.", Text("")),
+        SchemaKey("before", "Command that runs before the last pass.", Either(&Command, &HOOK)),
+        SchemaKey("after", "Command that runs after the last pass.", Either(&Command, &HOOK)),
+    ],
+};
+
+static HOOK: MappingSchema = MappingSchema {
+    of: "a hook of a volume",
+    required: &["command"],
+    keys: &[
+        SchemaKey("command", "A list, or a string that is split as in a shell.", Command),
+        SchemaKey("service", "Service in which it runs.", Text(NAME)),
+        SchemaKey("user", "User that runs it.", Text("")),
     ],
 };
 
@@ -381,6 +414,9 @@ fn written(shape: &Shape) -> Map<String, Value> {
             headers.insert("type".to_owned(), json!(["object"]));
             Value::Object(headers)
         }
+        Named(items) => json!({"type": ["object"], "additionalProperties": table(items)}),
+        Command => json!({"type": ["string", "array"], "minLength": 1, "minItems": 1}),
+        Interval => json!({"type": ["string", "boolean"], "not": {"const": true}}),
         Tables(items) => json!({"type": ["array"], "items": table(items)}),
         Either(simple, more) => {
             // The rules for mappings do not apply to simple values, so both can be in one schema.

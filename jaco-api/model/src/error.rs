@@ -204,6 +204,8 @@ codes! {
     ConfirmationRequired = "confirmation_required", FailedPrecondition, "`jaco diff` shows the hazards; `jaco apply --allow <hazard>` accepts one";
     /// A volume that contained data no longer exists on its node. The replica waits instead of starting with an empty volume.
     VolumeMissing = "volume_missing", FailedPrecondition, "put the volume back, run `jaco volume adopt` if another node has it, or `jaco volume forget` to start empty";
+    /// A move, copy, export, clone or import of a volume cannot be done. The volume keeps its data and its node.
+    TransferFailed = "transfer_failed", FailedPrecondition, "";
     /// The registry rejected the credentials.
     RegistryLoginRefused = "registry_login_refused", FailedPrecondition, "check the username and password; many registries require an access token as the password";
     /// The registry could not be reached to verify the credentials.

@@ -17,6 +17,7 @@ mod serve;
 mod serve_tls;
 mod services;
 mod streams;
+mod transfers;
 mod upgrades;
 mod volumes;
 
@@ -35,6 +36,7 @@ use jaco_api::{
     sync::LockExt as _,
 };
 use tokio::sync::watch;
+pub use transfers::TransferTables;
 
 pub use jaco_api::pb;
 
@@ -147,12 +149,13 @@ pub struct Tables {
 #[derive(Debug, Clone)]
 pub struct FakeCluster {
     tables: Arc<Mutex<Tables>>,
+    transfers: Arc<Mutex<TransferTables>>,
     version: watch::Sender<u64>,
 }
 
 impl Default for FakeCluster {
     fn default() -> Self {
-        Self { tables: Arc::default(), version: watch::Sender::new(1) }
+        Self { tables: Arc::default(), transfers: Arc::default(), version: watch::Sender::new(1) }
     }
 }
 

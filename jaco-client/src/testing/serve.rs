@@ -11,7 +11,8 @@ use jaco_api::pb::{
     networks_server::NetworksServer, nodes_server::NodesServer,
     registries_server::RegistriesServer, resources_server::ResourcesServer,
     routes_server::RoutesServer, tasks_server::TasksServer, token_server::TokenServer,
-    upgrades_server::UpgradesServer, watch_server::WatchServer,
+    upgrades_server::UpgradesServer, volume_transfers_server::VolumeTransfersServer,
+    watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -28,6 +29,7 @@ impl FakeCluster {
             .add_service(DeployServer::new(self.clone()))
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
+            .add_service(VolumeTransfersServer::new(self.clone()))
             .add_service(TasksServer::new(self.clone()))
             .add_service(ExecServer::new(self.clone()))
             .add_service(FilesServer::new(self.clone()))

@@ -31,6 +31,7 @@ mod tasks;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
+mod transfers;
 mod upgrades;
 
 use std::{
@@ -85,6 +86,8 @@ pub struct Node {
     ingress: NodeIngress,
     sockets: NodeSockets,
     restart: RestartAnnouncement,
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) containers: std::sync::Weak<dyn crate::rpc::Containers>,
     _stop_when_dropped: DropGuard,
 }
 

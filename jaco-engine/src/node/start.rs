@@ -71,6 +71,8 @@ impl AssembledNode {
         let stop = parts.stop.clone();
         let membership = parts.membership.subscribe();
         let readiness = dependencies.readiness.subscribe();
+        #[cfg(any(test, feature = "testing"))]
+        let containers = Arc::downgrade(&parts.api.containers);
         let (ingress, sockets) = (dependencies.node_ingress.clone(), dependencies.sockets.clone());
         let restart = parts.restart.clone();
         let supervisor = tokio::spawn(supervisor.run(requests));
@@ -89,6 +91,8 @@ impl AssembledNode {
             ingress,
             sockets,
             restart,
+            #[cfg(any(test, feature = "testing"))]
+            containers,
             _stop_when_dropped: guard,
         })
     }

@@ -7,7 +7,7 @@
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use jaco_api::{
@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Node, NodeConfig, NodeError,
     raft::{RaftStatus, RaftStorage, RaftTiming},
-    rpc::{Membership, Peers},
+    rpc::{Membership, OwnVolumeData, Peers},
     state::State,
 };
 
@@ -372,6 +372,11 @@ impl Host {
     #[must_use]
     pub fn membership(&self) -> Option<Arc<Membership>> {
         self.process.as_ref()?.node.membership()
+    }
+    /// Returns the data of the node's volumes for its peers, if the node runs and is a member.
+    #[must_use]
+    pub fn volume_data(&self) -> Option<Weak<dyn OwnVolumeData>> {
+        self.process.as_ref()?.node.containers.upgrade()?.volume_data().as_ref().map(Arc::downgrade)
     }
     /// Returns the node's id, if the node runs and is a member.
     #[must_use]

@@ -237,6 +237,9 @@ impl ContainerRuntime for EngineLink {
     async fn volumes(&self) -> Result<Vec<EngineVolume>, RuntimeError> {
         self.query(self.engine.volumes()).await
     }
+    async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
+        self.query(self.engine.set_paused(id, is_paused)).await
+    }
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.query(self.engine.running_mounts()).await
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Actor, AuditKind, Node, NodeCondition, NodeFacts, NodeId, NodeName, Timestamp,
+    Actor, AuditKind, CopyRole, Node, NodeCondition, NodeFacts, NodeId, NodeName, Timestamp,
 };
 
 use crate::{
@@ -58,6 +58,9 @@ pub fn begin_incarnation(
     // A task may have run since the backup, and must not run again.
     backup.deployments().for_each(|deployment| stop_tasks(&mut tx, &deployment.name));
     keep_volumes(&mut tx);
+    // Transfers may have gone on since the backup.
+    backup.transfers().for_each(|transfer| tx.remove_transfer(&transfer.id));
+    tx.update_copies(|copy| copy.role != CopyRole::Temporary);
     add_member(&mut tx, id, &host.name, &host.facts);
     tx.audit(
         AuditKind::RestoreCompleted,

@@ -70,6 +70,11 @@ capabilities! {
     ListVolumes = "list volumes",
     /// `attach` works. Without it, `jaco run` needs `--detach`.
     Attach = "attach to containers",
+    /// `set_paused` works. Without it, copies, exports and clones of a volume in use need `consistency: stop` or `live`.
+    Pause = "pause containers",
+    /// `volumes` returns the directories of local volumes. They are on one file system, and the node may replace them while
+    /// no container runs on them. Without it, volumes cannot be moved, copied, exported or imported.
+    ExposeVolumes = "expose the directories of volumes",
 }
 
 impl Capability {
@@ -86,6 +91,8 @@ impl Capability {
             matches!(
                 capability,
                 Self::Attach
+                    | Self::ExposeVolumes
+                    | Self::Pause
                     | Self::ListImages
                     | Self::ListVolumes
                     | Self::MountedVolumes

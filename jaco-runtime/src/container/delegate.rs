@@ -73,6 +73,7 @@ macro_rules! for_all_methods {
             async is_listening(id: &str, port: u16) -> bool;
             async create(request: &ContainerRequest) -> String;
             async start(id: &str) -> ();
+            async set_paused(id: &str, is_paused: bool) -> ();
             async restore_files(id: &str, files: &[AssignedFile]) -> ();
             async stop(id: &str) -> ();
             async stop_within(id: &str, limit: Duration) -> ();

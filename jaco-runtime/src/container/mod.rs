@@ -235,6 +235,10 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     async fn create(&self, request: &ContainerRequest) -> Result<String, RuntimeError>;
     /// Starts a container. Does nothing when it runs.
     async fn start(&self, id: &str) -> Result<(), RuntimeError>;
+    /// Freezes or thaws all processes of a running container. A pause must not make its health check fail.
+    async fn set_paused(&self, _id: &str, _is_paused: bool) -> Result<(), RuntimeError> {
+        Err(RuntimeError::Unsupported { operation: "pause containers" })
+    }
     /// Restores the files of a stopped container that were lost from memory, as in a reboot.
     async fn restore_files(&self, id: &str, files: &[AssignedFile]) -> Result<(), RuntimeError> {
         let _ = id;

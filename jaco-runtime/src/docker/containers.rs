@@ -239,6 +239,11 @@ fn container(found: ContainerInspectResponse) -> Container {
         let output = check.output.as_deref().unwrap_or_default();
         cannot_run(check.exit_code.unwrap_or_default(), output)
     });
+    // A pause makes the engine report `unhealthy` until the next successful check, without any failures.
+    let retries = found.config.as_ref().and_then(|config| config.healthcheck.as_ref()?.retries);
+    let is_undecided = health
+        .failing_streak
+        .is_some_and(|failures| failures < retries.filter(|n| *n > 0).unwrap_or(3));
     let networks = found.network_settings.and_then(|n| n.networks).unwrap_or_default();
     let address = |text: Option<String>| text.and_then(|t| t.parse::<IpAddr>().ok());
     Container {
@@ -250,6 +255,9 @@ fn container(found: ContainerInspectResponse) -> Container {
             _ if is_useless => Health::None,
             Some(HealthStatusEnum::STARTING) => Health::Starting,
             Some(HealthStatusEnum::HEALTHY) => Health::Healthy,
+            Some(HealthStatusEnum::UNHEALTHY) if is_undecided && status.is_alive() => {
+                Health::Starting
+            }
             Some(HealthStatusEnum::UNHEALTHY) => Health::Unhealthy,
             Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) | None => Health::None,
         },

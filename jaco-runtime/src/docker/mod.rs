@@ -349,6 +349,15 @@ impl ContainerRuntime for DockerRuntime {
     async fn create(&self, request: &ContainerRequest) -> Result<String, RuntimeError> {
         self.make_container(request).await
     }
+    async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
+        let client = self.client().await?;
+        let result = if is_paused {
+            client.pause_container(id).await
+        } else {
+            client.unpause_container(id).await
+        };
+        result.engine(self, "pause")
+    }
     async fn start(&self, id: &str) -> Result<(), RuntimeError> {
         self.start_container(id).await
     }

@@ -152,6 +152,7 @@ impl RuntimeAgent {
         let engine = SharedEngine::new(runtime, credentials, assignments, directory);
         let engine = engine.with_network_readiness(readiness).with_progress(progress);
         let engine = Arc::new(engine.with_dependencies(dependencies).with_nodes(nodes));
+        engine.recover_pauses();
         let tidied = engine.tidied.subscribe();
         let observations = Arc::new(ObservationStore::default());
         let mounted = observations.mounted();
@@ -217,6 +218,7 @@ impl RuntimeAgent {
     /// Stops the agent and waits for its tasks. Containers keep running.
     pub async fn shutdown(mut self) {
         self.stop.cancel();
+        self.volume_files.engine.pauses.shutdown().await;
         // The runtime has already reported a panic.
         let _ = (&mut self.task).await;
     }

@@ -21,6 +21,7 @@ use super::{
     network_readiness::{NetworkProgress, NetworkReadinessWatch},
     report::EngineStatus,
     volumes::files::DeliveryState,
+    volumes::pause::PauseState,
 };
 use crate::container::{
     ContainerMounts, ContainerRuntime, Credentials, EngineVersion, ImageRef, ImageSource,
@@ -67,6 +68,8 @@ pub(crate) struct SharedEngine {
     pub(super) fills: VolumeFills,
     /// The sent files and directories in volumes.
     pub(super) deliveries: DeliveryState,
+    /// The containers that are frozen for copies of their volumes.
+    pub(super) pauses: PauseState,
     /// The writers that are being created or started, by replica. The engine does not list them as running yet.
     pub(super) starting: Mutex<BTreeMap<String, ContainerMounts>>,
     /// Changes with the assignment and when a container has ended, so that replicas that wait for their data look again.
@@ -104,6 +107,7 @@ impl SharedEngine {
             image_fetched: Notify::new(),
             marks: HookMarks::at(directory.clone()),
             deliveries: DeliveryState::new(directory.as_deref()),
+            pauses: PauseState::new(directory.clone()),
             fills: VolumeFills::at(directory),
             starting: Mutex::default(),
             storage_changes: watch::Sender::default(),

@@ -93,7 +93,7 @@ impl fmt::Display for FailedHook {
 
 impl FailedHook {
     /// Returns the failure as a reason, with the end of the output.
-    pub(crate) fn reason(&self, point: Point) -> Reason {
+    pub(crate) fn reason(&self, point: impl fmt::Display) -> Reason {
         let output = last_lines(&self.output);
         let message = match output.is_empty() {
             true => format!("{point} {self}"),

@@ -43,3 +43,4 @@ pub use volumes::MountedVolumes;
 pub use volumes::files::VolumeFiles;
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use volumes::is_anonymous;
+pub use volumes::pause::PauseError;

@@ -12,6 +12,7 @@ mod disk;
 mod manifest;
 mod messages;
 mod texts;
+mod volumes;
 
 /// The name of a target, and the function that takes the bytes.
 pub type Target = (&'static str, fn(&[u8]));
@@ -39,6 +40,7 @@ pub const TARGETS: &[Target] = &[
     ("snapshot", disk::snapshot),
     ("tokens", configuration::tokens),
     ("values", texts::values),
+    ("volume_copy", volumes::copy),
     ("websocket", jaco_ingress::testing::fuzzing::websocket),
     ("yaml", texts::yaml),
 ];

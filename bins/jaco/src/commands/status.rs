@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use clap::Args;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{CertificateSummary, DeploymentStatus, ReplicaStatus},
+    model::{CertificateSummary, CopyRole, DeploymentStatus, ReplicaStatus, VolumeCopy},
 };
 use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
@@ -16,7 +16,7 @@ use crate::{
     output::{Output, table::Table},
     project::ProjectArgs,
     resources::{
-        certs, replicas,
+        certs, copies, replicas,
         routes::{self, RouteRow},
         runs,
     },
@@ -43,6 +43,8 @@ struct Snapshot<'a> {
     replicas: Vec<&'a ReplicaStatus>,
     routes: Vec<RouteRow<'a>>,
     certificates: Vec<&'a CertificateSummary>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    copies: &'a [VolumeCopy],
     index: u64,
     stale: bool,
 }
@@ -67,7 +69,15 @@ pub async fn run(
     if !args.watch {
         let view = client.status(&query).await?;
         known(target, &view)?;
-        return out.result(&snapshot(&view), |out| print(target, &view, out));
+        // Nodes before 0.1.2 have no copies.
+        let mut copies = client.volume_copies().await.unwrap_or_default();
+        copies.retain(|copy| {
+            copy.role == CopyRole::Standing
+                && copy.volumes.iter().any(|volume| view.deployment(&volume.deployment).is_some())
+        });
+        return out.result(&Snapshot { copies: &copies, ..snapshot(&view) }, |out| {
+            print(target, &view, &copies, out)
+        });
     }
     client
         .follow(&query, |view| {
@@ -103,6 +113,7 @@ fn snapshot(view: &StatusView) -> Snapshot<'_> {
         replicas: view.replicas().collect(),
         routes: routes::rows(view),
         certificates: view.certificates().collect(),
+        copies: &[],
         index: view.index(),
         stale: view.is_stale(),
     }
@@ -118,12 +129,17 @@ fn draw(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<
         if view.is_stale() {
             out.line("(no contact with the leader: this status may be outdated)")?;
         }
-        print(target, view, out)?;
+        print(target, view, &[], out)?;
         if in_place { Ok(()) } else { out.line("") }
     })
 }
 
-fn print(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<(), Error> {
+fn print(
+    target: Option<&Target>,
+    view: &StatusView,
+    standing: &[VolumeCopy],
+    out: &mut Output,
+) -> Result<(), Error> {
     let service = target.and_then(|t| t.service.as_ref());
     let now = out.now();
     let mut sections = vec![("Deployments", replicas::deployment_table(view.deployments(), now))];
@@ -141,6 +157,7 @@ fn print(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result
     sections.push(("Replicas", replicas::replica_table(replicas::replicas_of(view, service), now)));
     sections.push(("Routes", routes::table(&routes::rows(view))));
     sections.push(("Certs", certs::table(view.certificates(), now)));
+    sections.push(("Copies", copies::build_table(standing, now)));
     if view.deployments().len() == 0 {
         out.say("No deployments. `jaco apply jaco.yaml` creates one.");
     }

@@ -2,6 +2,7 @@
 //! scheduled runs.
 
 pub(crate) mod certs;
+pub(crate) mod copies;
 pub(crate) mod networks;
 pub(crate) mod ports;
 pub(crate) mod replicas;

@@ -3,9 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::{VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeUser};
+use jaco_api::model::{
+    Timestamp, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState, VolumeUser,
+};
 use jaco_client::{ApiError, Client, ErrorCode};
 
+use super::copies::summarize;
 use crate::{
     error::Error,
     output::{
@@ -25,8 +28,8 @@ pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
     let volumes = client.volume_details(true).await?;
     out.result(&volumes, |out| {
         let table = match out.table_width() {
-            None => build_script_table(&volumes),
-            Some(width) => fit_terminal_table(&volumes, width),
+            None => build_script_table(&volumes, out.now()),
+            Some(width) => fit_terminal_table(&volumes, width, out.now()),
         };
         let table = table.render(out);
         out.text(&table)
@@ -62,7 +65,11 @@ pub(crate) async fn inspect(
     }
     out.result(&volumes, |out| {
         out.text(&Printable::from_lines(
-            &volumes.iter().map(format_details).collect::<Vec<_>>().join("\n"),
+            &volumes
+                .iter()
+                .map(|volume| format_details(volume, out.now()))
+                .collect::<Vec<_>>()
+                .join("\n"),
         ))
     })?;
     out.flush()?;
@@ -71,9 +78,10 @@ pub(crate) async fn inspect(
 }
 
 /// Builds the table for pipes and files. Scripts rely on the headers, the order and the values of the first five columns.
-fn build_script_table(volumes: &[VolumeDetails]) -> Table {
-    let mut table =
-        Table::new(&["VOLUME", "NODE", "DEPLOYMENT", "SERVICES", "STATE", "NAME", "SIZE"]);
+fn build_script_table(volumes: &[VolumeDetails], now: Timestamp) -> Table {
+    let headers = ["VOLUME", "NODE", "DEPLOYMENT", "SERVICES", "STATE", "NAME", "SIZE", "COPIES"];
+    let columns = headers.len() - usize::from(!has_copies(volumes));
+    let mut table = Table::new(&headers[..columns]);
     for volume in volumes {
         let summary = &volume.summary;
         let services: Vec<&str> = summary.services.iter().map(|s| s.as_str()).collect();
@@ -85,7 +93,7 @@ fn build_script_table(volumes: &[VolumeDetails]) -> Table {
             VolumeState::Kept => "kept after its deployment",
             _ => format_state(volume),
         };
-        table.row([
+        let fields = [
             summary.name.as_str().into(),
             summary.node.as_str().into(),
             summary.deployment.as_str().into(),
@@ -93,26 +101,39 @@ fn build_script_table(volumes: &[VolumeDetails]) -> Table {
             state.into(),
             volume.id.as_str().into(),
             format_size(volume).into(),
-        ]);
+            summarize(&volume.copies, now).join(", ").into(),
+        ];
+        table.add_row(fields.into_iter().take(columns));
     }
     table
 }
 
+fn has_copies(volumes: &[VolumeDetails]) -> bool {
+    volumes.iter().any(|volume| !volume.copies.is_empty())
+}
+
 /// Builds the most complete table for people that fits the terminal. Users move to lines of their own first. Then the owner
 /// is left out, because the name begins with it, and then the users, which `jaco volume inspect` shows.
-fn fit_terminal_table(volumes: &[VolumeDetails], width: u16) -> Table {
+fn fit_terminal_table(volumes: &[VolumeDetails], width: u16, now: Timestamp) -> Table {
     let limit = usize::from(width.min(MAX_TABLE_WIDTH));
     let layouts: [(&[&str], bool); 4] =
         [(&[], false), (&[], true), (&["OWNER"], true), (&["OWNER", "USERS"], true)];
-    let mut tables =
-        layouts.into_iter().map(|(omitted, stacks)| build_terminal_table(volumes, omitted, stacks));
+    let mut tables = layouts
+        .into_iter()
+        .map(|(omitted, stacks)| build_terminal_table(volumes, omitted, stacks, now));
     let fitting = tables.find(|table| table.width() <= limit);
-    fitting.unwrap_or_else(|| build_terminal_table(volumes, &["OWNER", "USERS", "SIZE"], true))
+    fitting.unwrap_or_else(|| build_terminal_table(volumes, &["OWNER", "USERS", "SIZE"], true, now))
 }
 
-fn build_terminal_table(volumes: &[VolumeDetails], omitted: &[&str], stacks_users: bool) -> Table {
-    const HEADERS: [&str; 6] = ["NAME", "OWNER", "USERS", "NODE", "SIZE", "STATE"];
-    let is_shown = |header: &&str| !omitted.contains(header);
+fn build_terminal_table(
+    volumes: &[VolumeDetails],
+    omitted: &[&str],
+    stacks_users: bool,
+    now: Timestamp,
+) -> Table {
+    const HEADERS: [&str; 7] = ["NAME", "OWNER", "USERS", "NODE", "SIZE", "STATE", "COPIES"];
+    let is_shown =
+        |header: &&str| !omitted.contains(header) && (*header != "COPIES" || has_copies(volumes));
     let mut table = Table::new(&HEADERS.into_iter().filter(is_shown).collect::<Vec<_>>());
     for volume in volumes {
         let users = format_users(volume);
@@ -123,6 +144,7 @@ fn build_terminal_table(volumes: &[VolumeDetails], omitted: &[&str], stacks_user
             volume.summary.node.as_str().into(),
             format_size(volume).into(),
             format_state(volume).into(),
+            Field::from_lines(&summarize(&volume.copies, now)),
         ];
         let columns = HEADERS.into_iter().zip(fields).filter(|(header, _)| is_shown(header));
         table.add_row(columns.map(|(_, field)| field));
@@ -155,7 +177,7 @@ fn format_state(volume: &VolumeDetails) -> &'static str {
     }
 }
 
-fn format_details(volume: &VolumeDetails) -> String {
+fn format_details(volume: &VolumeDetails, now: Timestamp) -> String {
     let owner = &volume.summary.deployment;
     let kind = match volume.kind {
         VolumeKind::Named => "named volume",
@@ -188,7 +210,8 @@ fn format_details(volume: &VolumeDetails) -> String {
     let format = |(label, value): (&str, String)| {
         format!("{label:<11}{}\n", one_line(if value.is_empty() { "-" } else { &value }))
     };
-    lines.map(format).concat()
+    let copies = summarize(&volume.copies, now).into_iter().map(|copy| ("Copy:", copy));
+    lines.into_iter().chain(copies).map(format).collect()
 }
 
 /// Prints what can be done about the volumes that no service uses, or that are missing.

@@ -86,7 +86,7 @@ fn hooks(
     out
 }
 
-fn command(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String> {
+pub(crate) fn command(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String> {
     let words = values::command(node, report);
     if words.as_ref().is_some_and(|words| words.first().is_none_or(String::is_empty)) {
         report.error(node.mark, "the command of the hook is empty");

@@ -10,7 +10,7 @@ mod devices;
 mod files;
 mod fixed;
 mod health;
-mod hooks;
+pub(super) mod hooks;
 mod host;
 mod image;
 mod join;

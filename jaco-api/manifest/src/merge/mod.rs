@@ -178,6 +178,11 @@ impl<'a> Merge<'a, '_, '_> {
         self.link_aliases(&mut document.services);
         self.attach_sidecars(&mut document.services);
         self.stay_on_nodes(&nodes, &mut document.services);
+        for volume in self.jaco.volumes.iter().filter(|_| !self.report.failed()) {
+            self.jaco_report.within("volumes", |report| {
+                volume.attach(&mut document, compose.describes_storage, report)
+            });
+        }
         self.check_dependencies();
         self.check_published();
         self.check_shared_names();

@@ -24,6 +24,7 @@ mod route;
 mod rpc_status;
 mod serving;
 mod token;
+mod transfer;
 mod upgrades;
 mod usage;
 

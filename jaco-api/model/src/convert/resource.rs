@@ -47,6 +47,7 @@ impl From<model::VolumeDetails> for pb::VolumeSummary {
             state: v.state.to_string(),
             users: v.users.iter().map(user).collect(),
             size_bytes: v.size_bytes,
+            copies: v.copies.into_iter().map(Into::into).collect(),
             ..v.summary.into()
         }
     }
@@ -73,6 +74,7 @@ impl TryFrom<pb::VolumeSummary> for model::VolumeDetails {
             state: model::VolumeState::from_name(&v.state).unwrap_or(derived.state),
             users: v.users.iter().map(user).collect::<Result<_, InvalidMessage>>()?,
             size_bytes: v.size_bytes,
+            copies: v.copies.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             summary: derived.summary,
         })
     }

@@ -41,7 +41,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Logs" | "jaco.v1.Audit", "Stream")
         | ("jaco.v1.Deploy", "Get" | "History")
         | ("jaco.v1.Files" | "jaco.v1.Certs", "List")
-        | ("jaco.v1.Images" | "jaco.v1.Networks", "List")
+        | ("jaco.v1.Images" | "jaco.v1.Networks" | "jaco.v1.VolumeTransfers", "List")
         | ("jaco.v1.Resources", "Volumes" | "Ports")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")
@@ -54,6 +54,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Contents", "Missing" | "Put")
         | ("jaco.v1.Images", "Missing" | "Push")
         | ("jaco.v1.Resources", "RemoveVolume" | "AdoptVolumes" | "ForgetVolume")
+        | ("jaco.v1.VolumeTransfers", "Start" | "Cancel" | "Download" | "Upload")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {
             of(Need::Operator(Role::Deployer))

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Availability, Node, Principal, Role},
+    model::{Availability, Feature, Node, Principal, Role},
 };
 
 use super::{VisibleDeployments, permit_role, permit_unlimited};
@@ -92,7 +92,11 @@ fn refuse_obstacles(state: &State, node: &Node) -> Result<(), ApiError> {
         [(replica, why)] => format!("{} cannot be drained: {replica}: {why}", node.name),
         many => format!("{} replicas of {} cannot move", many.len(), node.name),
     };
-    let error = ApiError::new(ErrorCode::DrainBlocked, message).with("hint", FORCE_HINT);
+    let has_data = state
+        .local_volumes_on(node.id)
+        .any(|record| state.dependants_of_volume(record).next().is_some());
+    let hint = if has_data { suggest_move(state, node) } else { FORCE_HINT.to_owned() };
+    let error = ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint);
     Err(obstacles.iter().fold(error, |e, (replica, why)| e.with(&replica.to_string(), why)))
 }
 
@@ -106,7 +110,16 @@ fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
         return Ok(());
     }
     let message = format!("{} has data that services need: {}", node.name, ids.join(", "));
-    Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", FORCE_HINT))
+    Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", suggest_move(state, node)))
+}
+
+/// Returns the hint for a node with data. Only a node that responds can send it.
+fn suggest_move(state: &State, node: &Node) -> String {
+    if node.condition.holds_replicas() && state.supports(Feature::VolumeTransfers) {
+        format!("`jaco node drain {} --move-data` moves the volumes with their services", node.name)
+    } else {
+        FORCE_HINT.to_owned()
+    }
 }
 
 /// Sets and removes labels of a node.

@@ -49,10 +49,18 @@ pub(super) fn refuse_unknown_to_members(
 ) -> Result<(), ApiError> {
     let is_shared = document.networks.values().any(|spec| spec.shared_name().is_some());
     let has_contents = document.services.values().any(|(s, _)| s.contents().next().is_some());
-    if !(is_shared || has_contents) || state.supports(Feature::SharedNetworksAndFiles) {
+    let has_copies =
+        document.services.values().any(|(schedule, _)| schedule.copy_policies().next().is_some());
+    let needs = [
+        (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
+        (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),
+        (has_copies, Feature::VolumeTransfers, "copies of volumes"),
+    ];
+    let Some((.., what)) =
+        needs.iter().find(|(is_used, feature, _)| *is_used && !state.supports(*feature))
+    else {
         return Ok(());
-    }
-    let what = if is_shared { "networks that deployments share" } else { "files of manifests" };
+    };
     let message = format!("some nodes run a version that does not support {what}");
     Err(ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT))
 }

@@ -52,3 +52,4 @@ pub use transport::connection::{Accepted, duplex, local, remote};
 pub use transport::server::{Server, client};
 pub use transport::unix::{SocketError, UnixSocket};
 pub use upgrades::{OwnUpgrade, UpgradeChange};
+pub use volumes::data::{OwnVolumeData, VolumeChunks, VolumeDataRequest, open_volume_data};

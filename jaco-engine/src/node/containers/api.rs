@@ -26,7 +26,7 @@ use crate::{
     node::images::registries::{ENGINE_CERTIFICATES, check_login},
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
-        RunningCommand,
+        OwnVolumeData, RunningCommand,
     },
 };
 
@@ -45,7 +45,7 @@ pub(crate) struct EngineContainers {
 }
 
 /// Converts an error of the container engine into an error of the API.
-pub(super) fn convert_runtime_error(error: RuntimeError) -> ApiError {
+pub(in crate::node) fn convert_runtime_error(error: RuntimeError) -> ApiError {
     let code = match &error {
         RuntimeError::Unreachable { .. }
         | RuntimeError::TimedOut { .. }
@@ -147,6 +147,10 @@ impl Containers for EngineContainers {
             }
         }
         Ok(found)
+    }
+
+    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+        Some(self.volumes.borrow().upgrade()?.transfers.clone())
     }
 
     async fn inventory(&self, query: VolumeQuery) -> Result<NodeInventory, ApiError> {

@@ -47,6 +47,7 @@ use crate::{
             report::{NodeStatusReporter, report_node_status},
         },
         tasks::BackgroundTasks,
+        transfers::NodeTransfers,
         upgrades::audit::follow_upgrades,
     },
     pki::{self, ClientAuth, NodeFiles, PeerIdentity},
@@ -148,7 +149,17 @@ impl MemberTasks {
         });
         node.dependencies.image_cleaner.send_replace(Arc::downgrade(&image_cleaner));
         background.spawn(image_cleaner.run());
+        let runtime = Arc::clone(&node.dependencies.runtime);
+        let transfers = Arc::new(NodeTransfers::new(
+            Arc::clone(&node.api),
+            m(),
+            runtime,
+            agent.volume_files(),
+            assignments.subscribe(),
+        ));
+        background.spawn(Arc::clone(&transfers).run(catching_up.clone()));
         let volumes = Arc::new(NodeVolumes {
+            transfers,
             membership: m(),
             runtime: Arc::clone(&node.dependencies.runtime),
             files: agent.volume_files(),

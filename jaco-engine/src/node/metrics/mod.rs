@@ -18,7 +18,9 @@ use std::{
 };
 
 use jaco_api::{
-    model::{DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName},
+    model::{
+        CopyRole, DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName, VolumeCopy,
+    },
     pb,
 };
 use jaco_ingress::proxy::{RouteKey, RouteStats};
@@ -77,6 +79,7 @@ struct MemberMetrics {
     backup_failures: u32,
     /// True for each scheduled service whose last run has failed.
     run_failures: BTreeMap<(DeploymentName, ServiceName), bool>,
+    standing_copies: Vec<VolumeCopy>,
 }
 
 /// Reads the metrics and the readiness of a node.
@@ -166,5 +169,10 @@ fn read_member(membership: &Membership) -> MemberMetrics {
         backup: state.backup_settings().schedule.as_ref().and_then(|_| last_backup(&state)),
         backup_failures: membership.board.backups().map_or(0, |task| task.failures),
         run_failures: crate::summary::last_run_failures(&state),
+        standing_copies: state
+            .copies()
+            .filter(|copy| copy.role == CopyRole::Standing)
+            .cloned()
+            .collect(),
     }
 }

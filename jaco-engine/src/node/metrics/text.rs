@@ -2,9 +2,10 @@
 //!
 //! `docs/operations/metrics.md` documents the names.
 
-use std::fmt;
+use std::{collections::BTreeMap, fmt};
 
 use jaco_api::model::MeshStatus;
+use jaco_api::model::VolumeCopy;
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _, text::encode},
@@ -100,7 +101,33 @@ impl MetricsEncoder<'_> {
             family.encode_family(&labels)?.encode_gauge(&i64::from(*has_failed))?;
         }
         self.certificates(member.certificates.iter())?;
+        self.copies(&member.standing_copies)?;
         self.backups(member)
+    }
+
+    fn copies(&mut self, copies: &[VolumeCopy]) -> fmt::Result {
+        let mut encode = |name, help, unit, value: fn(&VolumeCopy) -> u64| {
+            let mut family = self.0.encode_descriptor(name, help, unit, MetricType::Gauge)?;
+            let all = copies.iter().flat_map(|copy| {
+                copy.volumes.iter().map(move |volume| ((&volume.id, &copy.node), value(copy)))
+            });
+            all.collect::<BTreeMap<_, _>>().into_iter().try_for_each(|((id, node), value)| {
+                let id = id.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+                family
+                    .encode_family(&[("volume", id.as_str()), ("node", node.as_str())])?
+                    .encode_gauge(&gauge_value(value))
+            })
+        };
+        let help = "Instant that a standing copy shows, in Unix time; 0 while it is incomplete";
+        encode("volume_copy_timestamp", help, Some(&Unit::Seconds), |copy| {
+            copy.taken_at.map_or(0, |at| at.0 / 1000)
+        })?;
+        encode(
+            "volume_copy_failed",
+            "1 if the last update of a standing copy has failed",
+            None,
+            |copy| copy.error.is_some().into(),
+        )
     }
 
     fn backups(&mut self, member: &MemberMetrics) -> fmt::Result {
@@ -165,11 +192,11 @@ pub(super) fn gauge_value(value: u64) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use jaco_api::model::{MeshKey, MeshKind, MeshPeerStatus};
     use jaco_ingress::proxy::{RouteKey, RouteStats};
     use jaco_net::dns::QueryOutcome;
+
+    use jaco_state::testing::builders::transfer;
 
     use super::*;
     use crate::submit::commit_times;
@@ -217,6 +244,12 @@ mod tests {
         let commits = commit_times();
         [0.003, 0.02, 7.0].into_iter().for_each(|seconds| commits.observe(seconds));
         let member = MemberMetrics {
+            standing_copies: vec![VolumeCopy::new(
+                "c",
+                Default::default(),
+                &transfer().to,
+                &transfer().volumes,
+            )],
             run_failures: [(("shop".parse().unwrap(), "dump".parse().unwrap()), true)].into(),
             term: 3,
             commit: 41,
@@ -265,6 +298,7 @@ mod tests {
             commits: commit_times(),
             replicas: BTreeMap::new(),
             certificates: BTreeMap::new(),
+            standing_copies: Vec::new(),
             run_failures: BTreeMap::new(),
             backup: None,
             backup_failures: 0,

@@ -99,7 +99,7 @@ pub fn project(
     })
 }
 
-/// Lists the volumes that a node must remove now, by engine name: those that JACO has `adopted`, or the others.
+/// Lists the volumes that a node must remove now, by name: those that JACO has `adopted` or that replace host paths, or the others.
 pub fn volumes_to_remove(
     state: &State,
     node: NodeId,
@@ -107,7 +107,7 @@ pub fn volumes_to_remove(
 ) -> impl Iterator<Item = &String> {
     let volumes = state
         .volume_records()
-        .filter(move |record| record.adopted == adopted)
+        .filter(move |record| (record.adopted || record.is_replaced_path()) == adopted)
         .map(|record| &record.volume);
     volumes
         .filter(move |v| v.node == node && v.removing && !v.external && !in_use(state, v))
@@ -119,6 +119,9 @@ pub fn volumes_to_remove(
 pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if replica.intent == Intent::Remove || depend::has_started(replica) {
         return Vec::new();
+    }
+    if let Some(transfer) = state.holding_transfer(replica) {
+        return vec![format!("the {} of its data", transfer.kind)];
     }
     let own = state.revision(&replica.id.deployment, replica.revision);
     let in_force = state.revision_in_force(&replica.id.deployment);
@@ -189,6 +192,7 @@ fn with_facts(
         let mounts = kept.map(|volume| Mount::kept(&volume.name, &volume.path));
         Arc::make_mut(&mut spec).mounts.extend(mounts);
     }
+    volumes::replace_paths(state, replica, &mut spec);
     let assigned = volumes::assign_volumes(state, replica, &spec).unwrap_or_default();
     // The agent must never get facts that a manifest has written.
     if assigned != AssignedVolumes::default() || AssignedVolumes::are_attached(&spec) {

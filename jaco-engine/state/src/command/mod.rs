@@ -74,6 +74,7 @@ pub use volumes::bind_to_volumes;
 pub use volumes::records::STORAGE_CHANGED;
 pub use volumes::records::{AdoptVolumes, ApplyWithVolumes, ForgetVolume, RecordVolumes};
 pub use volumes::removal::VolumeRemoval;
+pub use volumes::transfers::{AdvanceTransfer, StartTransfer, TransferEvent, copies::RemoveCopy};
 
 use crate::state::{State, Transaction, row::Row};
 use rejection::Rejection;
@@ -206,6 +207,12 @@ commands! {
     CreateTask(Box<CreateTask>),
     /// Stops and removes a one-off task.
     StopTask(StopTask),
+    /// Queues a transfer of volumes.
+    StartTransfer(Box<StartTransfer>),
+    /// Takes a transfer to its next phase.
+    AdvanceTransfer(AdvanceTransfer),
+    /// Deletes a copy of volumes.
+    RemoveCopy(RemoveCopy),
 }
 
 /// The result of applying a command.

@@ -235,6 +235,7 @@ impl RemoveNode {
         for row in there.iter().filter(|r| r.intent == Intent::Remove || !done(r)) {
             tx.remove_replica(&row.id);
         }
+        super::volumes::transfers::forget_node(tx, &row.name);
         let records = tx.view().volume_records().filter(|record| record.volume.node == self.node);
         let records: Vec<_> = records.cloned().collect();
         data_loss::record_loss(tx, &records, &format!("was given up with {}", row.name), None);

@@ -58,6 +58,7 @@ mod scale_down;
 mod sidecar;
 mod successors;
 mod tasks;
+pub mod transfers;
 mod volumes;
 mod watch;
 

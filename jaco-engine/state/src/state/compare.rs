@@ -36,6 +36,8 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         volumes,
         replica_volumes,
         volumes_left_at,
+        transfers,
+        copies,
         data_losses,
         inventoried_nodes,
         owners,
@@ -81,6 +83,8 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(volumes, &other.volumes)
         && is_same(replica_volumes, &other.replica_volumes)
         && is_same(volumes_left_at, &other.volumes_left_at)
+        && is_same(transfers, &other.transfers)
+        && is_same(copies, &other.copies)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

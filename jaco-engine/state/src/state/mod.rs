@@ -39,6 +39,7 @@ use jaco_model::model::{
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Revision, Sealed, ServiceName,
     Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
+    VolumeCopy, VolumeTransfer,
 };
 
 pub use addresses::AddressCount;
@@ -57,6 +58,8 @@ pub use tasks::{InactiveServices, TaskDefinition};
 pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
 pub use volumes::of_replicas::ReplicaVolume;
+pub use volumes::transfers::DataGroup;
+pub(crate) use volumes::transfers::unbind_from_paths;
 pub use volumes::{DataLoss, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
 
@@ -141,6 +144,10 @@ pub struct State {
     pub(crate) replica_volumes: Table<(ReplicaId, String), ReplicaVolume>,
     /// The raft index at which each replica with such volumes was told to stop.
     pub(crate) volumes_left_at: Table<ReplicaId, u64>,
+    /// Running and recent transfers of volumes, by id.
+    pub(crate) transfers: Table<String, VolumeTransfer>,
+    /// Copies of volumes, by id.
+    pub(crate) copies: Table<String, VolumeCopy>,
     /// Data that operators have given up, by service.
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.

@@ -93,6 +93,8 @@ fn message(state: &State) -> pb::Snapshot {
         volumes,
         replica_volumes,
         volumes_left_at,
+        transfers,
+        copies,
         data_losses,
         inventoried_nodes,
         owners,
@@ -146,6 +148,8 @@ fn message(state: &State) -> pb::Snapshot {
         failed_replicas: rows(failed_replicas),
         volumes: rows(volumes),
         replica_volumes: rows(replica_volumes),
+        transfers: write_named(transfers),
+        copies: write_named(copies),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
@@ -239,6 +243,8 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         replica_volumes: keyed("volume of a replica", m.replica_volumes, |v: &ReplicaVolume| {
             (v.replica.clone(), v.path.clone())
         })?,
+        transfers: read_named("transfer", m.transfers)?,
+        copies: read_named("copy", m.copies)?,
         volumes_left_at: table(
             "volume of a replica",
             Vec::from_iter(m.volumes_left_at),

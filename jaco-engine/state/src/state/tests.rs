@@ -79,6 +79,15 @@ fn full() -> State {
     s.state
         .inactive_services
         .put(name("shop"), Arc::new(crate::testing::builders::inactive_services()));
+    let transfer = crate::testing::builders::transfer();
+    let copy = jaco_model::model::VolumeCopy::new(
+        &transfer.copy,
+        Default::default(),
+        &transfer.to,
+        &transfer.volumes,
+    );
+    s.state.copies.put(copy.id.clone(), Arc::new(copy));
+    s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));
     s.state.failed_replicas.put((replica.id.clone(), replica.generation), replica);
     let closed = BTreeMap::from([("80/tcp".to_owned(), "in use".to_owned())]);

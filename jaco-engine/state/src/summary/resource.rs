@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    PortSummary, Volume, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary, VolumeUser,
+    CopyRole, PortSummary, Volume, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary,
+    VolumeUser,
 };
 
 use crate::state::{ServiceInForce, State, VolumeRecord};
@@ -19,7 +20,7 @@ fn summarize(state: &State, record: &VolumeRecord) -> VolumeSummary {
     let own =
         list_users(state, record).filter(|(deployment, ..)| **deployment == volume.deployment);
     VolumeSummary {
-        name: volume.name.clone(),
+        name: if record.is_replaced_path() { record.location() } else { volume.name.clone() },
         node: state.node_name(volume.node),
         deployment: volume.deployment.clone(),
         services: own.map(|(_, service, _)| service.clone()).collect(),
@@ -42,6 +43,10 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
         let mut details = VolumeDetails::from_summary(summarize(state, record));
         (details.id, details.kind) = (state.volume_id(record), state.volume_kind(record));
         details.users = list_users(state, record).map(user).collect();
+        let copies = state.copies().filter(|copy| {
+            !record.spare && copy.role != CopyRole::Temporary && copy.find_volume(name).is_some()
+        });
+        details.copies = copies.cloned().collect();
         if record.adopted && !record.volume.external {
             details.origin = VolumeOrigin::Adopted;
         }

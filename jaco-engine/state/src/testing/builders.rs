@@ -9,7 +9,8 @@ use jaco_model::model::{
     Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
     NodeStatus, Observation, OperatorToken, PlannedService, Replica, ReplicaId, ReplicaReport,
     ReplicaState, Report, Role, RouteOptions, RouteSpec, Sealed, ServiceName, ServiceSchedule,
-    Slot, Span, StoredCertificate, Timestamp, TlsMode, UpdateConfig, VolumeName, VolumeSpec,
+    Slot, Span, StoredCertificate, Timestamp, TlsMode, TransferKind, UpdateConfig, VolumeName,
+    VolumeRef, VolumeSpec, VolumeTransfer,
 };
 
 use crate::{
@@ -428,4 +429,14 @@ pub fn inactive_services() -> InactiveServices {
         contents: [Digest::of(b"script")].into(),
         images: ["tool:1".to_owned()].into(),
     }
+}
+
+/// Returns a queued move of `shop/data`.
+pub fn transfer() -> VolumeTransfer {
+    let volume = VolumeRef {
+        id: "shop/data".to_owned(),
+        name: "jaco_shop_data".to_owned(),
+        deployment: name("shop"),
+    };
+    VolumeTransfer::new("seed", TransferKind::Move, vec![volume], name("a"), name("b"))
 }

@@ -1,7 +1,9 @@
 //! Tests that no ordinary command loses, swaps or shares data, whichever machine it comes from.
 
+mod copies;
 mod hazards;
 mod locating;
+mod moves;
 mod paths;
 mod tasks;
 mod writers;
@@ -27,6 +29,7 @@ struct Site {
     nodes: Vec<TestNode>,
     /// Its token gives containers no access to the hosts.
     laptop: Client,
+    server: (String, Trust),
 }
 
 /// A directory with a compose file.
@@ -101,25 +104,24 @@ impl Site {
         for node in &nodes {
             wait_until_ready(&node.client(), names.len()).await;
         }
-        let (identity, role) = ("ci".parse().unwrap(), Role::Deployer);
+        let server = (created.api_addr.to_string(), Trust::Fingerprint(created.ca_fingerprint));
+        let site = Self { nodes, laptop: first, server };
+        Self { laptop: site.connect("ci", &[]).await, ..site }
+    }
+
+    /// Connects as a deployer of some deployments, or of all.
+    async fn connect(&self, identity: &str, deployments: &[&str]) -> Client {
         let request = IssueToken {
-            identity,
-            role,
-            deployments: Vec::new(),
+            identity: identity.parse().unwrap(),
+            role: Role::Deployer,
+            deployments: deployments.iter().map(ToString::to_string).collect(),
             allow_privileged: false,
             ttl: None,
             rotate: false,
         };
-        let token = first.issue_token(&request).await.unwrap().token;
-        let trust = Trust::Fingerprint(created.ca_fingerprint);
-        let laptop = Client::builder()
-            .server(created.api_addr)
-            .token(token)
-            .trust(trust)
-            .connect()
-            .await
-            .unwrap();
-        Self { nodes, laptop }
+        let (token, (server, trust)) =
+            (self.local().issue_token(&request).await.unwrap().token, self.server.clone());
+        Client::builder().server(server).token(token).trust(trust).connect().await.unwrap()
     }
 
     /// Returns a client on the first node.

@@ -116,10 +116,24 @@ async fn run_all(
     hooks: &[Hook],
     limit: Duration,
 ) -> HooksOutcome {
+    let outcome = run_in_order(&*engine.runtime, &run.0, hooks, limit).await?;
+    if outcome.is_ok() && point == Point::PostStart {
+        engine.marks.set(run);
+    }
+    Ok(outcome)
+}
+
+/// Runs hooks in a container until one fails.
+pub(in crate::reconcile) async fn run_in_order(
+    runtime: &dyn ContainerRuntime,
+    id: &str,
+    hooks: &[Hook],
+    limit: Duration,
+) -> HooksOutcome {
     let deadline = Instant::now() + limit;
     for (index, hook) in hooks.iter().enumerate() {
         let mut output = VecDeque::new();
-        let ended = run_one(engine.runtime.as_ref(), &run.0, hook, &mut output);
+        let ended = run_one(runtime, id, hook, &mut output);
         let failure = match tokio::time::timeout_at(deadline, ended).await {
             Ok(Ok(0)) => continue,
             Ok(Ok(code)) => HookFailure::Code(code),
@@ -129,9 +143,6 @@ async fn run_all(
         };
         let output = String::from_utf8_lossy(output.make_contiguous()).into_owned();
         return Ok(Err(FailedHook { number: index + 1, failure, output }));
-    }
-    if point == Point::PostStart {
-        engine.marks.set(run);
     }
     Ok(Ok(()))
 }

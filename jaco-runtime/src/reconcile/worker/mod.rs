@@ -1,6 +1,6 @@
 //! The worker of one replica: looks at its containers, decides, takes one step and looks again.
 
-mod hooks;
+pub(super) mod hooks;
 mod steps;
 mod volumes;
 
@@ -283,6 +283,7 @@ impl Worker {
         for found in runtime.list(&spec::replica_labels(assigned.cluster, &self.key)).await? {
             match runtime.inspect(&found.id).await {
                 Ok(mut container) => {
+                    self.engine.pauses.hide(&mut container);
                     if let Some(replica) = &assigned.replica {
                         container.health = health::check_result(&container, &replica.observed);
                     }
@@ -313,7 +314,10 @@ impl Worker {
         let mut found = Vec::new();
         for listed in runtime.list(&spec::replica_labels(assigned.cluster, &key)).await? {
             match runtime.inspect(&listed.id).await {
-                Ok(container) => found.push(container),
+                Ok(mut container) => {
+                    self.engine.pauses.hide(&mut container);
+                    found.push(container);
+                }
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(error),
             }

@@ -97,6 +97,12 @@ impl Worker {
         {
             // Of two rivals that start together, the second one finds the first one here, or else in the engine's list.
             let mut starting = self.engine.starting.lock_anyway();
+            if self.engine.pauses.covers(&written) {
+                return Ok(Some(Reason {
+                    code: None,
+                    message: "waiting for a copy of its data".to_owned(),
+                }));
+            }
             let found = find_predecessor(&successor, starting.values(), &assignment, is_socket);
             if found.is_some() {
                 return Ok(found);

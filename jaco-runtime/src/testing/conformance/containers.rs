@@ -112,6 +112,17 @@ pub(super) async fn life(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     check(listed.is_empty(), "list no removed containers", &listed)
 }
 
+pub(super) async fn pause(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
+    let id = test.run_until_ready(&test.request("c", STOPPABLE)).await?;
+    for (is_paused, status) in [(true, ContainerStatus::Paused), (false, ContainerStatus::Running)]
+    {
+        test.ask("pause and thaw a container", test.engine.set_paused(&id, is_paused)).await?;
+        let seen = test.inspect(&id).await?;
+        check(seen.status == status, "report whether a container is paused", &seen)?;
+    }
+    test.remove(&id).await
+}
+
 pub(super) async fn stop_grace(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     let mut request = test.request("c", UNSTOPPABLE);
     Arc::make_mut(&mut request.spec).stop_grace_period = Some(Span::secs(2));

@@ -138,6 +138,8 @@ define_cases! {
         "A signal ends a command, but not its container."
     "attach" [Attach] 0 exec::attach
         "A client that attaches before the start gets all output and the exit code, and can end the input."
+    "pause" [Pause] 0 containers::pause
+        "A paused container is reported as such, and continues after the pause."
     "copy" [CopyFiles] 0 files::copy
         "Files are copied in and out unchanged."
     "copy-missing" [CopyFiles] 0 files::missing

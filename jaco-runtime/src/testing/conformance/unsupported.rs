@@ -31,6 +31,7 @@ pub(super) async fn unsupported(test: &EngineTest<'_>) -> Result<(), BrokenRule>
     let id = test.run(&test.request("c", "sleep 1000")).await?;
     let command = ExecCommand { command: vec!["true".to_owned()], ..ExecCommand::default() };
     test.refuse_without(Capability::Exec, engine.exec(&id, &command)).await?;
+    test.refuse_without(Capability::Pause, engine.set_paused(&id, true)).await?;
     test.refuse_without(Capability::Attach, engine.attach(&id)).await?;
     test.refuse_without(Capability::CopyFiles, engine.path(&id, "/")).await?;
     test.refuse_without(Capability::CopyFiles, engine.copy_out(&id, "/")).await?;

@@ -292,6 +292,16 @@ impl ContainerRuntime for FakeRuntime {
         Ok(id)
     }
 
+    async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
+        let mut world = self.lock();
+        world.check_reachable()?;
+        let status = &mut world.container(id)?.seen.status;
+        if status.is_alive() {
+            *status = if is_paused { ContainerStatus::Paused } else { ContainerStatus::Running };
+        }
+        Ok(())
+    }
+
     async fn start(&self, id: &str) -> Result<(), RuntimeError> {
         self.request(Op::Start, id).await?;
         let now = self.now();

@@ -12,7 +12,7 @@ work=$PWD
 # All packages are unpacked here. Each layer gets only the files that it names, and the libraries that these load.
 unpacked=$work/unpacked
 packages=(busybox bash libc-bin util-linux tzdata postgresql redis-server nginx
-  python3 python3-flask gunicorn python3-psycopg2 python3-redis)
+  python3 python3-flask gunicorn python3-psycopg2 python3-redis python3-pymysql mariadb-server-core)
 # These dependencies are large, and no image needs them.
 unneeded='llvm|libz3|perl|^(locales|libc-l10n|dpkg|tar|debconf|passwd|adduser|openssl|iproute2|libjs-.*|libpam-modules.*)$'
 # The images have the same architecture as this machine, and therefore the same dynamic loader.
@@ -140,6 +140,12 @@ build_postgres() {
   pack_image "postgresql-$major"
 }
 
+build_mariadb() {
+  begin_layer mariadb
+  copy_files usr/sbin/mariadbd 'usr/share/@(mysql|mariadb)/english'
+  pack_image mariadb-server-core
+}
+
 build_redis() {
   begin_layer redis
   copy_files usr/bin/redis-{server,cli,check-rdb}
@@ -169,7 +175,7 @@ build_python() {
     usr/lib/python3.*/lib-dynload/_@(test*|dbm|curses*|codecs_*).*.so \
     usr/lib/python3/dist-packages/{setuptools*,_distutils_hack,distutils-precedence.pth})
   # Importing writes bytecode for these modules only. Otherwise, each process would spend a second compiling them.
-  chroot "$unpacked" /usr/bin/env -i /usr/bin/python3 -c 'import flask, psycopg2.extras, redis, encodings.idna, http.server
+  chroot "$unpacked" /usr/bin/env -i /usr/bin/python3 -c 'import flask, psycopg2.extras, pymysql, sqlite3, redis, encodings.idna, http.server
 import gunicorn.app.wsgiapp, gunicorn.glogging, gunicorn.workers.sync, gunicorn.workers.gthread'
   copy_files 'usr/bin/@(python3|python3.+([0-9])|gunicorn)' 'usr/lib/python3*'
   ln -s python3 "$layer/usr/bin/python"
@@ -183,6 +189,7 @@ unpack_packages
 ln -s busybox "$unpacked/usr/bin/env"
 build_base
 build_postgres
+build_mariadb
 build_redis
 build_nginx
 build_python

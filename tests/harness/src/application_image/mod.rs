@@ -25,11 +25,16 @@ pub enum ApplicationImage {
     Nginx,
     /// Python with Flask, gunicorn, psycopg2 and redis, but without pip.
     Python,
+    /// `mariadb:10`, with only the server. It has no entrypoint and no system tables.
+    MariaDb,
 }
 
 impl ApplicationImage {
     /// All images. The example stack `orders` needs all of them.
-    pub const ALL: [Self; 4] = [Self::Postgres, Self::Redis, Self::Nginx, Self::Python];
+    pub const ALL: [Self; 5] =
+        [Self::Postgres, Self::Redis, Self::Nginx, Self::Python, Self::MariaDb];
+    /// The images of the example stack `orders`.
+    pub const EXAMPLE: [Self; 4] = [Self::Postgres, Self::Redis, Self::Nginx, Self::Python];
 
     /// Returns the name in an engine, which is the name of the official image that this image replaces.
     #[must_use]
@@ -38,6 +43,7 @@ impl ApplicationImage {
             Self::Postgres => "postgres:15",
             Self::Redis => "redis:7",
             Self::Nginx => "nginx:stable",
+            Self::MariaDb => "mariadb:10",
             Self::Python => "python:3-slim",
         }
     }
@@ -96,6 +102,7 @@ impl ApplicationImage {
                 "ExposedPorts": { "80/tcp": {} },
                 "StopSignal": "SIGQUIT",
             }),
+            Self::MariaDb => json!({ "Env": [SEARCH_PATH], "Cmd": ["mariadbd"] }),
             Self::Python => json!({ "Env": [SEARCH_PATH, "LANG=C.UTF-8"], "Cmd": ["python3"] }),
         };
         let step = json!({ "created": "@CREATED@", "created_by": "cargo xtask images" });
@@ -141,6 +148,6 @@ mod tests {
         let used: Vec<&str> = lines
             .filter_map(|line| line.strip_prefix("image: ").or(line.strip_prefix("FROM ")))
             .collect();
-        assert_eq!(used, ApplicationImage::ALL.map(ApplicationImage::name));
+        assert_eq!(used, ApplicationImage::EXAMPLE.map(ApplicationImage::name));
     }
 }

@@ -12,7 +12,7 @@ pub mod observer;
 pub mod operate;
 pub mod restore;
 mod settled;
-mod streams;
+pub mod streams;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -5,11 +5,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, Weak},
     time::Duration,
 };
 
 use async_trait::async_trait;
+use futures::StreamExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{Identity, Node, NodeName, Principal},
@@ -20,7 +21,10 @@ use jaco_engine::{
     node::testing::{HostServices, member_server},
     pki::{JoinSecret, PeerIdentity},
     raft::PeerServer,
-    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
+    rpc::{
+        self, Api, ClusterInit, CreatedCluster, Joined, Membership, OwnVolumeData, Peers, Server,
+        VolumeChunks, VolumeDataRequest,
+    },
     testing::Host,
 };
 use tokio::sync::{mpsc, watch};
@@ -34,24 +38,31 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The streams between all hosts. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Streams(Arc<Mutex<StreamState>>);
+pub struct Streams(Arc<Mutex<StreamState>>);
 
 #[derive(Default)]
 struct StreamState {
     members: BTreeMap<NodeName, (Arc<Membership>, Server)>,
     /// The directions in which the network loses all messages.
     cut: BTreeSet<(NodeName, NodeName)>,
+    /// Breaks the open streams of volumes when a partition changes or a member stops.
+    disturbed: CancellationToken,
 }
 
 impl Streams {
     /// Returns the connections of a host to the others.
-    pub(super) fn peers_of(&self, host: &NodeName) -> Arc<dyn Peers> {
+    pub fn peers_of(&self, host: &NodeName) -> Arc<dyn Peers> {
         Arc::new(HostStreams { host: host.clone(), streams: self.clone() })
     }
 
     /// Follows the memberships of the hosts and the partitions between them.
-    pub(super) fn update(&self, hosts: &[Host], cut: BTreeSet<(NodeName, NodeName)>) {
+    pub fn update(&self, hosts: &[Host], cut: BTreeSet<(NodeName, NodeName)>) {
         let mut state = self.0.lock_anyway();
+        let has_stopped =
+            |host: &Host| host.membership().is_none() && state.members.contains_key(host.name());
+        if state.cut != cut || hosts.iter().any(has_stopped) {
+            std::mem::take(&mut state.disturbed).cancel();
+        }
         state.cut = cut;
         for host in hosts {
             let known = state.members.remove(host.name());
@@ -67,7 +78,8 @@ impl Streams {
         let contents = Arc::new(ContentStore::new(host.data_dir().join("contents")));
         let runtime = host.node_runtime()?;
         let services = HostServices::new(host.name(), runtime.clone(), contents.clone());
-        let storage = RelayedStorage { membership: membership.clone(), runtime, contents };
+        let data = Arc::new(BreakableData { streams: self.clone(), own: host.volume_data()? });
+        let storage = RelayedStorage { data, membership: membership.clone(), runtime, contents };
         let peers = PeerServer::new(&membership.raft, membership.cluster, Arc::new(|_| None));
         let api = Api {
             node: host.name().clone(),
@@ -129,5 +141,27 @@ impl ClusterInit for AlreadyMember {
     }
     async fn join(&self, _: String, _: JoinSecret) -> Result<Joined, ApiError> {
         Err(ApiError::new(ErrorCode::ClusterAlreadyInitialized, "this node is a member"))
+    }
+}
+
+/// The data of a node's volumes, behind streams that faults break.
+struct BreakableData {
+    streams: Streams,
+    own: Weak<dyn OwnVolumeData>,
+}
+
+#[async_trait]
+impl OwnVolumeData for BreakableData {
+    async fn open(
+        self: Arc<Self>,
+        request: VolumeDataRequest,
+        input: VolumeChunks,
+    ) -> Result<VolumeChunks, ApiError> {
+        let disturbed = self.streams.0.lock_anyway().disturbed.clone();
+        let broken = || ApiError::new(ErrorCode::NodeUnreachable, "the stream has broken");
+        let opened = disturbed
+            .run_until_cancelled(self.own.upgrade().ok_or_else(broken)?.open(request, input))
+            .await;
+        Ok(opened.ok_or_else(broken)??.take_until(disturbed.cancelled_owned()).boxed())
     }
 }

@@ -7,6 +7,7 @@ use jaco_client::{Client, NodeGoal, NodeSummary};
 use super::{volumes::warn_about_volumes, wait::wait};
 use crate::{
     args::{change::WaitFlag, complete},
+    commands::volume::transfers::move_data,
     error::Error,
     output::Output,
 };
@@ -28,6 +29,9 @@ pub struct DrainArgs {
     /// Abandon replicas that cannot be moved; their volumes stay on the node.
     #[arg(long)]
     pub force: bool,
+    /// First move the node's volumes and their services to other nodes, and wait for that.
+    #[arg(long)]
+    pub move_data: bool,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -52,6 +56,9 @@ pub async fn run(
 /// # Errors
 /// `unknown_node`, `drain_blocked`, or when the node was not empty in time.
 pub async fn drain(args: &DrainArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if args.move_data {
+        move_data(&args.node, client, out).await?;
+    }
     if args.force {
         let consequence = format!(
             "The data stays on {node}. The services that use it stop and wait for the node, until \

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::{volumes::warn_about_volumes, wait::wait};
 use crate::{
     args::{change::WaitFlag, complete},
+    commands::volume::transfers::move_data,
     error::Error,
     output::Output,
 };
@@ -25,6 +26,9 @@ pub struct RemoveArgs {
     /// Abandon replicas that cannot be moved; their volumes stay on the node.
     #[arg(long)]
     pub force: bool,
+    /// First move the node's volumes and their services to other nodes, and wait for that.
+    #[arg(long)]
+    pub move_data: bool,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -41,6 +45,9 @@ struct NodeRemovalReport<'a> {
 /// # Errors
 /// `unknown_node`, `drain_blocked`, or when the node was not removed in time.
 pub async fn run(args: &RemoveArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if args.move_data {
+        move_data(&args.node, client, out).await?;
+    }
     let consequence = format!(
         "If {} is removed, the data stays on its host but leaves the cluster, and the services that use it \
          start with empty volumes on other nodes.",

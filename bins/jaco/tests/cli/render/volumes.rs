@@ -174,3 +174,52 @@ async fn delete_does_not_suggest_a_flag_that_leaves_adopted_volumes() {
     assert!(text.contains("shop/data") && text.contains("`jaco volume remove"), "{text}");
     assert!(!text.contains("--volumes"), "{text}");
 }
+
+#[tokio::test]
+async fn transfers_say_what_they_do() {
+    let (fake, mut text) = (shop_with_volumes(), String::new());
+    let data = pb::VolumeRef {
+        id: "shop/data".into(),
+        name: "jaco_shop_data".into(),
+        deployment: "shop".into(),
+    };
+    let copy = pb::VolumeCopy {
+        id: "5f2c01d9a7e3".into(),
+        role: "standing".into(),
+        node: "node-a".into(),
+        volumes: vec![data],
+        consistency: "pause".into(),
+        error: Some("the disk is \x1b[2Jfull".into()),
+        ..Default::default()
+    };
+    fake.edit(|t| t.volumes.truncate(1));
+    fake.edit(|t| t.volumes[0].copies.push(copy.clone()));
+    fake.edit_transfers(|t| t.copies.push(copy));
+    for command in [
+        "volume move shop/data --to node-a --dry-run",
+        "node drain node-b --move-data",
+        "volume move shop/data --to node-a --wait",
+        "volume clone shop/data staging/data",
+        "volume transfers",
+        "volume copies",
+        "volume list",
+        "status",
+    ] {
+        text += &jaco(&fake, &Vec::from_iter(command.split(' '))).await;
+    }
+    insta::assert_snapshot!("transfers", text);
+}
+
+#[tokio::test]
+async fn an_export_replaces_its_file_only_when_it_is_complete() {
+    let (fake, directory) = (shop_with_volumes(), tempfile::tempdir().unwrap());
+    let file = directory.path().join("data.tar").display().to_string();
+    std::fs::write(&file, "rows").unwrap();
+    jaco(&fake, &["volume", "import", "shop/data", "--input", &file]).await;
+    std::fs::write(&file, "old").unwrap();
+    for (volume, expected) in [("shop/none", "old"), ("shop/data", "rows")] {
+        jaco(&fake, &["volume", "export", volume, "--output", &file]).await;
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), expected);
+        assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
+    }
+}

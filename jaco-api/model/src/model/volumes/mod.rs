@@ -34,6 +34,13 @@ macro_rules! named_enum {
             }
         }
 
+        impl std::str::FromStr for $name {
+            type Err = String;
+            fn from_str(name: &str) -> Result<Self, String> {
+                Self::from_name(name).ok_or_else(|| format!("is not one of {}", [$($text),*].join(", ")))
+            }
+        }
+
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.pad(self.as_str())
@@ -41,6 +48,9 @@ macro_rules! named_enum {
         }
     };
 }
+
+pub(super) mod copy_policy;
+pub(super) mod transfer;
 
 named_enum! {
     /// The way in which a compose file refers to a volume, and the kind of its storage.
@@ -124,6 +134,9 @@ pub struct VolumeDetails {
     /// The disk space that it takes; absent if it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
+    /// Its standing and previous copies.
+    #[serde(default)]
+    pub copies: Vec<transfer::VolumeCopy>,
 }
 
 impl VolumeDetails {
@@ -149,6 +162,7 @@ impl VolumeDetails {
             },
             users: summary.services.iter().map(user).collect(),
             size_bytes: None,
+            copies: Vec::new(),
             summary,
         }
     }

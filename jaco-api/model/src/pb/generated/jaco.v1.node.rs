@@ -2398,6 +2398,28 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "Volumes"));
             self.inner.unary(req, path, codec).await
         }
+        /// Exchanges the data of volumes. The first chunk is the request, in JSON.
+        pub async fn volume_data(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::VolumeChunk>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::VolumeChunk>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/VolumeData");
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "VolumeData"));
+            self.inner.streaming(req, path, codec).await
+        }
         /// Waits until the receiver sends no more clients to a replica, at most for some time. Returns true if it is drained.
         pub async fn led_away(
             &mut self,
@@ -2717,6 +2739,17 @@ pub mod relay_server {
             &self,
             request: tonic::Request<super::RelayVolumes>,
         ) -> std::result::Result<tonic::Response<super::RelayVolumes>, tonic::Status>;
+        /// Server streaming response type for the VolumeData method.
+        type VolumeDataStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::VolumeChunk, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Exchanges the data of volumes. The first chunk is the request, in JSON.
+        async fn volume_data(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
+        ) -> std::result::Result<tonic::Response<Self::VolumeDataStream>, tonic::Status>;
         /// Waits until the receiver sends no more clients to a replica, at most for some time. Returns true if it is drained.
         async fn led_away(
             &self,
@@ -3526,6 +3559,50 @@ pub mod relay_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.Relay/VolumeData" => {
+                    #[allow(non_camel_case_types)]
+                    struct VolumeDataSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::StreamingService<super::VolumeChunk>
+                    for VolumeDataSvc<T> {
+                        type Response = super::VolumeChunk;
+                        type ResponseStream = T::VolumeDataStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::volume_data(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VolumeDataSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/jaco.v1.Relay/LedAway" => {
                     #[allow(non_camel_case_types)]
                     struct LedAwaySvc<T: Relay>(pub Arc<T>);
@@ -4045,6 +4122,18 @@ pub struct Snapshot {
     pub volumes_left_at: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         u64,
+    >,
+    /// By id.
+    #[prost(btree_map = "string, message", tag = "78")]
+    pub transfers: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        VolumeTransfer,
+    >,
+    /// By id.
+    #[prost(btree_map = "string, message", tag = "79")]
+    pub copies: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        VolumeCopy,
     >,
 }
 /// The definition of a one-off task.
@@ -4772,7 +4861,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 60"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 60"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -4859,6 +4948,12 @@ pub mod log_entry {
         CreateTask(super::CreateTask),
         #[prost(message, tag = "53")]
         StopTask(super::StopTask),
+        #[prost(message, tag = "54")]
+        StartTransfer(super::VolumeTransfer),
+        #[prost(message, tag = "55")]
+        AdvanceTransfer(super::AdvanceTransfer),
+        #[prost(message, tag = "56")]
+        RemoveCopy(super::RemoveCopy),
         #[prost(message, tag = "60")]
         Tick(super::Tick),
     }
@@ -5114,6 +5209,22 @@ pub struct CreateTask {
     pub privileges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Stops and removes a one-off task.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AdvanceTransfer {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The step that the node has seen; absent if an operator cancels.
+    #[prost(uint32, optional, tag = "2")]
+    pub step: ::core::option::Option<u32>,
+    /// JSON.
+    #[prost(bytes = "vec", tag = "3")]
+    pub event: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveCopy {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopTask {
     #[prost(string, tag = "1")]

@@ -57,6 +57,8 @@ pub(crate) fn permit_command(
         Command::ApplyDeployment(_) | Command::ApplyWithVolumes(_) => Ok(()),
         // A task passes the gate when its service is chosen, which need not be in a revision.
         Command::CreateTask(_) | Command::StopTask(_) => Ok(()),
+        // The owners of the volumes are checked when a transfer is planned.
+        Command::StartTransfer(_) | Command::AdvanceTransfer(_) | Command::RemoveCopy(_) => Ok(()),
         Command::InitCluster(_)
         | Command::UpdateNode(_)
         | Command::IssueJoinToken(_)

@@ -96,23 +96,16 @@ pub(crate) fn adopt_volumes(
         permit_change(who, &known.volume.deployment)?;
         let (name, deployment) = (&known.volume.name, &known.volume.deployment);
         if is_host_path(name) || (name.starts_with("jaco.") && known.volume.node != node.id) {
-            let hint = format!(
-                "run `jaco stop {deployment}` and `jaco volume forget {id}`, then apply the manifest on {}",
-                node.name
-            );
-            let (kind, hint) = if is_host_path(name) {
-                ("a directory of its node", hint)
-            } else {
-                ("anonymous", "declare a named volume instead".to_owned())
-            };
+            let hint = format!("`jaco volume move {id} --to {}` moves it", node.name);
+            let kind = if is_host_path(name) { "a directory of its node" } else { "anonymous" };
             return Err(ApiError::new(
                 ErrorCode::ValidationFailed,
-                format!("{id} is {kind}, so it cannot change its node"),
+                format!("{id} is {kind}, so it cannot be adopted on another node"),
             )
             .with("hint", hint));
         }
         let found = inventory.volumes.get(name).ok_or_else(|| {
-            let hint = format!("copy the data into a volume {name} on that node first");
+            let hint = format!("`jaco volume move {id} --to {}` takes its data there", node.name);
             ApiError::new(ErrorCode::VolumeNotFound, format!("{} has no volume {name}", node.name))
                 .with("hint", hint)
         })?;
@@ -136,7 +129,7 @@ pub(crate) fn require_identity(state: &State, action: &str) -> Result<(), ApiErr
     state.supports(Feature::VolumeIdentity).then_some(()).ok_or_else(|| outdated(action))
 }
 
-fn outdated(action: &str) -> ApiError {
+pub(super) fn outdated(action: &str) -> ApiError {
     let message = format!("some nodes run a version that cannot {action}");
     ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT)
 }
@@ -146,7 +139,7 @@ fn unknown(name: &str) -> ApiError {
 }
 
 /// Returns the rows that an id or an engine name stands for, the spares last, if the caller may change them.
-fn find_changeable<'a>(
+pub(super) fn find_changeable<'a>(
     state: &'a State,
     who: &Principal,
     name: &str,
@@ -155,7 +148,11 @@ fn find_changeable<'a>(
     let all = state.volume_records().map(|record| &**record);
     let there = all.filter(|record| node.is_none_or(|node| node.id == record.volume.node));
     let mut records: Vec<_> = there
-        .filter(|record| record.volume.name == name || state.volume_id(record) == name)
+        .filter(|record| {
+            record.volume.name == name
+                || record.location() == name
+                || state.volume_id(record) == name
+        })
         .collect();
     records.sort_by_key(|record| record.spare);
     records.iter().try_for_each(|record| permit_change(who, &record.volume.deployment))?;
@@ -170,7 +167,7 @@ fn find_changeable<'a>(
 }
 
 /// Returns a row for a volume that an active revision declares and that no node has yet.
-fn find_planned(state: &State, id: &str, node: NodeId) -> Option<VolumeRecord> {
+pub(super) fn find_planned(state: &State, id: &str, node: NodeId) -> Option<VolumeRecord> {
     let (deployment, key) = id.split_once('/')?;
     let deployment: DeploymentName = deployment.parse().ok()?;
     let spec = state

@@ -47,8 +47,22 @@ impl StorageChoice<'_> {
                 self.locate(&wanted)?;
             }
             self.check_recorded(&wanted);
+            let is_bound = wanted
+                .users
+                .iter()
+                .any(|user| !user.is_global() && user.network_address(name).is_none());
+            if let Some(volume) = self.state.volume(name).filter(|_| is_bound) {
+                self.suggest_move(&wanted.id, &wanted.users, volume.node);
+            }
         }
-        for service in document.services.keys() {
+        for (service, (schedule, _)) in &document.services {
+            let state = self.state;
+            for row in state
+                .replica_volumes_of(self.deployment, service)
+                .filter(|_| schedule.volumes.is_empty() && !schedule.is_global())
+            {
+                self.suggest_move(&state.describe_volume(&row.name), &[schedule], row.node);
+            }
             if let Some(loss) = self
                 .state
                 .data_loss(self.deployment, service)
@@ -111,7 +125,7 @@ impl StorageChoice<'_> {
             }
             self.record(wanted, node, found, node != chosen);
             if node == chosen && !self.may_run_on(users, node) {
-                self.warn(format!("{id} is on {there}, where the placement of its services does not let them run"), "they wait until the placement allows that node");
+                self.suggest_move(id, users, node);
             } else if let (true, false, VolumeCreator::Compose { .. }) =
                 (node == chosen, wanted.is_external, &found.creator)
             {
@@ -249,7 +263,11 @@ impl StorageChoice<'_> {
                     format!("{id} has vanished from {there}, and its services wait for it"),
                     hint,
                 );
-            } else if record.spare && is_present != Some(false) && !is_selected {
+            } else if record.spare
+                && is_present != Some(false)
+                && !is_selected
+                && !is_host_path(name)
+            {
                 let hint = format!(
                     "`jaco volume adopt {id} --node {there}` selects it, and `jaco volume remove {id} --node {there}` deletes it"
                 );
@@ -289,10 +307,7 @@ impl StorageChoice<'_> {
                 let hint = "apply the manifest on the node that has the service's data, or on a machine that is not a node";
                 return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
             }
-            self.warn(
-                message,
-                "copy the volumes to one node, and select them with `jaco volume adopt`",
-            );
+            self.warn(message, "`jaco volume move <volume> --to <node>` brings them together");
         }
         Ok(())
     }
@@ -345,5 +360,22 @@ impl StorageChoice<'_> {
             .or_else(|| self.state.volume(name))
             .map(|volume| volume.node);
         node.map(|node| self.state.node_name(node)).or_else(|| name.split_once(':')?.0.parse().ok())
+    }
+
+    /// Warns if the placement of services excludes the node of their volume.
+    fn suggest_move(&mut self, id: &str, users: &[&ServiceSchedule], node: NodeId) {
+        if self.may_run_on(users, node) {
+            return;
+        }
+        let target = self.state.nodes().find(|other| self.may_run_on(users, other.id));
+        let (there, target) =
+            (self.state.node_name(node), target.map_or("<node>", |target| target.name.as_str()));
+        let message = format!(
+            "{id} is on {there}, where the placement of its services does not let them run"
+        );
+        self.warn(
+            message,
+            format!("`jaco volume move {id} --to {target}` moves it with its services"),
+        );
     }
 }

@@ -12,6 +12,7 @@ mod locate;
 mod mounts;
 mod named;
 mod stores;
+pub(super) mod transfers;
 pub(super) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};

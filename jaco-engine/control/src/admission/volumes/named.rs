@@ -6,8 +6,8 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{BoundVolume, DeclaredVolume, StorageRequest, deployment_name},
     model::{
-        Digest, FILE_VOLUME_PREFIX, Hazard, VolumeName, VolumeSpec, binds_host_directory,
-        network_address,
+        COPIES_VOLUME_PREFIX, Digest, FILE_VOLUME_PREFIX, Hazard, PATH_VOLUME_PREFIX, VolumeName,
+        VolumeSpec, binds_host_directory, network_address,
     },
 };
 
@@ -61,10 +61,12 @@ impl<'a> StorageChoice<'a> {
     /// Binds the declared volumes, except those that stand for a relative path.
     pub(super) fn bind_named_volumes(&mut self, request: &StorageRequest) -> Result<(), ApiError> {
         for (key, declared) in &request.volumes {
-            if declared.spec.engine_name.starts_with(FILE_VOLUME_PREFIX) {
-                let message = format!(
-                    "volume {key}: names that begin with `{FILE_VOLUME_PREFIX}` are reserved"
-                );
+            let reserved = [FILE_VOLUME_PREFIX, PATH_VOLUME_PREFIX, COPIES_VOLUME_PREFIX];
+            if let Some(prefix) =
+                reserved.iter().find(|prefix| declared.spec.engine_name.starts_with(**prefix))
+            {
+                let message =
+                    format!("volume {key}: names that begin with `{prefix}` are reserved");
                 return Err(ApiError::new(ErrorCode::ValidationFailed, message)
                     .with("hint", "choose another `name`"));
             }

@@ -232,8 +232,10 @@ impl StorageChoice<'_> {
     /// Returns the location of a recorded volume, or `None` if its node has left the cluster.
     fn locate_store(&self, name: String, path: &str) -> Option<StoreLocation> {
         if let Some((node, directory)) = name.split_once(':') {
-            let node = self.state.nodes().find(|member| member.name.as_str() == node)?;
-            return Some(StoreLocation::Host(node.name.clone(), directory.to_owned()));
+            let node = node.parse().ok()?;
+            let exists =
+                self.state.node_named(&node).is_some() || self.state.is_replaced_path(&name);
+            return exists.then(|| StoreLocation::Host(node, directory.to_owned()));
         }
         let mut declared = self.in_force.into_iter().flat_map(|document| &document.volumes);
         if let Some((key, spec)) = declared.find(|(_, spec)| spec.engine_name == name) {

@@ -24,6 +24,7 @@ use crate::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
     rpc::OwnImages,
+    rpc::OwnVolumeData,
 };
 
 /// Input for a running command.
@@ -153,6 +154,10 @@ pub trait Containers: Send + Sync {
     /// The errors of the engine.
     async fn host_paths(&self, paths: Vec<String>) -> Result<Vec<String>, ApiError> {
         Ok(paths)
+    }
+    /// Returns the data of the node's volumes, once the node is a member.
+    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+        None
     }
     /// Lists the volumes of the node.
     ///

@@ -29,7 +29,7 @@ use crate::{
         tasks::attach::attach,
         transport::stream::Answers,
         upgrades,
-        volumes::inventories,
+        volumes::{data, inventories},
     },
 };
 
@@ -90,6 +90,7 @@ impl relay_server::Relay for RelayService {
     type LogsStream = Answers<pb::RelayLines>;
     type UsageStream = Answers<pb::UsageReport>;
     type ContentStream = Answers<pb::ContentPiece>;
+    type VolumeDataStream = Answers<pb::VolumeChunk>;
     type SendImageStream = Answers<pb::ImagePiece>;
 
     async fn run(
@@ -260,6 +261,14 @@ impl relay_server::Relay for RelayService {
     ) -> Result<Response<pb::RelayVolumes>, Status> {
         self.member(&request)?;
         Ok(Response::new(inventories::answer(&self.0, request.get_ref()).await?))
+    }
+
+    async fn volume_data(
+        &self,
+        request: Request<Streaming<pb::VolumeChunk>>,
+    ) -> Result<Response<Self::VolumeDataStream>, Status> {
+        self.member(&request)?;
+        Ok(data::answer(&self.0, request.into_inner()).await?)
     }
 
     async fn led_away(

@@ -12,7 +12,8 @@ use jaco_api::pb::{
     logs_server::LogsServer, networks_server::NetworksServer, nodes_server::NodesServer,
     registries_server::RegistriesServer, relay_server::RelayServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
-    token_server::TokenServer, upgrades_server::UpgradesServer, watch_server::WatchServer,
+    token_server::TokenServer, upgrades_server::UpgradesServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
@@ -81,6 +82,9 @@ impl Server {
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))
             .add_service(WatchServer::new(status::WatchService(Arc::clone(&api))))
             .add_service(LogsServer::new(logs::LogService(Arc::clone(&api), Arc::default())))
+            .add_service(VolumeTransfersServer::new(volumes::transfers::TransferService(
+                Arc::clone(&api),
+            )))
             .add_service(TasksServer::new(tasks::TaskService(Arc::clone(&api))))
             .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
             .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))

@@ -1,11 +1,13 @@
 //! `jaco.v1.Resources`.
 
+pub(super) mod data;
 pub(super) mod inventories;
+pub(super) mod transfers;
 
 use std::sync::Arc;
 
 use jaco_api::{
-    error::ApiError,
+    error::{ApiError, ErrorCode},
     model::{Feature, Node, NodeId, Principal, VolumeDetails, VolumeState},
     pb::{self, resources_server},
 };
@@ -43,6 +45,7 @@ impl resources_server::Resources for ResourceService {
             volume
                 .users
                 .retain(|user| !record.volume.external || visible.includes(&user.deployment));
+            transfers::hide_copies(&mut volume.copies, &visible);
             match inventories
                 .get(&record.volume.node)
                 .map(|inventory| inventory.volumes.get(&record.volume.name))
@@ -67,14 +70,14 @@ impl resources_server::Resources for ResourceService {
         let who = caller(&request)?;
         let pb::RemoveVolumeRequest { name, force, request_id, node } = request.into_inner();
         let (membership, state) = self.0.state()?;
-        let commands = admission::remove_volume_from(
-            &state,
-            &who,
-            &name,
-            find_optional(&state, &node)?.as_deref(),
-            force,
-        )?;
-        submit_for_nodes(&membership, &who, &request_id, commands).await?;
+        let node = find_optional(&state, &node)?;
+        match admission::remove_volume_from(&state, &who, &name, node.as_deref(), force) {
+            Err(error) if error.code == ErrorCode::VolumeNotFound => {
+                let removal = admission::remove_copy(&state, &who, &name, node.as_deref())?;
+                membership.submit(&who, &request_id, removal.ok_or(error)?).await?;
+            }
+            commands => submit_for_nodes(&membership, &who, &request_id, commands?).await?,
+        }
         Ok(Response::new(pb::RemoveVolumeResponse {}))
     }
 

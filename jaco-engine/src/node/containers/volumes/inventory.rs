@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use jaco_api::model::{DeploymentName, FILE_VOLUME_PREFIX, volume_location};
+use jaco_api::model::{DeploymentName, FILE_VOLUME_PREFIX};
 use jaco_runtime::{
     container::{ContainerMounts, ContainerRuntime, EngineVolume, Labels, RuntimeError, label},
     reconcile::VolumeFiles,
@@ -12,6 +12,7 @@ use jaco_runtime::{
 use crate::{
     admission::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery},
     contents::ContentStore,
+    node::transfers::NodeTransfers,
     rpc::Membership,
     state::{State, is_host_path},
 };
@@ -25,6 +26,7 @@ pub(crate) struct NodeVolumes {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
     pub(crate) files: Arc<VolumeFiles>,
     pub(crate) contents: Arc<ContentStore>,
+    pub(crate) transfers: Arc<NodeTransfers>,
 }
 
 impl NodeVolumes {
@@ -46,14 +48,17 @@ impl NodeVolumes {
         for volume in
             state.volumes().filter(|v| v.node == self.membership.id && is_host_path(&v.name))
         {
-            if self.runtime.has_host_path(volume_location(&volume.name)).await? {
+            let location = self.locate(&volume.name);
+            if let Some(found) = inventory.volumes.remove(&location) {
+                inventory.volumes.insert(volume.name.clone(), found);
+            } else if location.starts_with('/') && self.runtime.has_host_path(&location).await? {
                 inventory.volumes.insert(volume.name.clone(), FoundVolume::default());
             }
         }
         if query.measure {
             let recorded = inventory.volumes.iter_mut().filter(|(name, _)| is_recorded(name));
             join_all(recorded.map(|(name, found)| async {
-                found.size_bytes = self.files.size(volume_location(name)).await
+                found.size_bytes = self.files.size(&self.locate(name)).await
             }))
             .await;
         }
@@ -136,6 +141,14 @@ impl NodeVolumes {
             }
         };
         Ok(foreign.map(describe).collect())
+    }
+
+    /// Returns the host path or the engine name of a volume of this node.
+    pub(super) fn locate(&self, name: &str) -> String {
+        let state = self.membership.state.newest();
+        state
+            .volume_record(name, self.membership.id)
+            .map_or_else(|| name.to_owned(), |record| record.location())
     }
 
     fn is_own(&self, labels: &Labels) -> bool {

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{Actor, Feature, Intent, ReplicaId};
+use jaco_api::model::{Actor, Feature, Intent, PATH_VOLUME_PREFIX, ReplicaId};
 use jaco_runtime::reconcile::MountedVolumes;
 use tokio::sync::watch;
 
@@ -61,7 +61,9 @@ fn changed_volumes(
         let Some(replica) = replica.filter(|r| r.intent == Intent::Run) else { continue };
         let Some(service) = state.service_of(replica) else { continue };
         let named: BTreeSet<&String> = service.schedule.volumes.iter().collect();
-        let own = volumes.iter().filter(|(_, name)| !named.contains(name));
+        let own = volumes
+            .iter()
+            .filter(|(_, name)| !named.contains(name) && !name.starts_with(PATH_VOLUME_PREFIX));
         let own: BTreeMap<String, String> =
             own.map(|(path, name)| (path.clone(), name.clone())).collect();
         let recorded = state.volumes_of_replica(id);

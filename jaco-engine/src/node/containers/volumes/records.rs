@@ -181,7 +181,7 @@ impl NodeVolumes {
         let names: BTreeSet<&String> = volumes_to_remove(state, node, true).collect();
         let mut removed_volumes = Vec::new();
         for name in &names {
-            match self.runtime.remove_volume(name).await {
+            match self.runtime.remove_volume(&self.locate(name)).await {
                 Ok(()) | Err(RuntimeError::NotFound { .. }) => {
                     removed_volumes.push((*name).clone())
                 }

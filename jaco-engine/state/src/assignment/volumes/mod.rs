@@ -2,13 +2,38 @@
 
 pub(super) mod writers;
 
+use std::sync::Arc;
+
 use jaco_model::model::{
-    AssignedVolumes, ContainerSpec, Feature, Intent, MountSource, Replica, file_volume_name,
-    unnamed_file_path, volume_location,
+    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, Replica, file_volume_name,
+    path_below, unnamed_file_path, volume_location,
 };
 
 use crate::state::{State, host_path_name, is_host_path};
 use writers::{list_local_predecessors, may_hold_data};
+
+/// Mounts the volumes that have replaced relative directories of a host. Revisions keep the paths, so a move changes none.
+pub(super) fn replace_paths(state: &State, replica: &Replica, spec: &mut Arc<ContainerSpec>) {
+    for at in 0..spec.mounts.len() {
+        let MountSource::Bind { path, .. } = &spec.mounts[at].source else { continue };
+        // A revision from before 0.1.2 does not list its paths.
+        let services =
+            [state.service_of(replica), state.service(&replica.id.deployment, &replica.id.service)];
+        let names = services.into_iter().flatten().flat_map(|service| &service.schedule.volumes);
+        let records = names.filter_map(|name| state.volume_record(name, replica.node));
+        let mut replaced = records.filter(|record| record.is_replaced_path());
+        let Some((record, rest)) = replaced.find_map(|record| {
+            Some((record, path_below(path, volume_location(&record.volume.name))?))
+        }) else {
+            continue;
+        };
+        let mut source = Mount::volume(&record.location(), "").source;
+        if let MountSource::Volume { nocopy, subpath, .. } = &mut source {
+            (*nocopy, *subpath) = (true, (!rest.is_empty()).then(|| rest.to_owned()));
+        }
+        Arc::make_mut(spec).mounts[at].source = source;
+    }
+}
 
 /// Returns the facts about the volumes of a replica with this container, or `None` if there are none.
 pub(super) fn assign_volumes(
@@ -19,7 +44,8 @@ pub(super) fn assign_volumes(
     let runs = replica.intent == Intent::Run && state.supports(Feature::VolumeIdentity);
     let schedule = &state.service_of(replica).filter(|_| runs)?.schedule;
     let mut assigned = AssignedVolumes::default();
-    assigned.releases_data = !schedule.depends_on.is_empty() && may_hold_data(state, replica);
+    assigned.releases_data = (!schedule.depends_on.is_empty() && may_hold_data(state, replica))
+        || state.holding_transfer(replica).is_some();
     if spec.mounts.is_empty() {
         return assigned.releases_data.then_some(assigned);
     }
@@ -53,9 +79,7 @@ pub(super) fn assign_volumes(
     }
     let records = names.iter().filter_map(|name| state.volume_record(name, replica.node));
     for record in records.filter(|record| record.confirmed) {
-        assigned
-            .recorded
-            .insert(volume_location(&record.volume.name).to_owned(), state.volume_id(record));
+        assigned.recorded.insert(record.location(), state.volume_id(record));
     }
     let is_directory =
         |volume: &&str| !is_host_path(volume) && assigned.files.values().all(|file| file != volume);

@@ -188,6 +188,15 @@ fn commands() -> Vec<Command> {
             facts: [("program".to_owned(), "psql".to_owned())].into(),
             privileges: vec!["privileged".to_owned()],
         })),
+        Command::StartTransfer(Box::new(crate::command::StartTransfer(
+            crate::testing::builders::transfer(),
+        ))),
+        Command::AdvanceTransfer(crate::command::AdvanceTransfer {
+            id: "t".to_owned(),
+            step: Some(2),
+            event: crate::command::TransferEvent::Fail("full".to_owned()),
+        }),
+        Command::RemoveCopy(crate::command::RemoveCopy { id: "c".to_owned() }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -354,10 +363,13 @@ fn commands() -> Vec<Command> {
             Command::ForgetVolume(_) => 35,
             Command::CreateTask(_) => 36,
             Command::StopTask(_) => 37,
+            Command::StartTransfer(_) => 38,
+            Command::AdvanceTransfer(_) => 39,
+            Command::RemoveCopy(_) => 40,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 39, "one of each command");
+    assert_eq!(kinds.len(), 42, "one of each command");
     all
 }
 

@@ -4,6 +4,7 @@ pub(super) mod data_loss;
 pub(super) mod kept_writers;
 pub(super) mod records;
 pub(super) mod removal;
+pub(super) mod transfers;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -18,7 +19,7 @@ use jaco_model::{
 };
 
 use super::{Outcome, rejection::Rejection};
-use crate::state::{ReplicaVolume, State, Transaction, VolumeRecord, row::Row};
+use crate::state::{ReplicaVolume, State, Transaction, VolumeRecord, row::Row, unbind_from_paths};
 use removal::VolumeRemoval;
 
 /// Records the anonymous volumes that a node found for its replicas, or removes a volume from the node.
@@ -152,13 +153,16 @@ fn bind_to_node(schedule: &mut ServiceSchedule) {
     }
 }
 
-/// Does the same for new schedules of a deployment as [`NoteVolumes`] does for existing ones.
+/// Does the same for new schedules of a deployment as [`NoteVolumes`] and transfers do for existing ones.
 pub fn bind_to_volumes<'a>(
     state: &State,
     deployment: &DeploymentName,
     services: impl Iterator<Item = (&'a ServiceName, &'a mut ServiceSchedule)>,
 ) {
     let mut services: BTreeMap<&ServiceName, &mut ServiceSchedule> = services.collect();
+    for schedule in services.values_mut() {
+        unbind_from_paths(schedule, |name| state.is_replaced_path(name));
+    }
     let has =
         |service: &ServiceName| state.replica_volumes_of(deployment, service).next().is_some();
     let with_data: Vec<ServiceName> =

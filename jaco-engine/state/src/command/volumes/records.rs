@@ -10,7 +10,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditKind, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId, Replica,
-        ReplicaState, volume_location,
+        ReplicaState, TransferKind, VolumeTransfer, volume_location,
     },
     pb,
 };
@@ -145,6 +145,14 @@ impl AdoptVolumes {
         for record in &self.volumes {
             let (name, node) = (&record.volume.name, record.volume.node);
             check_node(tx.view(), node)?;
+            let has_volume = |t: &&VolumeTransfer| {
+                !t.has_ended()
+                    && t.kind != TransferKind::Copy
+                    && t.all_volumes().any(|volume| volume.name == *name)
+            };
+            if let Some(transfer) = tx.view().transfers().find(has_volume) {
+                return Err(super::transfers::refuse_busy(transfer));
+            }
             if tx.view().volume_on(name, node).is_some_and(|volume| volume.removing) {
                 return Err(Rejection::conflict(format!("volume {name} is being removed")));
             }

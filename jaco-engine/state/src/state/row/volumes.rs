@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{DeploymentName, NodeId, ServiceName, Timestamp, Volume},
+    model::{DeploymentName, NodeId, ServiceName, Timestamp, Volume, VolumeCopy, VolumeTransfer},
     pb,
 };
 
@@ -78,5 +78,25 @@ impl Row for ((DeploymentName, ServiceName), DataLoss) {
             intact_on: m.intact_on.map(NodeId),
         };
         Ok(((parse("deployment", &m.deployment)?, parse("service", &m.service)?), loss))
+    }
+}
+
+impl Row for VolumeTransfer {
+    type Message = pb::VolumeTransfer;
+    fn write(&self) -> pb::VolumeTransfer {
+        self.clone().into()
+    }
+    fn read(m: pb::VolumeTransfer) -> Result<Self, InvalidMessage> {
+        m.try_into()
+    }
+}
+
+impl Row for VolumeCopy {
+    type Message = pb::VolumeCopy;
+    fn write(&self) -> pb::VolumeCopy {
+        self.clone().into()
+    }
+    fn read(m: pb::VolumeCopy) -> Result<Self, InvalidMessage> {
+        m.try_into()
     }
 }

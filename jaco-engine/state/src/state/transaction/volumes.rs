@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume};
+use jaco_model::model::{
+    CopyRole, DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume, VolumeCopy,
+    VolumeTransfer,
+};
 
 use super::Transaction;
 use crate::state::{DataLoss, ReplicaVolume, VolumeRecord};
@@ -28,6 +31,42 @@ impl Transaction<'_> {
         let Some(old) = self.state.volumes.remove(&(name.to_owned(), node)) else { return };
         self.changed.insert(old.volume.deployment.clone());
         self.forget_anonymous_volume(name, node);
+        self.update_copies(|copy| {
+            if old.spare || copy.role == CopyRole::Temporary || copy.find_volume(name).is_none() {
+                return true;
+            }
+            if old.volume.removing {
+                copy.volumes.retain(|volume| volume.name != name);
+                return !copy.volumes.is_empty();
+            }
+            // This may be all that is left of the data. It must neither expire, nor be updated from an empty successor.
+            (copy.role, copy.expires_at, copy.error) = (CopyRole::Previous, None, None);
+            copy.taken_at.is_some()
+        });
+    }
+
+    pub(crate) fn put_transfer(&mut self, transfer: VolumeTransfer) {
+        self.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
+    }
+
+    pub(crate) fn remove_transfer(&mut self, id: &str) {
+        self.state.transfers.remove(&id.to_owned());
+    }
+
+    pub(crate) fn put_copy(&mut self, copy: VolumeCopy) {
+        self.state.copies.put(copy.id.clone(), Arc::new(copy));
+    }
+
+    /// Changes copies, and removes those for which `update` returns false.
+    pub(crate) fn update_copies(&mut self, update: impl Fn(&mut VolumeCopy) -> bool) {
+        for (id, old) in self.state.copies.clone().iter() {
+            let mut new = VolumeCopy::clone(old);
+            if !update(&mut new) {
+                self.state.copies.remove(id);
+            } else if new != **old {
+                self.put_copy(new);
+            }
+        }
     }
 
     /// Forgets which replica has an anonymous volume.

@@ -1,13 +1,14 @@
 //! Reads the rows of volumes: the names that people know, their kinds and their users.
 
 pub(super) mod of_replicas;
+pub(super) mod transfers;
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
     DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, NodeId, NodeName, PlannedService,
     Replica, ResourceName, Revision, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
-    directory_of_key, volume_location,
+    directory_of_key, transferred_volume_name, volume_location,
 };
 
 use super::State;
@@ -34,6 +35,29 @@ impl VolumeRecord {
         let (name, deployment) = (name.to_owned(), deployment.clone());
         let external = external || is_host_path(&name);
         Volume { name, node, deployment, external, removing: false }.into()
+    }
+
+    /// Returns whether it was a directory of a host until a transfer replaced it with a volume of the engine.
+    #[must_use]
+    pub fn is_replaced_path(&self) -> bool {
+        is_host_path(&self.volume.name) && !self.volume.external
+    }
+
+    /// Returns where its data is: an absolute path, or a name in the engine.
+    #[must_use]
+    pub fn location(&self) -> String {
+        let name = &self.volume.name;
+        if self.is_replaced_path() {
+            transferred_volume_name(name)
+        } else {
+            volume_location(name).to_owned()
+        }
+    }
+
+    /// Returns whether a move may take its data out of the engine.
+    #[must_use]
+    pub fn may_retire(&self) -> bool {
+        self.spare && !self.adopted && !self.volume.external && !self.volume.removing
     }
 }
 
@@ -111,6 +135,11 @@ impl State {
         self.volume_record(name, node).is_some_and(|record| !record.spare)
     }
 
+    /// Returns whether services use a volume of the engine instead of this directory of a host.
+    pub fn is_replaced_path(&self, name: &str) -> bool {
+        self.volume_records_named(name).any(|record| !record.spare && record.is_replaced_path())
+    }
+
     /// Returns the node that the name of a host path specifies. The path belongs there even before it has a row.
     pub(crate) fn node_of_host_path(&self, name: &str) -> Option<NodeId> {
         let (node, _) = name.split_once(':')?;
@@ -161,11 +190,13 @@ impl State {
     }
 
     /// Returns the kind of a volume.
-    pub(crate) fn volume_kind(&self, record: &VolumeRecord) -> VolumeKind {
+    pub fn volume_kind(&self, record: &VolumeRecord) -> VolumeKind {
         let (name, key) = (&record.volume.name, self.volume_key(record));
         let is_network =
             |(.., service): ServiceInForce<'_>| service.schedule.network_address(name).is_some();
-        if is_host_path(name) {
+        if record.is_replaced_path() {
+            VolumeKind::Directory
+        } else if is_host_path(name) {
             VolumeKind::HostPath
         } else if name.starts_with(FILE_VOLUME_PREFIX) {
             VolumeKind::File

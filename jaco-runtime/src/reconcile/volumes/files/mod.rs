@@ -28,12 +28,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use jaco_model::{model::FILE_VOLUME_PREFIX, sync::LockExt as _};
+use super::pause::PauseError;
+use jaco_model::{
+    model::{ContainerSpec, FILE_VOLUME_PREFIX, Timestamp},
+    sync::LockExt as _,
+};
 use rustix::fs::{Access, access};
 use tokio::sync::OwnedMutexGuard;
 
 use crate::{
-    container::{EngineVolume, RuntimeError},
+    container::{Container, EngineVolume, ImageRef, RuntimeError},
     reconcile::{engine::SharedEngine, marks},
 };
 use archive::SentTree;
@@ -46,9 +50,9 @@ use records::RecordStore;
 /// Time limit for measuring a volume.
 const SIZE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Inspects the files in the volumes of a node.
+/// Inspects the files in the volumes of a node, and prepares their transfer.
 pub struct VolumeFiles {
-    engine: Arc<SharedEngine>,
+    pub(in crate::reconcile) engine: Arc<SharedEngine>,
 }
 
 /// It shares the engine with the workers of replicas, and the agent replaces a worker that panics. A panic therefore breaks
@@ -96,6 +100,43 @@ impl VolumeFiles {
             DirectoryVolume { name: volume, root, fingerprints, mount_points }
                 .is_written(sent.as_ref())
         })
+    }
+
+    /// Runs `work` between the hooks of the containers that write to these volumes or host paths. With a `limit`, they are
+    /// frozen meanwhile, but never longer than that. Returns the length of the pause with the result.
+    ///
+    /// # Errors
+    /// Fails unless the writers stayed frozen until the work was done, and all hooks succeeded.
+    pub async fn pause_writers<T>(
+        &self,
+        locations: Vec<String>,
+        limit: Option<Duration>,
+        work: impl Future<Output = T>,
+    ) -> Result<(T, Duration), PauseError> {
+        self.engine.pause_writers(locations, limit, work).await
+    }
+
+    /// Lists the running containers that write to these volumes or host paths.
+    ///
+    /// # Errors
+    /// [`PauseError::ForeignWriter`], or the error of the engine.
+    pub async fn list_writers(&self, locations: &[String]) -> Result<Vec<Container>, PauseError> {
+        self.engine.list_writers(locations).await
+    }
+
+    /// Fetches the images of a container whose volumes are about to arrive.
+    ///
+    /// # Errors
+    /// The error of the engine or the registry.
+    pub async fn fetch_images(
+        &self,
+        spec: &ContainerSpec,
+        now: Timestamp,
+    ) -> Result<(), RuntimeError> {
+        for image in ImageRef::all(spec) {
+            self.engine.fetch(&image, spec.pull_policy, now).await?;
+        }
+        Ok(())
     }
 
     /// Returns the disk usage of an engine volume or an absolute host path, in bytes.

@@ -16,7 +16,7 @@ use jaco_engine::{
     contents::ContentStore,
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, Membership,
-        RunningCommand,
+        OwnVolumeData, RunningCommand,
     },
 };
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::label};
@@ -27,6 +27,7 @@ pub(in crate::world) struct RelayedStorage {
     pub(in crate::world) membership: Arc<Membership>,
     pub(in crate::world) runtime: Arc<dyn ContainerRuntime>,
     pub(in crate::world) contents: Arc<ContentStore>,
+    pub(in crate::world) data: Arc<dyn OwnVolumeData>,
 }
 
 impl RelayedStorage {
@@ -64,6 +65,10 @@ impl Containers for RelayedStorage {
             json!({ "volumes": volumes, "mounts_subpaths": self.runtime.mounts_subpaths() });
         Ok(serde_json::from_value(inventory).expect("nodes exchange inventories in this format"))
     }
+    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+        Some(Arc::clone(&self.data))
+    }
+
     fn contents(&self) -> Option<Arc<ContentStore>> {
         Some(Arc::clone(&self.contents))
     }

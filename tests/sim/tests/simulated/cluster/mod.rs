@@ -9,6 +9,7 @@ mod jobs;
 mod joining;
 mod lagging;
 mod minority;
+mod moves;
 mod removed;
 mod support;
 mod voters;

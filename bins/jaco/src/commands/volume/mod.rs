@@ -1,11 +1,20 @@
 //! Implements `jaco volume …`.
 
+mod archives;
+mod follow;
+pub(crate) mod transfers;
+
 use clap::Subcommand;
 use jaco_api::model::NodeName;
 use jaco_client::Client;
 use serde::Serialize;
 
-use crate::{args::complete, error::Error, output::Output, resources::volumes};
+use crate::{
+    args::complete,
+    error::Error,
+    output::Output,
+    resources::{copies, volumes},
+};
 
 /// The subcommands of `jaco volume`.
 #[derive(Debug, Subcommand)]
@@ -18,6 +27,30 @@ pub enum Command {
         /// Volume IDs (such as shop/data) or volume names in the container engine.
         #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]
         volumes: Vec<String>,
+    },
+    /// Move a volume and its services to another node.
+    #[command(
+        after_help = "The data is copied while the services run; they stop only for the last changes. Everything that \
+                      shared volumes or sidecars tie together moves together. The previous data stays for a week."
+    )]
+    Move(transfers::MoveArgs),
+    /// Write one instant of a volume as a tar archive.
+    Export(archives::ExportArgs),
+    /// Replace the content of a volume with a tar archive, and restart its services.
+    #[command(after_help = "The command always waits. The previous data stays for a week.")]
+    Import(archives::ImportArgs),
+    /// Copy a volume into another volume, and restart the destination's services.
+    #[command(after_help = "The command always waits. The previous data stays for a week.")]
+    Clone(transfers::CloneArgs),
+    /// List standing copies, and the previous data of moved or replaced volumes.
+    Copies,
+    /// List running and recent moves, clones, exports and imports.
+    Transfers(transfers::TransferWait),
+    /// Cancel a transfer. Its services keep their data and their node.
+    Cancel {
+        /// ID of the transfer or of its volume.
+        #[arg(value_name = "TRANSFER|VOLUME", add = complete::volumes())]
+        transfer: String,
     },
     /// Use the existing copies of volumes on a node, and move their services to that node.
     #[command(
@@ -45,7 +78,7 @@ pub enum Command {
     /// Remove unused volumes and delete their data.
     #[command(visible_alias = "rm")]
     Remove {
-        /// Volume IDs (such as shop/data) or volume names in the container engine.
+        /// Volume IDs (such as shop/data), volume names in the container engine, or IDs of copies.
         #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]
         volumes: Vec<String>,
         /// Remove the volumes even if a rollback could need them.
@@ -88,6 +121,13 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
     match command {
         Command::List => volumes::run(client, out).await,
         Command::Inspect { volumes } => volumes::inspect(&volumes, client, out).await,
+        Command::Move(args) => transfers::run_move(&args, client, out).await,
+        Command::Export(args) => archives::export(args, client, out).await,
+        Command::Import(args) => archives::import(args, client, out).await,
+        Command::Clone(args) => transfers::run_clone(args, client, out).await,
+        Command::Copies => copies::run(client, out).await,
+        Command::Transfers(wait) => transfers::list(wait, client, out).await,
+        Command::Cancel { transfer } => transfers::cancel(&transfer, client, out).await,
         Command::Adopt { volumes, node } => adopt(&volumes, &node, client, out).await,
         Command::Forget { volume, node } => forget(&volume, node.as_ref(), client, out).await,
         Command::Remove { volumes, force, node } => {

@@ -1,0 +1,124 @@
+//! Follows a transfer until its services run again.
+
+use std::{
+    ops::ControlFlow,
+    time::{Duration, Instant},
+};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+use jaco_api::model::{ReplicaState, TransferPhase, VolumeTransfer};
+use jaco_client::{Client, StatusQuery};
+
+use crate::{
+    error::Error,
+    output::{Output, style},
+};
+
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// The time in which services must be healthy on their new data.
+const START_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// Returns a function that shows a transfer as a bar on a terminal, and as occasional lines elsewhere.
+pub(super) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<> {
+    let bar = if out.draws { ProgressBar::no_length() } else { ProgressBar::hidden() }
+        .with_finish(ProgressFinish::AndClear);
+    bar.set_style(
+        ProgressStyle::with_template("{msg} {wide_bar} {bytes}/{total_bytes} {eta}")
+            .expect("the template is valid"),
+    );
+    let (stderr, mut logged, mut reason) = (out.stderr(), Instant::now(), None);
+    move |transfer| {
+        bar.set_length(transfer.total_bytes.max(transfer.sent_bytes));
+        bar.set_position(transfer.sent_bytes);
+        bar.set_message(if transfer.phase == TransferPhase::Stopped {
+            "last pass"
+        } else {
+            transfer.phase.as_str()
+        });
+        if let Some(new) = transfer.reason.as_ref().filter(|_| transfer.reason != reason) {
+            bar.suspend(|| stderr.say(new));
+            reason = Some(new.clone());
+        }
+        if bar.is_hidden() && logged.elapsed() > LOG_INTERVAL {
+            logged = Instant::now();
+            stderr.say(&format!(
+                "{}: {} of {}",
+                transfer.phase,
+                style::bytes(transfer.sent_bytes),
+                style::bytes(transfer.total_bytes)
+            ));
+        }
+    }
+}
+
+pub(super) async fn wait_for(
+    transfer: &VolumeTransfer,
+    client: &Client,
+    out: &Output,
+) -> Result<VolumeTransfer, Error> {
+    let done = client.wait_for_transfer(&transfer.id, show_progress(out)).await?;
+    wait_for_services(&done, client).await.map(|()| done)
+}
+
+/// Waits until a time limit or Ctrl-C. The signal no longer ends the process, so this must be the last wait of a command.
+pub(super) async fn follow(
+    transfer: &VolumeTransfer,
+    limit: Option<Duration>,
+    client: &Client,
+    out: &Output,
+) -> Result<VolumeTransfer, Error> {
+    let cause = tokio::select! {
+        done = wait_for(transfer, client, out) => return done,
+        () = tokio::time::sleep(limit.unwrap_or(Duration::MAX)) => "the time limit has expired",
+        Ok(()) = tokio::signal::ctrl_c() => "stopped waiting",
+    };
+    Err(Error::Refused {
+        message: format!("{cause}, but the {} continues", transfer.kind),
+        hint: format!(
+            "`jaco volume transfers --wait` follows it, and `jaco volume cancel {}` cancels it",
+            transfer.id
+        ),
+    })
+}
+
+async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
+    let (query, mut waiting) = (StatusQuery::default(), Vec::new());
+    let settled = client.follow(&query, |view| {
+        let own = view.replicas().filter(|r| {
+            r.node == transfer.to
+                && r.tick.is_none()
+                && transfer.services.contains(&format!("{}/{}", r.id.deployment, r.id.service))
+        });
+        let own: Vec<_> = own
+            .filter(|r| !matches!(r.state, ReplicaState::Running | ReplicaState::Completed))
+            .collect();
+        waiting = own
+            .iter()
+            .map(|r| {
+                format!(
+                    "{}: {}",
+                    r.id,
+                    r.reason.as_ref().map_or(r.state.as_str(), |reason| &reason.message)
+                )
+            })
+            .collect();
+        if own.is_empty() || own.iter().any(|r| r.state == ReplicaState::Failed) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    });
+    tokio::time::timeout(START_TIMEOUT, settled).await.ok().transpose()?;
+    if waiting.is_empty() {
+        return Ok(());
+    }
+    Err(Error::Refused {
+        message: format!(
+            "the data is on {}, but its services are not running: {}",
+            transfer.to,
+            waiting.join("; ")
+        ),
+        hint: "`jaco logs` shows their output, and `jaco volume copies` the previous data"
+            .to_owned(),
+    })
+}

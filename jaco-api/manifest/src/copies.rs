@@ -1,0 +1,225 @@
+//! Decodes `volumes` of `jaco.yaml`, and attaches its options to the services that mount the volumes.
+
+use jaco_model::model::{
+    CopyConsistency, CopyHookPoint, CopyPolicy, Hook, ManifestDocument, Mode, MountSource, Span,
+    network_address,
+};
+
+use super::{
+    compose,
+    fields::{Schema, Supported, accepted},
+    report::{Mark, ProblemList, cut},
+    suggest, values,
+    yaml::{Value, YamlNode},
+};
+
+const MIN_INTERVAL: Span = Span::secs(1);
+const MAX_PAUSE: Span = Span::secs(3600);
+
+/// The entry of a volume in `jaco.yaml`.
+#[derive(Default)]
+pub(super) struct CopyDraft {
+    key: String,
+    mark: Mark,
+    policy: CopyPolicy,
+    hooks: Vec<CopyHookDraft>,
+}
+
+#[derive(Default)]
+struct CopyHookDraft {
+    point: CopyHookPoint,
+    mark: Mark,
+    service: Option<String>,
+    hook: Hook,
+}
+
+static VOLUME: Schema<CopyDraft> = Schema {
+    what: "a volume of jaco.yaml",
+    at: &["volumes.*"],
+    extensions: false,
+    attributes: &[
+        accepted(
+            "copy",
+            "Keeps a standing copy on another node, and updates it at this interval, such as `5m`; default `off`.",
+            |d, n, r| {
+                if values::text(n, r)
+                    .is_some_and(|text| !matches!(&*text.to_lowercase(), "off" | "false"))
+                {
+                    d.policy.interval = values::duration(n, r);
+                }
+                if d.policy.interval.is_some_and(|interval| interval < MIN_INTERVAL) {
+                    r.error(n.mark, format!("`copy` must be at least {MIN_INTERVAL}, or `off`"));
+                }
+            },
+        ),
+        accepted(
+            "consistency",
+            "Treatment of the volume's writers during the last pass of a copy, export or clone: `pause` (default), `stop` or `live`.",
+            |d, n, r| {
+                let words = [CopyConsistency::Pause, CopyConsistency::Stop, CopyConsistency::Live]
+                    .map(|mode| (mode.as_str(), mode));
+                d.policy.consistency = values::one_of(n, &words, r).unwrap_or_default();
+            },
+        ),
+        accepted(
+            "max_pause",
+            "Longest pause; default `5s`. A copy that needs more time fails.",
+            |d, n, r| {
+                d.policy.max_pause = values::duration(n, r);
+                if d.policy.max_pause.is_some_and(|pause| pause == Span(0) || pause > MAX_PAUSE) {
+                    r.error(
+                        n.mark,
+                        format!("`max_pause` must be more than 0 and at most {MAX_PAUSE}"),
+                    );
+                }
+            },
+        ),
+        accepted(
+            "before",
+            "Command that runs in the volume's writer before the last pass, or `{command, service, user}`.",
+            |d, n, r| d.hooks.push(decode_hook(CopyHookPoint::Before, n, r)),
+        ),
+        accepted(
+            "after",
+            "Like `before`, but runs after the last pass, even if the copy has failed.",
+            |d, n, r| d.hooks.push(decode_hook(CopyHookPoint::After, n, r)),
+        ),
+    ],
+};
+
+static HOOK: Schema<CopyHookDraft> = Schema {
+    what: "a hook of a volume",
+    at: &["volumes.*.before", "volumes.*.after"],
+    extensions: false,
+    attributes: &[
+        accepted(
+            "command",
+            "A list, or a string that is split as in a shell. Required.",
+            |d, n, r| d.hook.command = compose::hooks::command(n, r),
+        ),
+        accepted(
+            "service",
+            "Service in which it runs. Required if several services write to the volume.",
+            |d, n, r| d.service = values::some_text(n, r),
+        ),
+        accepted("user", "User that runs it; default: the container's user.", |d, n, r| {
+            d.hook.user = values::some_text(n, r)
+        }),
+    ],
+};
+
+pub(super) fn describe() -> impl Iterator<Item = Supported> {
+    VOLUME.describe().chain(HOOK.describe())
+}
+
+pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Vec<CopyDraft>> {
+    let Value::Map(entries) = &node.value else {
+        return values::wrong(node, "a mapping such as `data: {copy: 5m}`", report);
+    };
+    let drafts = entries.iter().map(|entry| {
+        let mut draft =
+            CopyDraft { key: entry.key.clone(), mark: entry.mark, ..CopyDraft::default() };
+        report.within(&entry.key, |report| VOLUME.decode(&entry.value, &mut draft, report));
+        draft
+    });
+    Some(drafts.collect())
+}
+
+fn decode_hook(
+    point: CopyHookPoint,
+    node: &YamlNode,
+    report: &mut ProblemList<'_>,
+) -> CopyHookDraft {
+    let mut draft = CopyHookDraft { point, mark: node.mark, ..CopyHookDraft::default() };
+    if let Value::Map(_) = node.value {
+        HOOK.decode(node, &mut draft, report);
+        if HOOK.lacks(node, "command") {
+            report.error(node.mark, "the hook has no `command`");
+        }
+    } else {
+        draft.hook.command = compose::hooks::command(node, report);
+    }
+    draft
+}
+
+impl CopyDraft {
+    /// Attaches the options to a document. Relative paths have a volume only once the daemon `knows_storage`.
+    pub(super) fn attach(
+        &self,
+        document: &mut ManifestDocument,
+        knows_storage: bool,
+        report: &mut ProblemList<'_>,
+    ) {
+        let key = self.key.trim_end_matches('/');
+        let named =
+            document.volumes.iter().map(|(key, spec)| (spec.engine_name.as_str(), key.as_str()));
+        let known: Vec<_> = named
+            .chain(document.services.values().flat_map(|(schedule, _)| schedule.relative_paths()))
+            .collect();
+        let Some(name) =
+            known.iter().find(|(_, other)| *other == key).map(|(name, _)| (*name).to_owned())
+        else {
+            let near = suggest::nearest(key, known.iter().map(|(_, key)| *key))
+                .map(|near| format!("did you mean `{near}`?"));
+            if knows_storage || !key.starts_with(['.', '~']) {
+                let hint = near.unwrap_or_else(|| "use a key of `volumes` in the compose file, or a relative directory such as `./data`".to_owned());
+                report.error_hint(
+                    self.mark,
+                    format!("no service mounts the volume `{}`", cut(key)),
+                    hint,
+                );
+            }
+            return;
+        };
+        let is_remote = document
+            .volumes
+            .values()
+            .any(|spec| spec.engine_name == name && network_address(&spec.driver_opts).is_some());
+        let mut writers = Vec::new();
+        for (service, (schedule, spec)) in document
+            .services
+            .iter_mut()
+            .filter(|(_, (schedule, _))| schedule.volumes.contains(&name))
+        {
+            if self.policy.interval.is_some() && (is_remote || schedule.is_global()) {
+                return report.error(
+                    self.mark,
+                    "network volumes and volumes of global services cannot have a standing copy",
+                );
+            }
+            schedule.set_copy_policy(&name, self.policy);
+            let is_written = |source: &MountSource| matches!(source, MountSource::Volume { name: other, .. } if *other == name);
+            let writes = if knows_storage {
+                schedule.written_data().contains(&&*name)
+            } else {
+                spec.mounts.iter().any(|m| !m.read_only && is_written(&m.source))
+            };
+            if writes && schedule.mode == Mode::Service && schedule.cron.is_none() {
+                writers.push((service.as_str(), &mut spec.labels));
+            }
+        }
+        let names = Vec::from_iter(writers.iter().map(|(service, _)| *service)).join(", ");
+        for CopyHookDraft { point, mark, service, hook } in &self.hooks {
+            let mut chosen = writers
+                .iter_mut()
+                .filter(|(name, _)| service.as_ref().is_none_or(|service| service == name));
+            match (chosen.next(), chosen.next()) {
+                _ if self.policy.consistency == CopyConsistency::Stop => report.error_hint(
+                    *mark,
+                    "hooks do not run with `consistency: stop`",
+                    "use `pre_stop` and `post_start` in the compose file",
+                ),
+                (Some((_, labels)), None) => point.add(hook.clone(), labels),
+                _ if names.is_empty() => report.error(
+                    *mark,
+                    "no long-running service writes to the volume, so the hook cannot run",
+                ),
+                _ => report.error_hint(
+                    *mark,
+                    "the hook needs a service that writes to the volume",
+                    format!("set `service` to one of: {names}"),
+                ),
+            }
+        }
+    }
+}

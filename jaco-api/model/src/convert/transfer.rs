@@ -1,0 +1,106 @@
+//! Converts transfers and copies of volumes.
+
+use super::{InvalidMessage, millis, parse};
+use crate::{
+    model::{Span, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
+    pb,
+};
+
+impl From<VolumeRef> for pb::VolumeRef {
+    fn from(v: VolumeRef) -> Self {
+        Self { id: v.id, name: v.name, deployment: v.deployment.to_string() }
+    }
+}
+
+impl TryFrom<pb::VolumeRef> for VolumeRef {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::VolumeRef) -> Result<Self, InvalidMessage> {
+        Ok(Self { id: m.id, name: m.name, deployment: parse("deployment", &m.deployment)? })
+    }
+}
+
+impl From<VolumeTransfer> for pb::VolumeTransfer {
+    fn from(v: VolumeTransfer) -> Self {
+        Self {
+            id: v.id,
+            kind: v.kind.to_string(),
+            phase: v.phase.to_string(),
+            from: v.from.to_string(),
+            to: v.to.to_string(),
+            volumes: v.volumes.into_iter().map(Into::into).collect(),
+            destination: v.destination.map(Into::into),
+            source_copy: v.source_copy,
+            copy: v.copy,
+            consistency: v.consistency.to_string(),
+            services: v.services,
+            step: v.step,
+            reason: v.reason,
+            started_at: v.started_at.0,
+            changed_at: v.changed_at.0,
+            total_bytes: v.total_bytes,
+            sent_bytes: v.sent_bytes,
+            expected_downtime_ms: v.expected_downtime.0,
+            pause_ms: v.pause.0,
+        }
+    }
+}
+
+impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::VolumeTransfer) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            id: m.id,
+            kind: parse("kind", &m.kind)?,
+            phase: parse("phase", &m.phase)?,
+            from: parse("from", &m.from)?,
+            to: parse("to", &m.to)?,
+            volumes: m.volumes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            destination: m.destination.map(TryInto::try_into).transpose()?,
+            source_copy: m.source_copy,
+            copy: m.copy,
+            consistency: parse("consistency", &m.consistency)?,
+            services: m.services,
+            step: m.step,
+            reason: m.reason,
+            started_at: Timestamp(m.started_at),
+            changed_at: Timestamp(m.changed_at),
+            total_bytes: m.total_bytes,
+            sent_bytes: m.sent_bytes,
+            expected_downtime: Span(m.expected_downtime_ms),
+            pause: Span(m.pause_ms),
+        })
+    }
+}
+
+impl From<VolumeCopy> for pb::VolumeCopy {
+    fn from(v: VolumeCopy) -> Self {
+        Self {
+            id: v.id,
+            role: v.role.to_string(),
+            node: v.node.to_string(),
+            volumes: v.volumes.into_iter().map(Into::into).collect(),
+            consistency: v.consistency.to_string(),
+            taken_at: millis(v.taken_at),
+            attempted_at: v.attempted_at.0,
+            expires_at: millis(v.expires_at),
+            error: v.error,
+        }
+    }
+}
+
+impl TryFrom<pb::VolumeCopy> for VolumeCopy {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::VolumeCopy) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            id: m.id,
+            role: parse("role", &m.role)?,
+            node: parse("node", &m.node)?,
+            volumes: m.volumes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            consistency: parse("consistency", &m.consistency)?,
+            taken_at: m.taken_at.map(Timestamp),
+            attempted_at: Timestamp(m.attempted_at),
+            expires_at: m.expires_at.map(Timestamp),
+            error: m.error,
+        })
+    }
+}

@@ -1,0 +1,251 @@
+//! Transfers of volumes, and the copies that they leave on nodes.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{copy_policy::CopyConsistency, volume_location};
+use crate::model::{DeploymentName, Digest, NodeName, Span, Timestamp};
+
+/// Prefix of the engine volumes that have replaced a directory of a host.
+pub const PATH_VOLUME_PREFIX: &str = "jaco-path_";
+/// Prefix of the engine volume in which a node keeps its copies.
+pub const COPIES_VOLUME_PREFIX: &str = "jaco-copies_";
+
+/// Returns the engine name that a recorded volume has after a transfer.
+#[must_use]
+pub fn transferred_volume_name(name: &str) -> String {
+    if volume_location(name) == name {
+        name.to_owned()
+    } else {
+        format!("{PATH_VOLUME_PREFIX}{}", Digest::of(name.as_bytes()))
+    }
+}
+
+named_enum! {
+    /// The purpose of a transfer.
+    TransferKind {
+        /// Moves volumes and their services to another node.
+        #[default]
+        Move = "move",
+        /// Updates a standing copy.
+        Copy = "copy",
+        /// Makes a temporary copy for a download.
+        Export = "export",
+        /// Gives a volume the content of another volume, or of a copy.
+        Clone = "clone",
+        /// Gives a volume the content of a tar archive.
+        Import = "import",
+    }
+}
+
+named_enum! {
+    /// The phase of a transfer.
+    TransferPhase {
+        /// It waits for an earlier transfer.
+        #[default]
+        Queued = "queued",
+        /// Data is copied while the services run.
+        Copying = "copying",
+        /// The source's services are stopped for the last pass.
+        Stopped = "stopped",
+        /// The copy is complete, and the destination's services are about to stop.
+        Ready = "ready",
+        /// The copy becomes the volume on the target node. Its services are stopped.
+        Installing = "installing",
+        /// The services have switched to the target node, and the source node sets its data aside.
+        Retiring = "retiring",
+        /// It has succeeded.
+        Done = "done",
+        /// It has failed or was cancelled. The services keep their data.
+        Failed = "failed",
+    }
+}
+
+named_enum! {
+    /// The reason why a copy exists.
+    CopyRole {
+        /// A transfer needs it.
+        #[default]
+        Temporary = "temporary",
+        /// It is updated regularly.
+        Standing = "standing",
+        /// It has the data from before a move, an import or a clone, or of a volume that was given up.
+        Previous = "previous",
+    }
+}
+
+/// A volume of a transfer or a copy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VolumeRef {
+    /// The name that people know, such as `shop/data`.
+    pub id: String,
+    /// The name in revisions: an engine name, or `<node>:<path>`.
+    pub name: String,
+    /// Its owner.
+    pub deployment: DeploymentName,
+}
+
+impl VolumeRef {
+    /// Joins the ids of volumes with commas.
+    #[must_use]
+    pub fn join(volumes: &[Self]) -> String {
+        volumes.iter().map(|volume| volume.id.as_str()).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// A move, copy, export, clone or import.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VolumeTransfer {
+    /// Its identifier. The data that it replaces becomes a copy with the same id.
+    pub id: String,
+    /// Its purpose.
+    pub kind: TransferKind,
+    /// Its phase.
+    pub phase: TransferPhase,
+    /// The source node.
+    pub from: NodeName,
+    /// The target node.
+    pub to: NodeName,
+    /// The volumes that it copies.
+    pub volumes: Vec<VolumeRef>,
+    /// The volume that a clone or an import replaces.
+    pub destination: Option<VolumeRef>,
+    /// The copy that a clone reads instead of the volume.
+    pub source_copy: Option<String>,
+    /// The copy that it writes.
+    pub copy: String,
+    /// The treatment of the source's writers.
+    pub consistency: CopyConsistency,
+    /// The services that it restarts on new data, as `deployment/service`.
+    pub services: Vec<String>,
+    /// The number of its changes. A node's report applies only to the step that the node has seen.
+    pub step: u32,
+    /// The reason why it waits, is retried, or has failed.
+    pub reason: Option<String>,
+    /// The time of the request.
+    pub started_at: Timestamp,
+    /// The time at which its phase began.
+    pub changed_at: Timestamp,
+    /// The size of the volumes; 0 if it was not measured.
+    pub total_bytes: u64,
+    /// The bytes that the source has sent.
+    pub sent_bytes: u64,
+    /// An estimate for a move, without the time that the application needs to start.
+    pub expected_downtime: Span,
+    /// The time for which the source's writers were paused or stopped for the last pass.
+    pub pause: Span,
+}
+
+impl VolumeTransfer {
+    /// Creates a queued transfer whose ids derive from `seed`.
+    #[must_use]
+    pub fn new(
+        seed: &str,
+        kind: TransferKind,
+        volumes: Vec<VolumeRef>,
+        from: NodeName,
+        to: NodeName,
+    ) -> Self {
+        let [id, copy] = ["transfer", "copy"]
+            .map(|part| Digest::of(format!("{part} {seed}").as_bytes()).short());
+        Self {
+            id,
+            kind,
+            phase: TransferPhase::Queued,
+            from,
+            to,
+            volumes,
+            destination: None,
+            source_copy: None,
+            copy,
+            consistency: CopyConsistency::Stop,
+            services: Vec::new(),
+            step: 0,
+            reason: None,
+            started_at: Timestamp(0),
+            changed_at: Timestamp(0),
+            total_bytes: 0,
+            sent_bytes: 0,
+            expected_downtime: Span(0),
+            pause: Span(0),
+        }
+    }
+
+    /// Returns whether it has succeeded or failed.
+    #[must_use]
+    pub fn has_ended(&self) -> bool {
+        matches!(self.phase, TransferPhase::Done | TransferPhase::Failed)
+    }
+
+    /// Returns whether its services may still be stopped or get other data.
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        !self.has_ended() && self.phase != TransferPhase::Retiring
+    }
+
+    /// Lists its volumes and its destination.
+    pub fn all_volumes(&self) -> impl Iterator<Item = &VolumeRef> {
+        self.volumes.iter().chain(&self.destination)
+    }
+
+    /// Returns the node and the volumes whose services it stops in this phase or the next.
+    #[must_use]
+    pub fn interrupted_volumes(&self) -> (&NodeName, &[VolumeRef]) {
+        match (&self.destination, self.phase) {
+            (Some(_), TransferPhase::Ready | TransferPhase::Installing) => {
+                (&self.to, self.destination.as_slice())
+            }
+            _ => (&self.from, &self.volumes),
+        }
+    }
+}
+
+/// A copy of one instant of some volumes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VolumeCopy {
+    /// Its identifier.
+    pub id: String,
+    /// The reason why it exists.
+    pub role: CopyRole,
+    /// The node that stores it.
+    pub node: NodeName,
+    /// The volumes in it.
+    pub volumes: Vec<VolumeRef>,
+    /// The treatment of the writers when it was taken.
+    pub consistency: CopyConsistency,
+    /// The instant that it shows; absent while it is incomplete.
+    pub taken_at: Option<Timestamp>,
+    /// The end of the last attempt to update it.
+    pub attempted_at: Timestamp,
+    /// The time at which it is deleted.
+    pub expires_at: Option<Timestamp>,
+    /// The reason why the last attempt has failed.
+    pub error: Option<String>,
+}
+
+impl VolumeCopy {
+    /// Creates an incomplete copy.
+    #[must_use]
+    pub fn new(id: &str, role: CopyRole, node: &NodeName, volumes: &[VolumeRef]) -> Self {
+        Self {
+            id: id.to_owned(),
+            role,
+            node: node.clone(),
+            volumes: volumes.to_vec(),
+            consistency: CopyConsistency::Stop,
+            taken_at: None,
+            attempted_at: Timestamp(0),
+            expires_at: None,
+            error: None,
+        }
+    }
+
+    /// Finds a volume by its id or its name.
+    #[must_use]
+    pub fn find_volume(&self, name: &str) -> Option<&VolumeRef> {
+        self.volumes.iter().find(|volume| volume.id == name || volume.name == name)
+    }
+}

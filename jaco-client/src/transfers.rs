@@ -1,0 +1,292 @@
+//! Moves, clones, exports and imports volumes.
+
+use std::{future::ready, io, pin::pin, time::Duration};
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{NodeName, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer},
+    pb::{self, volume_transfers_client::VolumeTransfersClient},
+};
+use tokio::time::Instant;
+
+use crate::{Client, Error, call::request_id, exec::message_stream, retry::Idempotent};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The time for which a wait tolerates a node that is restarting or lags behind.
+const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
+const MAX_CHUNK_BYTES: usize = 256 << 10;
+
+/// The options of a transfer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TransferOptions {
+    /// The source node, if several nodes have the volume.
+    pub from: Option<NodeName>,
+    /// The target node. By default, the cluster chooses.
+    pub to: Option<NodeName>,
+    /// The id of a copy that an export or a clone reads instead of the volume.
+    pub copy: Option<String>,
+    /// Only checks and measures a move or a clone.
+    pub dry_run: bool,
+}
+
+impl TransferOptions {
+    /// Returns the options for a transfer to this node.
+    #[must_use]
+    pub fn with_target(node: NodeName) -> Self {
+        Self { to: Some(node), ..Self::default() }
+    }
+
+    fn to_request(&self, kind: TransferKind, volume: Option<&str>) -> pb::StartTransfersRequest {
+        pb::StartTransfersRequest {
+            kind: kind.to_string(),
+            volume: volume.map(str::to_owned),
+            from: self.from.as_ref().map(NodeName::to_string),
+            to: self.to.as_ref().map(NodeName::to_string),
+            destination: None,
+            copy: self.copy.clone(),
+            dry_run: self.dry_run && matches!(kind, TransferKind::Move | TransferKind::Clone),
+            request_id: request_id(),
+        }
+    }
+}
+
+fn fail(message: impl Into<String>) -> Error {
+    ApiError::new(ErrorCode::TransferFailed, message).into()
+}
+
+/// # Transfers of volumes
+///
+/// A transfer runs in the cluster, and continues without the client. Volumes are named by their ids, such as `shop/data`.
+impl Client {
+    /// Starts to move a volume to another node, with its services and everything that is tied to them.
+    ///
+    /// ```no_run
+    /// # async fn example(client: jaco_client::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let options = jaco_client::TransferOptions::with_target("node3".parse()?);
+    /// let transfer = client.move_volume("shop/data", &options).await?;
+    /// client.wait_for_transfer(&transfer.id, |now| println!("{}", now.phase)).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// `volume_not_found`, `disk_full`, or `transfer_failed` with the obstacle.
+    pub async fn move_volume(
+        &self,
+        volume: &str,
+        options: &TransferOptions,
+    ) -> Result<VolumeTransfer, Error> {
+        self.start_transfer(options.to_request(TransferKind::Move, Some(volume))).await
+    }
+
+    /// Starts to move all volumes off a node, one group at a time.
+    ///
+    /// # Errors
+    /// The same as [`move_volume`](Self::move_volume). Nothing moves then.
+    pub async fn move_volumes_from(
+        &self,
+        node: &NodeName,
+        options: &TransferOptions,
+    ) -> Result<Vec<VolumeTransfer>, Error> {
+        let options = TransferOptions { from: Some(node.clone()), ..options.clone() };
+        self.start_transfers(options.to_request(TransferKind::Move, None)).await
+    }
+
+    /// Starts to replace the content of `destination` with one instant of `volume`. The destination's services restart.
+    ///
+    /// # Errors
+    /// The same as [`move_volume`](Self::move_volume).
+    pub async fn clone_volume(
+        &self,
+        volume: &str,
+        destination: &str,
+        options: &TransferOptions,
+    ) -> Result<VolumeTransfer, Error> {
+        let request = options.to_request(TransferKind::Clone, Some(volume));
+        self.start_transfer(pb::StartTransfersRequest {
+            destination: Some(destination.to_owned()),
+            ..request
+        })
+        .await
+    }
+
+    /// Returns one instant of a volume as a tar archive. `on_progress` follows the copy that its node makes first.
+    ///
+    /// # Errors
+    /// The same as [`move_volume`](Self::move_volume). A stream that does not end with an error is complete.
+    pub async fn export_volume(
+        &self,
+        volume: &str,
+        options: &TransferOptions,
+        mut on_progress: impl FnMut(&VolumeTransfer),
+    ) -> Result<stream::BoxStream<'static, Result<Bytes, Error>>, Error> {
+        let request = if let Some(copy) = options.copy.clone() {
+            pb::DownloadVolumeRequest { copy, volume: volume.to_owned() }
+        } else {
+            let started =
+                self.start_transfer(options.to_request(TransferKind::Export, Some(volume))).await?;
+            on_progress(&started);
+            let done = self.wait_for_transfer(&started.id, on_progress).await?;
+            pb::DownloadVolumeRequest { copy: done.copy, volume: VolumeRef::join(&done.volumes) }
+        };
+        let chunks = self
+            .call(Idempotent::Yes, &request, |c, r| async move {
+                VolumeTransfersClient::new(c).download(r).await
+            })
+            .await?;
+        let chunks = chunks
+            .map_ok(|chunk| chunk.data)
+            .err_into()
+            .chain(stream::iter([Err(fail("the archive has ended early"))]));
+        Ok(chunks.try_take_while(|chunk| ready(Ok(!chunk.is_empty()))).boxed())
+    }
+
+    /// Uploads a tar archive, plain or with gzip, that replaces the content of a volume. The returned transfer then restarts
+    /// the volume's services.
+    ///
+    /// # Errors
+    /// [`Error::Archive`] if `tar` fails, and `transfer_failed` if the archive is invalid. The volume is unchanged then.
+    pub async fn import_volume(
+        &self,
+        volume: &str,
+        options: &TransferOptions,
+        tar: impl Stream<Item = io::Result<Bytes>> + Send,
+    ) -> Result<VolumeTransfer, Error> {
+        let transfer =
+            self.start_transfer(options.to_request(TransferKind::Import, Some(volume))).await?;
+        let (sender, messages) =
+            message_stream(pb::VolumeChunk { data: transfer.id.clone().into() });
+        let send = async move {
+            let mut tar = pin!(tar);
+            while let Some(mut piece) = tar.try_next().await? {
+                while !piece.is_empty() {
+                    // The response has the reason why the receiver is gone.
+                    if sender
+                        .send(pb::VolumeChunk {
+                            data: piece.split_to(piece.len().min(MAX_CHUNK_BYTES)),
+                        })
+                        .await
+                        .is_err()
+                    {
+                        return Ok(());
+                    }
+                }
+            }
+            Ok(())
+        };
+        tokio::select! {
+            response = self.call_once(messages, |c, r| async move { VolumeTransfersClient::new(c).upload(r).await }) => response.map(|_| transfer),
+            Err(source) = send => Err(Error::Archive { source }),
+        }
+    }
+
+    /// Lists the running and recent transfers, the oldest first.
+    ///
+    /// # Errors
+    /// `version_mismatch` when the node does not support the call.
+    pub async fn transfers(&self) -> Result<Vec<VolumeTransfer>, Error> {
+        self.list_transfers(true)
+            .await?
+            .transfers
+            .into_iter()
+            .map(|t| t.try_into().map_err(Error::answer))
+            .collect()
+    }
+
+    /// Lists the copies of volumes. [`remove_volume`](Self::remove_volume) deletes one by its id.
+    ///
+    /// # Errors
+    /// `version_mismatch` when the node does not support the call.
+    pub async fn volume_copies(&self) -> Result<Vec<VolumeCopy>, Error> {
+        self.list_transfers(false)
+            .await?
+            .copies
+            .into_iter()
+            .map(|c| c.try_into().map_err(Error::answer))
+            .collect()
+    }
+
+    /// Cancels a transfer, by its id or by the id of its volume.
+    ///
+    /// # Errors
+    /// `conflict` once it has switched to its copy.
+    pub async fn cancel_transfer(&self, id: &str) -> Result<(), Error> {
+        let request = pb::CancelTransferRequest { id: id.to_owned(), request_id: request_id() };
+        self.call(Idempotent::Yes, &request, |c, r| async move {
+            VolumeTransfersClient::new(c).cancel(r).await
+        })
+        .await
+        .map(drop)
+    }
+
+    /// Waits until a transfer is done, without a time limit. Its services may still be starting then.
+    ///
+    /// # Errors
+    /// `transfer_failed` with the reason.
+    pub async fn wait_for_transfer(
+        &self,
+        id: &str,
+        mut on_progress: impl FnMut(&VolumeTransfer),
+    ) -> Result<VolumeTransfer, Error> {
+        let mut last_seen = Instant::now();
+        loop {
+            let unknown = || {
+                ApiError::new(ErrorCode::VolumeNotFound, format!("there is no transfer {id}"))
+                    .into()
+            };
+            match self
+                .transfers()
+                .await
+                .and_then(|all| all.into_iter().find(|t| t.id == id).ok_or_else(unknown))
+            {
+                Ok(t) if t.phase == TransferPhase::Done => return Ok(t),
+                Ok(t) if t.has_ended() => {
+                    return Err(fail(format!(
+                        "cannot {} {}: {}",
+                        t.kind,
+                        VolumeRef::join(&t.volumes),
+                        t.reason.unwrap_or_default()
+                    )));
+                }
+                Ok(transfer) => {
+                    last_seen = Instant::now();
+                    on_progress(&transfer);
+                }
+                Err(error) if last_seen.elapsed() > OUTAGE_TIMEOUT => return Err(error),
+                Err(_) => {}
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn list_transfers(&self, progress: bool) -> Result<pb::ListTransfersResponse, Error> {
+        self.call(Idempotent::Yes, &pb::ListTransfersRequest { progress }, |c, r| async move {
+            VolumeTransfersClient::new(c).list(r).await
+        })
+        .await
+    }
+
+    async fn start_transfers(
+        &self,
+        request: pb::StartTransfersRequest,
+    ) -> Result<Vec<VolumeTransfer>, Error> {
+        let response = self
+            .call(Idempotent::Yes, &request, |c, r| async move {
+                VolumeTransfersClient::new(c).start(r).await
+            })
+            .await?;
+        response.transfers.into_iter().map(|t| t.try_into().map_err(Error::answer)).collect()
+    }
+
+    async fn start_transfer(
+        &self,
+        request: pb::StartTransfersRequest,
+    ) -> Result<VolumeTransfer, Error> {
+        self.start_transfers(request)
+            .await?
+            .pop()
+            .ok_or_else(|| fail("the node has started no transfer"))
+    }
+}

@@ -1,0 +1,340 @@
+//! Authorizes and plans transfers of volumes. Permissions follow the owners of the volumes.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{
+        CopyConsistency, DeploymentName, Feature, Node, NodeName, Principal, TransferKind,
+        VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer, shares_data,
+    },
+};
+
+use super::commands::{find_changeable, find_planned, outdated};
+use crate::{
+    admission::{permit_change, permit_unlimited},
+    command::{Command, RemoveCopy},
+    scheduler::transfers::{rank_targets, refuse_target},
+    state::{DataGroup, State, VolumeRecord, is_host_path},
+};
+
+fn refuse(message: String, hint: impl ToString) -> ApiError {
+    ApiError::new(ErrorCode::TransferFailed, message).with("hint", hint.to_string())
+}
+
+/// Checks that the caller may read and replace volumes. External volumes, and directories that no service mounts, belong to their host.
+pub(crate) fn permit_volumes<'a>(
+    state: &State,
+    who: &Principal,
+    volumes: impl IntoIterator<Item = &'a VolumeRef>,
+) -> Result<(), ApiError> {
+    volumes.into_iter().try_for_each(|VolumeRef { name, deployment, .. }| {
+        let is_mounted_path = |record: &VolumeRecord| {
+            is_host_path(name) && state.dependants_of_volume(record).next().is_some()
+        };
+        let is_external = state
+            .volume_records_named(name)
+            .any(|record| !record.spare && record.volume.external && !is_mounted_path(record));
+        if is_external { permit_unlimited(who) } else { permit_change(who, deployment) }
+    })
+}
+
+/// Finds a volume in a complete copy.
+pub(crate) fn find_copied<'a>(
+    state: &'a State,
+    who: &Principal,
+    copy: &str,
+    volume: &str,
+) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
+    let found = state
+        .copy(copy)
+        .filter(|copy| copy.taken_at.is_some())
+        .and_then(|copy| Some((copy, copy.find_volume(volume)?)));
+    let unknown = || {
+        ApiError::new(ErrorCode::VolumeNotFound, format!("{volume} has no complete copy {copy}"))
+            .with("hint", "`jaco volume copies` lists them")
+    };
+    let (copy, volume) = found.ok_or_else(unknown)?;
+    permit_volumes(state, who, [volume]).map(|()| (copy, volume))
+}
+
+/// Returns the removal of the copy with this id, or of the only copy of this volume on a node. `None` if there is none.
+pub(crate) fn remove_copy(
+    state: &State,
+    who: &Principal,
+    name: &str,
+    node: Option<&Node>,
+) -> Result<Option<Command>, ApiError> {
+    let is_meant = |copy: &&VolumeCopy| {
+        copy.id == name
+            || (node.is_some_and(|node| node.name == copy.node) && copy.find_volume(name).is_some())
+    };
+    let copies: Vec<_> = state.copies().filter(is_meant).collect();
+    permit_volumes(state, who, copies.iter().flat_map(|copy| &copy.volumes))?;
+    match copies[..] {
+        [] => Ok(None),
+        [copy] if copy.id == name || copy.volumes.len() == 1 => {
+            Ok(Some(Command::RemoveCopy(RemoveCopy { id: copy.id.clone() })))
+        }
+        _ => Err(ApiError::new(
+            ErrorCode::Conflict,
+            format!(
+                "the node has several copies of {name}, or one that contains other volumes too"
+            ),
+        )
+        .with("hint", "remove a copy by its ID, which `jaco volume copies` shows")),
+    }
+}
+
+/// Plans the transfers of one request.
+pub(crate) struct TransferPlanner<'a> {
+    pub(crate) state: &'a State,
+    pub(crate) who: &'a Principal,
+    /// Identifies the request.
+    pub(crate) seed: &'a str,
+    pub(crate) from: Option<&'a Node>,
+    pub(crate) to: Option<&'a Node>,
+}
+
+impl<'a> TransferPlanner<'a> {
+    pub(crate) fn require_feature(&self) -> Result<(), ApiError> {
+        self.state
+            .supports(Feature::VolumeTransfers)
+            .then_some(())
+            .ok_or_else(|| outdated("transfer volumes"))
+    }
+
+    /// Finds the volume that services use.
+    pub(crate) fn find(&self, id: &str, node: Option<&Node>) -> Result<&'a VolumeRecord, ApiError> {
+        let mut records = find_changeable(self.state, self.who, id, node)?;
+        records.retain(|record| !record.spare && !record.volume.removing);
+        match records[..] {
+            [] => Err(refuse(
+                format!("{id} is a spare, or is being removed"),
+                "`jaco volume list` shows its state",
+            )),
+            [first, ..] if self.state.volume_kind(first) == VolumeKind::Network => Err(refuse(
+                format!("{id} is a network volume"),
+                "its services can run on any node; copy its data on its server",
+            )),
+            [only] => Ok(only),
+            _ => {
+                Err(refuse(format!("several nodes have a volume {id}"), "choose one with `--node`"))
+            }
+        }
+    }
+
+    /// Finds a volume that is exported or replaced on its own.
+    fn find_single(
+        &self,
+        id: &str,
+        node: Option<&Node>,
+    ) -> Result<(VolumeRef, NodeName), ApiError> {
+        let record = self.find(id, node)?;
+        if self.state.volume_kind(record) == VolumeKind::File {
+            return Err(refuse(format!("{id} is a single file"), "use `jaco cp`"));
+        }
+        let volume = self.state.volume_ref(record);
+        permit_volumes(self.state, self.who, [&volume])?;
+        Ok((volume, self.state.node_name(record.volume.node)))
+    }
+
+    /// Refuses to replace a directory of a host with a volume if a container would keep using the directory.
+    fn check_path(&self, volume: &VolumeRef, node: &NodeName) -> Result<(), ApiError> {
+        let Some(own) = self
+            .state
+            .live_volume(&volume.name, node)
+            .filter(|record| record.location().starts_with('/'))
+        else {
+            return Ok(());
+        };
+        if self
+            .state
+            .dependants_of_volume(own)
+            .any(|(.., service)| !service.schedule.describes_storage())
+        {
+            return Err(refuse(
+                format!("{} was applied by an earlier version", volume.deployment),
+                "apply it again first",
+            ));
+        }
+        let mut others = self.state.local_volumes_on(own.volume.node).filter(|other| *other != own);
+        if others.any(|other| shares_data(&other.location(), &own.location())) {
+            return Err(refuse(
+                format!("{} overlaps another recorded directory of {node}", volume.id),
+                "export it, and import it into a named volume",
+            ));
+        }
+        Ok(())
+    }
+
+    fn check_movable(&self, group: &DataGroup<'_>, from: &NodeName) -> Result<(), ApiError> {
+        permit_volumes(self.state, self.who, &group.volumes)?;
+        for (deployment, service, planned) in &group.services {
+            if planned.schedule.is_global() {
+                return Err(refuse(
+                    format!(
+                        "{deployment}/{service} is global, so it has its own volumes on each node"
+                    ),
+                    "`jaco volume export` saves their data",
+                ));
+            }
+            if let Some(path) =
+                planned.schedule.written_data().iter().find(|data| data.starts_with('/'))
+            {
+                let message = format!(
+                    "{deployment}/{service} also writes to {path}, which belongs to {from}"
+                );
+                return Err(refuse(
+                    message,
+                    "mount it read-only, or import its data into a named volume",
+                ));
+            }
+        }
+        group.volumes.iter().try_for_each(|volume| self.check_path(volume, from))
+    }
+
+    /// Returns a move of a volume's group for each node that may take it, the best first. There is at least one.
+    pub(crate) fn plan_moves(&self, seed: &VolumeRecord) -> Result<Vec<VolumeTransfer>, ApiError> {
+        let (state, group, from) =
+            (self.state, self.state.data_group(seed), self.state.node_name(seed.volume.node));
+        self.check_movable(&group, &from)?;
+        let (ids, mut moves, mut reasons) =
+            (VolumeRef::join(&group.volumes), Vec::new(), Vec::new());
+        for node in self
+            .to
+            .map_or_else(|| rank_targets(state, &group.volumes, seed.volume.node), |to| vec![to])
+        {
+            let is_there = |v: &&VolumeRef| {
+                state
+                    .volume_record(&v.name, node.id)
+                    .is_some_and(|there| !there.location().starts_with('/'))
+            };
+            let occupied = group.volumes.iter().find(is_there).map(|VolumeRef { id, .. }| {
+                format!("{0} has another volume {id}, which `jaco volume remove {id} --node {0}` deletes", node.name)
+            });
+            if node.name == from {
+                reasons.push(format!("it is already on {from}"));
+            } else if let Some(reason) = refuse_target(state, &group, node).or(occupied) {
+                reasons.push(reason);
+            } else {
+                let mut transfer = VolumeTransfer::new(
+                    &format!("{} {ids}", self.seed),
+                    TransferKind::Move,
+                    group.volumes.clone(),
+                    from.clone(),
+                    node.name.clone(),
+                );
+                transfer.services = group
+                    .services
+                    .iter()
+                    .map(|(deployment, service, _)| format!("{deployment}/{service}"))
+                    .collect();
+                moves.push(transfer);
+            }
+        }
+        if moves.is_empty() {
+            let reasons = if reasons.is_empty() {
+                "the cluster has no other node".to_owned()
+            } else {
+                reasons.join("; ")
+            };
+            return Err(refuse(
+                format!("cannot move {ids}: {reasons}"),
+                "choose another node with `--to`, or apply a placement that allows the node",
+            ));
+        }
+        Ok(moves)
+    }
+
+    /// Plans the export of a volume, or of one of its copies.
+    pub(crate) fn plan_export(
+        &self,
+        id: &str,
+        copy: Option<&str>,
+    ) -> Result<VolumeTransfer, ApiError> {
+        let copied = copy.map(|copy| find_copied(self.state, self.who, copy, id)).transpose()?;
+        let (volume, from) = copied.map_or_else(
+            || self.find_single(id, self.from),
+            |(copy, volume)| Ok((volume.clone(), copy.node.clone())),
+        )?;
+        let mut transfer =
+            VolumeTransfer::new(self.seed, TransferKind::Export, vec![volume], from.clone(), from);
+        transfer.consistency = copied.map_or_else(
+            || self.state.copy_policy(&transfer.volumes).consistency,
+            |(copy, _)| copy.consistency,
+        );
+        transfer.source_copy = copy.map(str::to_owned);
+        Ok(transfer)
+    }
+
+    pub(crate) fn plan_clone(
+        &self,
+        id: &str,
+        copy: Option<&str>,
+        destination: &str,
+    ) -> Result<VolumeTransfer, ApiError> {
+        let mut transfer = self.plan_export(id, copy)?;
+        let import = self.plan_import(destination, &transfer.from)?;
+        if copy.is_none() && (&import.volumes, &import.to) == (&transfer.volumes, &transfer.from) {
+            return Err(refuse(
+                format!("cannot clone {id} into itself"),
+                "name another destination, or a copy with `--copy`",
+            ));
+        }
+        (transfer.kind, transfer.to, transfer.destination, transfer.services) =
+            (TransferKind::Clone, import.to, import.destination, import.services);
+        Ok(transfer)
+    }
+
+    /// Plans an import. A volume that does not exist yet is created on `nearest`, unless the request names a node.
+    pub(crate) fn plan_import(
+        &self,
+        id: &str,
+        nearest: &NodeName,
+    ) -> Result<VolumeTransfer, ApiError> {
+        let (volume, to) = match self.find_single(id, self.to) {
+            Err(error) if error.code == ErrorCode::VolumeNotFound => {
+                self.plan_volume(id, nearest).ok_or(error)?
+            }
+            found => found?,
+        };
+        permit_volumes(self.state, self.who, [&volume])?;
+        self.check_path(&volume, &to)?;
+        let users = self
+            .state
+            .live_volume(&volume.name, &to)
+            .into_iter()
+            .flat_map(|record| self.state.dependants_of_volume(record));
+        let mut transfer = VolumeTransfer::new(
+            self.seed,
+            TransferKind::Import,
+            vec![volume.clone()],
+            to.clone(),
+            to,
+        );
+        transfer.services =
+            users.map(|(deployment, service, _)| format!("{deployment}/{service}")).collect();
+        (transfer.destination, transfer.consistency) = (Some(volume), CopyConsistency::Stop);
+        Ok(transfer)
+    }
+
+    /// Names a volume that a manifest declares but no replica has used, or a volume of a deployment that does not exist yet.
+    fn plan_volume(&self, id: &str, nearest: &NodeName) -> Option<(VolumeRef, NodeName)> {
+        let (deployment, key) = id.split_once('/')?;
+        let deployment: DeploymentName = deployment.parse().ok()?;
+        let of_others = self
+            .state
+            .volumes_of(&deployment)
+            .find_map(|volume| self.state.node(self.state.volume(&volume.name)?.node));
+        let node = self.to.or(of_others.or(self.state.node_named(nearest)).map(|node| &**node))?;
+        let name = match self.state.deployment(&deployment) {
+            Some(_) => find_planned(self.state, id, node.id)
+                .filter(|record| !record.volume.external)?
+                .volume
+                .name
+                .clone(),
+            None => VolumeSpec::engine_name(&deployment, &VolumeName::new(key).ok()?),
+        };
+        let is_free = self.state.volume_records_named(&name).next().is_none();
+        is_free.then(|| (VolumeRef { id: id.to_owned(), name, deployment }, node.name.clone()))
+    }
+}

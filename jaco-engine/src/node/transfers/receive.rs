@@ -1,0 +1,232 @@
+//! Handles the requests for this node's copies.
+
+use std::{
+    io::{self, BufWriter},
+    sync::Arc,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{Span, TransferKind, TransferPhase, VolumeTransfer, transferred_volume_name},
+};
+use jaco_volumes::Mirror;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tokio_util::{
+    io::{ReaderStream, StreamReader},
+    sync::CancellationToken,
+};
+
+use super::{NodeTransfers, convert_runtime_error, files::BlockingStream, is_source_down, refuse};
+use crate::{
+    command::TransferEvent,
+    rpc::{OwnVolumeData, VolumeChunks, VolumeDataRequest},
+};
+
+/// The time for which a request waits until this node knows its transfer.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+const ARCHIVE_CHUNK_BYTES: usize = 64 << 10;
+
+/// Returns `output` together with the error of the work that produces it.
+fn join_output(
+    output: VolumeChunks,
+    work: impl Future<Output = Result<(), ApiError>> + Send + 'static,
+) -> VolumeChunks {
+    stream::select(output, stream::once(work).filter_map(|result| async { result.err().map(Err) }))
+        .boxed()
+}
+
+#[async_trait]
+impl OwnVolumeData for NodeTransfers {
+    async fn open(
+        self: Arc<Self>,
+        request: VolumeDataRequest,
+        input: VolumeChunks,
+    ) -> Result<VolumeChunks, ApiError> {
+        let transfer = match request {
+            VolumeDataRequest::Measure(transfer) => self.measure(*transfer).await?,
+            VolumeDataRequest::CheckTarget(transfer) => {
+                self.check_target(&transfer).await.map(|()| *transfer)?
+            }
+            VolumeDataRequest::Progress(id) => {
+                let mut transfer = self.find_transfer(&id).await?;
+                self.update_progress(&id, |own| {
+                    (transfer.sent_bytes, transfer.reason) =
+                        (own.sent_bytes.max(transfer.sent_bytes), own.reason.clone())
+                });
+                transfer
+            }
+            VolumeDataRequest::Mirror(id) => {
+                let ((responses, output), transfer) =
+                    (mpsc::channel(1), self.wait_for_turn(&id).await?);
+                let work = async move {
+                    self.run_session(&id, Box::pin(self.fill_mirror(&transfer, input, responses)))
+                        .await
+                };
+                return Ok(join_output(ReceiverStream::new(output).map(Ok).boxed(), work));
+            }
+            VolumeDataRequest::Unpack(id) => {
+                let mut transfer = self.wait_for_turn(&id).await?;
+                if transfer.kind != TransferKind::Import {
+                    return Err(refuse(format!("transfer {id} is not an import")));
+                }
+                self.run_session(&id, Box::pin(self.unpack(&mut transfer, input)))
+                    .await
+                    .map(|()| transfer)?
+            }
+            VolumeDataRequest::Pack { copy, volume } => return self.pack(&copy, &volume).await,
+        };
+        Ok(stream::iter([Ok(serde_json::json!(transfer).to_string().into())]).boxed())
+    }
+}
+
+impl NodeTransfers {
+    async fn find_transfer(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
+        let _ = tokio::time::timeout(
+            CATCH_UP_TIMEOUT,
+            self.wait_until(|state| state.transfer(id).is_some()),
+        )
+        .await;
+        let unknown = || {
+            ApiError::new(
+                ErrorCode::Conflict,
+                format!("{} does not know transfer {id}", self.api.node),
+            )
+        };
+        self.state().transfer(id).cloned().ok_or_else(unknown)
+    }
+
+    /// Returns a transfer once it may fill its copy on this node.
+    async fn wait_for_turn(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
+        self.find_transfer(id).await?;
+        self.wait_until(|state| {
+            state
+                .transfer(id)
+                .is_none_or(|t| !matches!(t.phase, TransferPhase::Queued | TransferPhase::Stopped))
+        })
+        .await;
+        let transfer = self.find_transfer(id).await?;
+        if transfer.phase != TransferPhase::Copying || transfer.to != self.api.node {
+            return Err(ApiError::new(
+                ErrorCode::Conflict,
+                format!("transfer {id} is already {}", transfer.phase),
+            ));
+        }
+        Ok(transfer)
+    }
+
+    /// Runs the work that fills a copy. Its peer may vanish silently, so the next attempt or phase ends it too.
+    async fn run_session(
+        &self,
+        id: &str,
+        work: impl Future<Output = Result<(), ApiError>>,
+    ) -> Result<(), ApiError> {
+        let session = CancellationToken::new();
+        self.update_progress(id, |progress| progress.session.replace(session.clone()))
+            .iter()
+            .for_each(CancellationToken::cancel);
+        let _end = session.clone().drop_guard();
+        let is_over = |t: &VolumeTransfer| match t.kind {
+            TransferKind::Import => t.phase == TransferPhase::Failed,
+            _ => !matches!(t.phase, TransferPhase::Copying | TransferPhase::Stopped),
+        };
+        tokio::select! {
+            biased;
+            result = work => return result,
+            () = session.cancelled() => {}
+            () = self.wait_until(|state| state.transfer(id).is_none_or(|t| is_over(t) || is_source_down(state, t))) => {}
+        }
+        let reason = self.state().transfer(id).and_then(|transfer| transfer.reason.clone());
+        Err(reason
+            .map_or_else(|| ApiError::new(ErrorCode::Conflict, "the copy was interrupted"), refuse))
+    }
+
+    async fn fill_mirror(
+        &self,
+        transfer: &VolumeTransfer,
+        mut input: VolumeChunks,
+        responses: mpsc::Sender<Bytes>,
+    ) -> Result<(), ApiError> {
+        let is_move = transfer.kind == TransferKind::Move;
+        for spec in if is_move { self.list_containers(transfer) } else { Vec::new() } {
+            self.files.fetch_images(&spec, self.api.clock.now()).await.map_err(|error| {
+                if error.is_definitive_for_image() {
+                    refuse(format!("{}: {error}", self.api.node))
+                } else {
+                    convert_runtime_error(error)
+                }
+            })?;
+        }
+        let mut mirror = self.open_mirror(&transfer.copy).await?;
+        while let Some(message) = input.try_next().await? {
+            mirror.is_urgent = is_move && Mirror::is_commit(&message);
+            if let Some(response) = mirror.run(move |mirror| mirror.receive(&message)).await? {
+                let _ = responses.send(response.into()).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn unpack(
+        self: &Arc<Self>,
+        transfer: &mut VolumeTransfer,
+        input: VolumeChunks,
+    ) -> Result<(), ApiError> {
+        let (node, id, ended) = (Arc::clone(self), transfer.id.clone(), CancellationToken::new());
+        let _end = ended.clone().drop_guard();
+        let counted = input.inspect_ok(move |chunk| {
+            node.update_progress(&id, |progress| progress.sent_bytes += chunk.len() as u64)
+        });
+        let archive = BlockingStream::new(StreamReader::new(
+            counted.map_err(io::Error::other).take_until(ended.cancelled_owned()).boxed(),
+        ));
+        let root: String =
+            transfer.volumes.iter().map(|volume| transferred_volume_name(&volume.name)).collect();
+        let template =
+            self.open_roots(transfer).await.ok().and_then(|(mut roots, _)| roots.remove(&root));
+        let unpacked = self
+            .open_mirror(&transfer.copy)
+            .await?
+            .run(move |mirror| mirror.unpack(&root, archive, template.as_deref()))
+            .await;
+        let bytes = self.update_progress(&transfer.id, |progress| progress.sent_bytes);
+        let event = match &unpacked {
+            Ok(()) => TransferEvent::Copied { age: Span(0), pause: Span(0), bytes },
+            Err(error) => TransferEvent::Fail(error.message.clone()),
+        };
+        unpacked.and(self.advance(transfer, event).await)
+    }
+
+    async fn pack(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
+        let unknown = || refuse(format!("{} has no copy {copy}", self.api.node));
+        self.state()
+            .copy(copy)
+            .filter(|copy| copy.find_volume(volume).is_some())
+            .ok_or_else(unknown)?;
+        let (mirror, store, root) = (
+            self.open_mirror(copy).await?,
+            self.open_store().await?,
+            transferred_volume_name(volume),
+        );
+        let (writer, reader) = tokio::io::duplex(4 * ARCHIVE_CHUNK_BYTES);
+        let mut archive =
+            BufWriter::with_capacity(ARCHIVE_CHUNK_BYTES, BlockingStream::new(writer));
+        let work = async move {
+            mirror
+                .run(move |mirror| {
+                    jaco_volumes::write_tar(&mirror.root(&root)?, &store, &mut archive)
+                })
+                .await
+        };
+        // An empty chunk shows the client that no node has ended the stream early.
+        let output = join_output(
+            ReaderStream::with_capacity(reader, ARCHIVE_CHUNK_BYTES).map_err(refuse).boxed(),
+            work,
+        );
+        Ok(output.chain(stream::iter([Ok(Bytes::new())])).boxed())
+    }
+}

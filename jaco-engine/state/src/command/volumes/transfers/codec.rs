@@ -1,0 +1,36 @@
+//! Encodes the commands about transfers.
+
+use jaco_model::{convert::InvalidMessage, pb};
+
+use super::{AdvanceTransfer, StartTransfer, copies::RemoveCopy};
+use crate::state::row::{Row, from_json, json};
+
+impl Row for StartTransfer {
+    type Message = pb::VolumeTransfer;
+    fn write(&self) -> pb::VolumeTransfer {
+        self.0.write()
+    }
+    fn read(m: pb::VolumeTransfer) -> Result<Self, InvalidMessage> {
+        m.try_into().map(Self)
+    }
+}
+
+impl Row for AdvanceTransfer {
+    type Message = pb::AdvanceTransfer;
+    fn write(&self) -> pb::AdvanceTransfer {
+        pb::AdvanceTransfer { id: self.id.clone(), step: self.step, event: json(&self.event) }
+    }
+    fn read(m: pb::AdvanceTransfer) -> Result<Self, InvalidMessage> {
+        Ok(Self { id: m.id, step: m.step, event: from_json("event", &m.event)? })
+    }
+}
+
+impl Row for RemoveCopy {
+    type Message = pb::RemoveCopy;
+    fn write(&self) -> pb::RemoveCopy {
+        pb::RemoveCopy { id: self.id.clone() }
+    }
+    fn read(m: pb::RemoveCopy) -> Result<Self, InvalidMessage> {
+        Ok(Self { id: m.id })
+    }
+}

@@ -1,0 +1,226 @@
+//! Stops the replicas of a transfer, and switches them to its copy.
+//!
+//! A replica keeps its id throughout. It gets a new generation, which waits while the transfer holds it. If the transfer fails,
+//! the replica therefore starts in place, even on a node that takes no new replicas.
+
+use std::sync::Arc;
+
+use jaco_model::model::{
+    Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica, Revision,
+    TransferKind, Volume, VolumeRef, VolumeTransfer,
+};
+
+use super::{copies, reject};
+use crate::{
+    command::{placing, rejection::Rejection, subnet, volumes::data_loss},
+    scheduler::transfers::refuse_target,
+    state::{ReplicaVolume, State, Transaction, VolumeRecord, is_host_path, unbind_from_paths},
+};
+
+fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Rejection> {
+    state.node_named(name).map(|node| node.id).ok_or_else(|| reject(format!("{name} was removed")))
+}
+
+/// Checks that the source of a transfer is what it was at the request.
+pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    find_node(state, &transfer.from).and(find_node(state, &transfer.to))?;
+    let is_there = |volume: &&VolumeRef| match &transfer.source_copy {
+        Some(copy) => state.copy(copy).is_some(),
+        None => {
+            transfer.kind == TransferKind::Import
+                || state.live_volume(&volume.name, &transfer.from).is_some()
+        }
+    };
+    transfer.volumes.iter().find(|volume| !is_there(volume)).map_or(Ok(()), |volume| {
+        Err(reject(format!("{} is no longer on {}", volume.id, transfer.from)))
+    })
+}
+
+/// Checks that the group of a move is unchanged, and may still run on the target.
+pub(super) fn check_target(state: &State, transfer: &VolumeTransfer) -> Result<NodeId, Rejection> {
+    let seed =
+        transfer.volumes.first().and_then(|volume| state.live_volume(&volume.name, &transfer.from));
+    let group =
+        seed.map(|seed| state.data_group(seed)).filter(|group| group.volumes == transfer.volumes);
+    let (Some(group), Some(to)) = (group, state.node_named(&transfer.to)) else {
+        return Err(reject("the volumes of its services have changed".to_owned()));
+    };
+    match refuse_target(state, &group, to) {
+        // The node may have just restarted, so the report is repeated.
+        Some(reason) if to.status != NodeStatus::Ready => Err(Rejection::conflict(reason)),
+        Some(reason) => Err(reject(reason)),
+        None => Ok(to.id),
+    }
+}
+
+/// Checks that the volume which a transfer replaces has not appeared elsewhere.
+pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    let is_elsewhere = |v: &&VolumeRef| {
+        state.volume(&v.name).is_some() && state.live_volume(&v.name, &transfer.to).is_none()
+    };
+    transfer.destination.iter().find(is_elsewhere).map_or(Ok(()), |volume| {
+        Err(reject(format!("{} is no longer on {}", volume.id, transfer.to)))
+    })
+}
+
+pub(super) fn stop_replicas(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<(), Rejection> {
+    if let Some(obstacle) = tx.view().find_stop_obstacle(transfer) {
+        return Err(Rejection::conflict(obstacle));
+    }
+    let mut replicas = tx.view().interrupted_replicas(transfer);
+    replicas.retain(|replica| replica.intent == Intent::Run && !replica.is_completed());
+    replicas.sort_by_key(|replica| replica.beside.is_some());
+    for old in replicas {
+        let (generation, at) = (tx.view().next_generation(old.generation), tx.at());
+        let main = tx
+            .view()
+            .main_replica_of(&old)
+            .map(|main| MainContainerRef { replica: main.id.clone(), generation: main.generation });
+        tx.put_replica(Replica {
+            generation,
+            beside: main.or_else(|| old.beside.clone()),
+            observed: Observation { generation, ..Observation::default() },
+            observed_at: at,
+            created_at: at,
+            starting_at: None,
+            running_since: None,
+            log_tail: None,
+            ..Replica::clone(&old)
+        });
+    }
+    Ok(())
+}
+
+/// Returns the row that a volume gets on the target. A directory of a host becomes a volume of the engine there.
+fn relocate(record: &VolumeRecord, node: NodeId) -> VolumeRecord {
+    let external = record.volume.external && !is_host_path(&record.volume.name);
+    let volume = Arc::new(Volume { node, external, ..Volume::clone(&record.volume) });
+    VolumeRecord { volume, confirmed: true, spare: false, ..record.clone() }
+}
+
+/// Puts volumes and replicas on the target. The source's volumes are spares until it has set them aside.
+pub(super) fn move_group(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<(), Rejection> {
+    let (to, replicas) =
+        (check_target(tx.view(), transfer)?, tx.view().interrupted_replicas(transfer));
+    for VolumeRef { name, deployment, .. } in &transfer.volumes {
+        let Some(old) = tx.view().live_volume(name, &transfer.from) else { continue };
+        let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
+        let users: Vec<_> = tx.view().volume_users(&old).map(|(user, ..)| user.clone()).collect();
+        let anonymous = tx
+            .view()
+            .anonymous_volumes_of(deployment)
+            .filter(|row| row.name == *name && row.node == old.volume.node);
+        for id in anonymous.map(|row| row.replica.clone()).collect::<Vec<_>>() {
+            let moved = |row: &ReplicaVolume| ReplicaVolume {
+                node: if row.name == *name { to } else { row.node },
+                ..row.clone()
+            };
+            tx.put_replica_volumes(&id, tx.view().volumes_of_replica(&id).map(moved).collect());
+        }
+        tx.put_volume_record(relocate(&old, to));
+        tx.put_volume_record(VolumeRecord { spare: true, ..old });
+        tx.outdate_plans(users);
+    }
+    for replica in replicas.iter().filter(|replica| replica.intent == Intent::Run) {
+        if let Some(planned) = tx.view().service_of(replica).cloned() {
+            subnet::provide(tx, &replica.id.deployment, &planned.schedule, to)
+                .map_err(|refusal| reject(refusal.error.message))?;
+            placing::bind_added_volumes(tx, &replica.id.deployment, &planned, to);
+        }
+        let observed = if replica.is_completed() {
+            replica.observed.clone()
+        } else {
+            Observation { generation: replica.generation, ..Observation::default() }
+        };
+        tx.put_replica(Replica {
+            node: to,
+            preparation: None,
+            observed,
+            ..Replica::clone(replica)
+        });
+    }
+    consume_copy(tx, transfer);
+    Ok(())
+}
+
+/// Records the volume that an import or a clone has filled.
+pub(super) fn record_destination(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<(), Rejection> {
+    let (node, Some(VolumeRef { id, name, deployment })) =
+        (find_node(tx.view(), &transfer.to)?, &transfer.destination)
+    else {
+        return Ok(());
+    };
+    let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
+    if old.as_ref().is_some_and(|old| !old.location().starts_with('/')) {
+        copies::keep_previous(tx, transfer, &transfer.to, transfer.destination.as_slice());
+    }
+    let key = id.split_once('/').unwrap_or_default().1.to_owned();
+    let mut record = relocate(
+        &old.unwrap_or_else(|| VolumeRecord {
+            key,
+            ..VolumeRecord::new(name, node, deployment, false)
+        }),
+        node,
+    );
+    record.spare = check_destination(tx.view(), transfer).is_err();
+    data_loss::forget_loss(tx, &record);
+    tx.put_volume_record(record);
+    consume_copy(tx, transfer);
+    Ok(())
+}
+
+/// Removes the row of an installed copy, and frees services from the hosts whose directories it has replaced.
+fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+    tx.update_copies(|copy| copy.id != transfer.copy);
+    if !transfer.all_volumes().any(|volume| is_host_path(&volume.name)) {
+        return;
+    }
+    let state = tx.view().clone();
+    for deployment in state.deployments() {
+        for old in state.revisions(&deployment.name) {
+            let mut new = Revision::clone(old);
+            new.services.values_mut().for_each(|service| {
+                unbind_from_paths(&mut service.schedule, |name| state.is_replaced_path(name))
+            });
+            if new != **old {
+                tx.put_revision(&deployment.name, new);
+            }
+        }
+    }
+}
+
+/// Replaces the source's rows with a copy. Volumes that JACO has not created stay in place as spares.
+pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    let (node, mut volumes) = (find_node(tx.view(), &transfer.from)?, transfer.volumes.clone());
+    volumes.retain(|volume| {
+        tx.view().volume_record(&volume.name, node).is_some_and(|record| record.may_retire())
+    });
+    volumes.iter().for_each(|volume| tx.remove_volume(&volume.name, node));
+    copies::keep_previous(tx, transfer, &transfer.from, &volumes);
+    Ok(())
+}
+
+/// Lists as spares the volumes that the target of a failed move may have installed.
+pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+    let Ok(to) = find_node(tx.view(), &transfer.to) else { return };
+    for VolumeRef { name, .. } in &transfer.volumes {
+        if let (Some(record), None) =
+            (tx.view().live_volume(name, &transfer.from), tx.view().volume_record(name, to))
+        {
+            tx.put_volume_record(VolumeRecord {
+                spare: true,
+                confirmed: false,
+                ..relocate(record, to)
+            });
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! Reads transfers and copies, and finds what they involve.
+
+use std::sync::Arc;
+
+use jaco_model::model::{
+    CopyPolicy, CopyRole, Intent, Mode, NodeId, NodeName, Replica, ServiceSchedule, TransferKind,
+    TransferPhase, VolumeCopy, VolumeKind, VolumeRef, VolumeTransfer,
+};
+
+use super::{ServiceInForce, VolumeRecord};
+use crate::state::State;
+
+/// The volumes of a node that shared mounts and sidecars tie together, with their services.
+#[derive(Debug)]
+pub struct DataGroup<'a> {
+    /// The volumes, by name.
+    pub volumes: Vec<VolumeRef>,
+    /// The services.
+    pub services: Vec<ServiceInForce<'a>>,
+}
+
+impl State {
+    /// Lists the running and recent transfers.
+    pub fn transfers(&self) -> impl Iterator<Item = &VolumeTransfer> {
+        self.transfers.iter().map(|(_, transfer)| &**transfer)
+    }
+
+    /// Finds a transfer.
+    pub fn transfer(&self, id: &str) -> Option<&VolumeTransfer> {
+        self.transfers.find(id).map(|transfer| &**transfer)
+    }
+
+    /// Lists the copies of volumes.
+    pub fn copies(&self) -> impl Iterator<Item = &VolumeCopy> {
+        self.copies.iter().map(|(_, copy)| &**copy)
+    }
+
+    /// Finds a copy.
+    pub fn copy(&self, id: &str) -> Option<&VolumeCopy> {
+        self.copies.find(id).map(|copy| &**copy)
+    }
+
+    /// Lists the standing copies of exactly these volumes.
+    pub fn standing_copies<'a>(
+        &'a self,
+        volumes: &'a [VolumeRef],
+    ) -> impl Iterator<Item = &'a VolumeCopy> {
+        self.copies().filter(move |copy| copy.role == CopyRole::Standing && copy.volumes == volumes)
+    }
+
+    /// Returns the row of a volume that services use on a node, unless it is being removed.
+    pub fn live_volume(&self, name: &str, node: &NodeName) -> Option<&VolumeRecord> {
+        let record = self.volume_record(name, self.node_named(node)?.id)?;
+        (!record.spare && !record.volume.removing).then_some(record)
+    }
+
+    /// Describes a volume for a transfer.
+    pub fn volume_ref(&self, record: &VolumeRecord) -> VolumeRef {
+        VolumeRef {
+            id: self.volume_id(record),
+            name: record.volume.name.clone(),
+            deployment: record.volume.deployment.clone(),
+        }
+    }
+
+    /// Lists the volumes whose data is on a node.
+    pub fn local_volumes_on(&self, node: NodeId) -> impl Iterator<Item = &VolumeRecord> {
+        let there = self
+            .volume_records()
+            .map(|record| &**record)
+            .filter(move |r| r.volume.node == node && !r.spare && !r.volume.removing);
+        there.filter(|record| self.volume_kind(record) != VolumeKind::Network)
+    }
+
+    /// Finds the group of a volume. O(volumes of its node × services).
+    pub fn data_group<'a>(&'a self, seed: &'a VolumeRecord) -> DataGroup<'a> {
+        let node = seed.volume.node;
+        let find_main = |(deployment, name, planned): ServiceInForce<'a>| {
+            (deployment, planned.schedule.beside.as_ref().unwrap_or(name))
+        };
+        let list_mains = |record: &'a VolumeRecord| -> Vec<_> {
+            // An outdated replica may mount other volumes than its service.
+            let replicas = self
+                .replicas_on(node)
+                .filter(|r| r.tick.is_none() && self.mounts_volume(r, &record.volume.name));
+            let of_replicas = replicas
+                .filter_map(|r| Some((&r.id.deployment, &r.id.service, self.service_of(r)?)));
+            self.volume_users(record).chain(of_replicas).map(find_main).collect()
+        };
+        let mut others: Vec<_> = self
+            .local_volumes_on(node)
+            .filter(|record| *record != seed)
+            .map(|record| (record, list_mains(record)))
+            .collect();
+        let (mut volumes, mut mains) = (vec![self.volume_ref(seed)], list_mains(seed));
+        while let Some(at) =
+            others.iter().position(|(_, users)| users.iter().any(|user| mains.contains(user)))
+        {
+            let (record, users) = others.swap_remove(at);
+            volumes.push(self.volume_ref(record));
+            mains.extend(users);
+        }
+        volumes.sort_by(|a, b| a.name.cmp(&b.name));
+        DataGroup {
+            volumes,
+            services: self
+                .services_in_force()
+                .filter(|service| mains.contains(&find_main(*service)))
+                .collect(),
+        }
+    }
+
+    /// Returns the strictest policy of these volumes. Only their owners decide.
+    pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
+        let find = |volume: &VolumeRef| {
+            let services = self.revision_in_force(&volume.deployment)?.services.values();
+            services
+                .flat_map(|service| service.schedule.copy_policies())
+                .find(|(name, _)| *name == volume.name)
+                .map(|(_, policy)| policy)
+        };
+        // An anonymous volume cannot have options, so it follows the others.
+        let is_anonymous = |volume: &VolumeRef| {
+            self.anonymous_volumes_of(&volume.deployment).any(|row| row.name == volume.name)
+        };
+        volumes
+            .iter()
+            .filter(|volume| !is_anonymous(volume))
+            .map(|volume| find(volume).unwrap_or_default())
+            .reduce(CopyPolicy::combine)
+            .unwrap_or_default()
+    }
+
+    /// Returns whether a replica stops for a transfer: it, its main replica or one of their sidecars mounts a volume of it.
+    fn is_interrupted(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
+        let (node, volumes) = transfer.interrupted_volumes();
+        let mounts = |replica: &Replica| {
+            volumes.iter().any(|volume| self.mounts_volume(replica, &volume.name))
+        };
+        let main = self.main_replica_of(replica).map_or(replica, |main| main);
+        self.node_name(replica.node) == *node
+            && (mounts(replica)
+                || mounts(main)
+                || self.sidecars_of(&main.id).iter().any(|sidecar| mounts(sidecar)))
+    }
+
+    /// Lists the replicas that stop for a transfer, including completed jobs. Ended runs and tasks are left out.
+    pub fn interrupted_replicas(&self, transfer: &VolumeTransfer) -> Vec<Arc<Replica>> {
+        let there = self
+            .node_named(transfer.interrupted_volumes().0)
+            .into_iter()
+            .flat_map(|node| self.replicas_on(node.id));
+        there
+            .filter(|r| !(r.tick.is_some() && r.has_ended()) && self.is_interrupted(r, transfer))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the transfer that keeps a replica from starting.
+    pub fn holding_transfer(&self, replica: &Replica) -> Option<&VolumeTransfer> {
+        self.transfers().find(|t| {
+            matches!(t.phase, TransferPhase::Stopped | TransferPhase::Installing)
+                && self.is_interrupted(replica, t)
+        })
+    }
+
+    /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout.
+    pub fn find_stop_obstacle(&self, transfer: &VolumeTransfer) -> Option<String> {
+        self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
+            |replica| {
+                let is_job = replica.tick.is_some()
+                    || self.service_of(replica).is_some_and(|s| s.schedule.mode == Mode::Job);
+                if is_job && !replica.has_ended() {
+                    return Some(format!("waiting for {} to end", replica.id));
+                }
+                let rollout = self.deployment(&replica.id.deployment)?.rollout.as_ref()?;
+                rollout
+                    .ended_at
+                    .is_none()
+                    .then(|| format!("waiting for the rollout of {}", replica.id.deployment))
+            },
+        )
+    }
+
+    /// Returns a transfer for which a queued one must wait. A deployment has one transfer at a time, and a node one outgoing move.
+    pub fn find_earlier_transfer(&self, transfer: &VolumeTransfer) -> Option<&VolumeTransfer> {
+        let conflicts = |other: &&VolumeTransfer| {
+            let are_moves = [transfer, other].iter().all(|t| t.kind == TransferKind::Move);
+            (are_moves && other.from == transfer.from)
+                || other
+                    .all_volumes()
+                    .any(|a| transfer.all_volumes().any(|b| a.deployment == b.deployment))
+        };
+        let mut others = self.transfers().filter(|other| other.is_undecided()).filter(conflicts);
+        others.find(|other| {
+            other.phase != TransferPhase::Queued
+                || (other.started_at, &other.id) < (transfer.started_at, &transfer.id)
+        })
+    }
+}
+
+/// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.
+pub(crate) fn unbind_from_paths(schedule: &mut ServiceSchedule, are_moved: impl Fn(&str) -> bool) {
+    let volumes = &schedule.volumes;
+    schedule.constraints.retain(|constraint| {
+        let node = constraint.strip_prefix("node.hostname == ");
+        let mut paths = volumes
+            .iter()
+            .filter(|name| name.split_once(':').is_some_and(|(own, _)| Some(own) == node))
+            .peekable();
+        paths.peek().is_none() || !paths.all(|name| are_moved(name))
+    });
+}

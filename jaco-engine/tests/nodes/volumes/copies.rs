@@ -1,0 +1,194 @@
+//! Volumes are exported, imported, cloned and copied regularly.
+
+use bytes::Bytes;
+use futures::{TryStreamExt as _, stream};
+use jaco_api::model::{CopyRole, VolumeCopy, VolumeTransfer};
+use jaco_client::TransferOptions;
+
+use super::{moves::NODES, *};
+
+async fn export(client: &Client, id: &str, options: &TransferOptions) -> Result<Bytes, Error> {
+    Ok(client
+        .export_volume(id, options, |_| ())
+        .await?
+        .try_collect::<Vec<_>>()
+        .await?
+        .concat()
+        .into())
+}
+
+async fn import(client: &Client, id: &str, tar: Bytes) -> Result<VolumeTransfer, Error> {
+    client.import_volume(id, &TransferOptions::default(), stream::iter([Ok(tar)])).await
+}
+
+fn from_copy(id: &str) -> TransferOptions {
+    let mut options = TransferOptions::default();
+    options.copy = Some(id.to_owned());
+    options
+}
+
+async fn wait_for_copy(site: &Site, is_expected: impl Fn(&VolumeCopy) -> bool) -> VolumeCopy {
+    let is_expected = &is_expected;
+    eventually(&site.laptop, "a copy", |client| async move {
+        client.volume_copies().await.ok()?.into_iter().find(is_expected)
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
+    let (site, usual) = (Site::start(&NODES[..2]).await, TransferOptions::default());
+    let (client, shop) = (&site.laptop, Project::new("shop", &database("")));
+    shop.write("jaco.yaml", &placed_on("b")).deploy(client).await;
+    site.write("shop/db", "/db", "first");
+    let (before, tar) =
+        (site.container("shop/db"), export(client, "shop/data", &usual).await.unwrap());
+    site.wait_for_directories(1, 0).await;
+    site.write("shop/db", "/db", "second");
+    fs::write(site.files("shop/db", "/db").join("log"), "").unwrap();
+    assert_eq!(
+        code(import(client, "shop/data", tar.slice(..tar.len() - 1024)).await),
+        ErrorCode::TransferFailed
+    );
+    assert_eq!(code(import(client, "shop/dtaa", tar.clone()).await), ErrorCode::VolumeNotFound);
+    assert_eq!(site.container("shop/db"), before);
+
+    let imported = site.finish(import(client, "shop/data", tar).await).await.unwrap();
+    assert!(
+        site.read("shop/db", "/db") == "first"
+            && !site.files("shop/db", "/db").join("log").exists()
+    );
+    site.finish(
+        client
+            .clone_volume("shop/data", "staging/data", &TransferOptions::with_target(node("a")))
+            .await,
+    )
+    .await
+    .unwrap();
+    site.finish(client.clone_volume("shop/data", "shop/data", &from_copy(&imported.id)).await)
+        .await
+        .unwrap();
+    Project::new("staging", &database("")).deploy(client).await;
+    assert_eq!([site.read("shop/db", "/db"), site.read("staging/db", "/db")], ["second", "first"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn another_team_reaches_neither_a_volume_nor_its_copies() {
+    let (site, usual) = (Site::start(&NODES[..2]).await, TransferOptions::default());
+    Project::new("shop", &database("")).deploy(&site.laptop).await;
+    let moved = site.finish(site.laptop.move_volume("shop/data", &usual).await).await.unwrap();
+    site.finish(site.laptop.clone_volume("shop/data", "blog/data", &usual).await).await.unwrap();
+    let (other, old) = (site.connect("blogger", &["blog"]).await, from_copy(&moved.id));
+    let tar = export(&other, "blog/data", &usual).await.unwrap();
+    let codes = [
+        code(other.move_volume("shop/data", &usual).await),
+        code(other.move_volumes_from(&moved.to, &usual).await),
+        code(export(&other, "jaco_shop_data", &usual).await),
+        code(export(&other, "shop/data", &old).await),
+        code(import(&other, "shop/data", tar.clone()).await),
+        code(import(&other, "wiki/data", tar).await),
+        code(other.clone_volume("shop/data", "blog/data", &usual).await),
+        code(other.clone_volume("shop/data", "blog/data", &old).await),
+        code(other.clone_volume("blog/data", "shop/data", &usual).await),
+        code(other.cancel_transfer(&moved.id).await),
+        code(other.remove_volume(&moved.id, true).await),
+    ];
+    assert_eq!(codes, [ErrorCode::PermissionDenied; 11]);
+    assert!(
+        !format!("{:?}{:?}", other.transfers().await, other.volume_copies().await).contains("shop")
+    );
+    let store = site.nodes[0]
+        .runtime
+        .volume_names()
+        .into_iter()
+        .find(|name| name.starts_with("jaco-copies_"))
+        .unwrap();
+    Project::new("blog", &database(&format!("external: true, name: {store}")))
+        .refusal(&other)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
+    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    let configure = async |options: &str| {
+        project
+            .write("jaco.yaml", &format!("deployment: shop\nvolumes: {{data: {{{options}}}}}"))
+            .deploy(&site.laptop)
+            .await
+    };
+    configure("copy: 1s, before: [sh, -c, 'echo no checkpoint; exit 3']").await;
+    let failed = wait_for_copy(&site, |copy| {
+        copy.error.as_ref().is_some_and(|error| error.contains("code 3: no checkpoint"))
+    })
+    .await;
+    assert_eq!(failed.taken_at, None);
+    site.write("shop/db", "/db", &"row".repeat(500_000));
+    configure("copy: 1s").await;
+    let (copy, before) = (
+        wait_for_copy(&site, |copy| copy.taken_at.is_some() && copy.error.is_none()).await,
+        site.container("shop/db"),
+    );
+    configure("copy: 1h").await;
+    assert_eq!(site.container("shop/db"), before);
+    assert!(site.nodes[0].node.metrics().await.contains(&format!(
+        "copy_timestamp_seconds{{volume=\"shop/data\",node=\"{}\"}} 1",
+        copy.node
+    )));
+    assert!(site.move_to("shop/data", 1 - before.0).await.unwrap().sent_bytes < 1000);
+    assert_eq!(site.read("shop/db", "/db").len(), 1_500_000);
+    wait_for_copy(&site, |new| {
+        new.role == CopyRole::Standing && new.node != copy.node && new.taken_at.is_some()
+    })
+    .await;
+
+    let before = site.container("shop/db");
+    configure("copy: off, consistency: stop").await;
+    site.volume("shop/data", |volume| volume.copies.len() == 1).await;
+    site.finish(
+        site.laptop.clone_volume("shop/data", "test/data", &TransferOptions::default()).await,
+    )
+    .await
+    .unwrap();
+    assert_ne!(site.container("shop/db").1, before.1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
+    let (site, project) = (Site::start(&NODES).await, Project::new("shop", &database("")));
+    project.write("jaco.yaml", &placed_on("c")).deploy(&site.laptop).await;
+    site.write("shop/db", "/db", "precious");
+    project
+        .write("jaco.yaml", "deployment: shop\nvolumes: {data: {copy: 1h}}")
+        .deploy(&site.laptop)
+        .await;
+    let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
+    site.local().remove_node(&node("c"), true).await.unwrap();
+    wait_for_copy(&site, |new| new.id != copy.id && new.taken_at.is_some()).await;
+    site.finish(site.laptop.clone_volume("shop/data", "shop/data", &from_copy(&copy.id)).await)
+        .await
+        .unwrap();
+    assert_eq!(site.read("shop/db", "/db"), "precious");
+}
+
+#[test]
+fn wrong_options_name_their_cause() {
+    for (volumes, cause) in [
+        ("{dat: {copy: 5m}}", "did you mean `data`"),
+        ("[data]", "a mapping"),
+        ("{data: {copy: often}}", "often"),
+        ("{data: {copy: 0s}}", "at least 1s"),
+        ("{data: {before: {service: web, command: sync}}}", "one of: db"),
+        ("{data: {consistency: stop, after: sync}}", "pre_stop"),
+    ] {
+        let project = Project::new("shop", &database(""));
+        project.write("jaco.yaml", &format!("deployment: shop\nvolumes: {volumes}"));
+        let result = format!(
+            "{:?}",
+            Manifest::read(&project.path)
+                .and_then(|manifest| manifest.check(&Default::default()))
+                .map(drop)
+        );
+        assert!(result.contains(cause), "{result}");
+    }
+}

@@ -1,0 +1,180 @@
+//! Volumes move to other nodes with their services.
+
+use jaco_api::model::{Availability, CopyRole, TransferPhase, VolumeTransfer};
+use jaco_client::TransferOptions;
+
+use super::*;
+
+pub(super) const NODES: [&str; 3] = ["a", "b", "c"];
+
+impl Site {
+    /// Waits for a transfer, and then for all replicas.
+    pub(super) async fn finish(
+        &self,
+        started: Result<VolumeTransfer, Error>,
+    ) -> Result<VolumeTransfer, Error> {
+        let result =
+            tokio::time::timeout(TEST_TIMEOUT, self.laptop.wait_for_transfer(&started?.id, |_| ()))
+                .await;
+        let Ok(result) = result else { panic!("{:#?}", self.laptop.transfers().await) };
+        eventually(&self.laptop, "all replicas", |client| async move {
+            let view = client.status(&StatusQuery::default()).await.ok()?;
+            view.replicas()
+                .all(|r| matches!(r.state.as_str(), "running" | "completed"))
+                .then_some(())
+        })
+        .await;
+        result
+    }
+
+    pub(super) async fn move_to(&self, id: &str, to: usize) -> Result<VolumeTransfer, Error> {
+        self.finish(
+            self.laptop.move_volume(id, &TransferOptions::with_target(node(NODES[to]))).await,
+        )
+        .await
+    }
+
+    pub(super) fn read(&self, service: &str, target: &str) -> String {
+        fs::read_to_string(self.files(service, target).join("rows")).unwrap()
+    }
+
+    pub(super) fn write(&self, service: &str, target: &str, rows: &str) {
+        fs::write(self.files(service, target).join("rows"), rows).unwrap();
+    }
+
+    /// Waits until a node stores this number of copies.
+    pub(super) async fn wait_for_directories(&self, node: usize, count: usize) {
+        let store = self.nodes[node]
+            .runtime
+            .volume_names()
+            .into_iter()
+            .find(|name| name.starts_with("jaco-copies_"));
+        let store = &self.nodes[node].dir.path().join("volumes").join(store.unwrap());
+        eventually(&self.laptop, "the sweep", |_| async move {
+            (fs::read_dir(store).ok()?.count() == count).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn everything_that_is_tied_together_moves_and_comes_back() {
+    let site = Site::start(&NODES[..2]).await;
+    let compose = "services:
+  db: {image: 'pg:15', volumes: ['data:/db', '/anonymous', './users.json:/users.json']}
+  side: {image: 'app:1', network_mode: 'service:db', volumes: ['./side:/side']}
+  dump: {image: 'dump:1', volumes: ['data:/db:ro', 'dumps:/dumps']}
+  init: {image: 'app:1', command: [sh, -c, exit 0], volumes: ['data:/db'], deploy: {mode: replicated-job}}
+  web: {image: 'app:1'}
+volumes: {data: {}, dumps: {}}";
+    let project = Project::new("shop", compose);
+    project.write("side/rows", "sent").write("users.json", "[]").deploy(&site.laptop).await;
+    let (home, web) = (site.container("shop/db").0, site.container("shop/web"));
+    fs::write(site.files("shop/db", "/users.json"), "[1]").unwrap();
+    site.volume("shop/./users.json", |_| true).await;
+    let mounts = [
+        ("shop/db", "/db"),
+        ("shop/db", "/anonymous"),
+        ("shop/side", "/side"),
+        ("shop/dump", "/dumps"),
+    ];
+    for to in [1 - home, home] {
+        mounts
+            .iter()
+            .for_each(|(service, target)| site.write(service, target, &format!("{target} {to}")));
+        assert_eq!(site.move_to("shop/dumps", to).await.unwrap().volumes.len(), 5);
+        for (service, target) in mounts {
+            assert_eq!(
+                (site.container(service).0, site.read(service, target)),
+                (to, format!("{target} {to}"))
+            );
+        }
+        assert_eq!(fs::read_to_string(site.files("shop/db", "/users.json")).unwrap(), "[1]");
+        assert!(!site.has_volume(1 - to, "jaco_shop_data"));
+        assert!(
+            site.nodes[to].runtime.containers().iter().all(|c| !c.name.contains("init")),
+            "the job does not run again"
+        );
+        assert!(!project.deploy(&site.laptop).await.changed);
+    }
+    assert_eq!(site.container("shop/web"), web);
+    let copies = site.volume("shop/data", |volume| volume.copies.len() == 2).await.copies;
+    assert!(copies.iter().all(|copy| copy.role == CopyRole::Previous && copy.expires_at.is_some()));
+    site.laptop.remove_volume(&copies[0].id, false).await.unwrap();
+    site.wait_for_directories(usize::from(copies[0].node == "b"), 0).await;
+    site.delete("shop", true).await;
+    site.wait_for_directories(usize::from(copies[1].node == "b"), 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_directory_of_a_host_outlives_that_host() {
+    let (site, compose) =
+        (Site::start(&NODES).await, "services:\n  db: {image: 'pg:15', volumes: ['./pg:/db']}\n");
+    let (project, admin, b) = (Project::new("shop", compose), site.local(), node("b"));
+    project.write("pg/rows", "live").deploy(&site.nodes[1].client()).await;
+    let blocked = admin.set_availability(&b, Availability::Draining, false).await;
+    assert!(format!("{blocked:?}").contains("--move-data"), "{blocked:?}");
+    let moves = admin.move_volumes_from(&b, &TransferOptions::with_target(node("c"))).await;
+    site.finish(moves.map(|mut moves| moves.remove(0))).await.unwrap();
+    project.write("pg/rows", "outdated");
+    assert!(!project.deploy(&site.nodes[1].client()).await.changed);
+    admin.remove_node(&b, false).await.unwrap();
+    wait_until_ready(&admin, 2).await;
+    Project::new("shop", &compose.replace("15", "16")).deploy(&site.laptop).await;
+    assert_eq!((site.container("shop/db").0, site.read("shop/db", "/db")), (2, "live".to_owned()));
+    site.move_to("shop/./pg", 0).await.unwrap();
+    site.delete("shop", false).await;
+    project.deploy(&admin).await;
+    assert_eq!(site.read("shop/db", "/db"), "live");
+    let volume = site
+        .volume("shop/./pg", |volume| {
+            volume.state == VolumeState::InUse && volume.size_bytes.is_some()
+        })
+        .await;
+    site.delete("shop", true).await;
+    assert!(!site.has_volume(0, volume.location()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_that_cannot_work_leaves_the_service_alone() {
+    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    project.write("jaco.yaml", &placed_on("a")).deploy(&site.laptop).await;
+    let before = site.container("shop/db");
+    let assert_fails = async |to, cause: &str| {
+        let error = site.move_to("shop/data", to).await.unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+        assert_eq!(site.container("shop/db"), before);
+    };
+    assert_fails(0, "already on a").await;
+    assert_fails(1, "not among the hosts").await;
+    let applied = project.write("jaco.yaml", &placed_on("b")).deploy(&site.laptop).await;
+    assert!(format!("{applied:?}").contains("jaco volume move shop/data --to b"));
+    site.create_volume(1, "jaco_shop_data", None).await;
+    assert_fails(1, "other data").await;
+    site.nodes[1].runtime.remove_volume("jaco_shop_data").await.unwrap();
+    site.nodes[0].runtime.drop_image("pg:15");
+    site.nodes[1].runtime.drop_image("pg:15").no_such_image("pg:15");
+    assert_fails(1, "pg:15").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancelled_move_restarts_the_service_on_its_cordoned_node() {
+    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    project.deploy(&site.laptop).await;
+    site.write("shop/db", "/db", "kept");
+    let home = site.container("shop/db").0;
+    site.nodes[home].runtime.delay(jaco_runtime::testing::Op::Stop, Duration::from_secs(3));
+    site.local().set_availability(&node(NODES[home]), Availability::Cordoned, false).await.unwrap();
+    let started = site.laptop.move_volume("shop/data", &TransferOptions::default()).await;
+    eventually(&site.laptop, "the stop", |c| async move {
+        c.transfers().await.ok()?.pop().filter(|t| t.phase == TransferPhase::Stopped)
+    })
+    .await;
+    site.laptop.cancel_transfer("shop/data").await.unwrap();
+    assert!(site.finish(started).await.unwrap_err().to_string().contains("cancelled by ci"));
+    assert_eq!(
+        (site.container("shop/db").0, site.read("shop/db", "/db")),
+        (home, "kept".to_owned())
+    );
+    site.wait_for_directories(1 - home, 0).await;
+}

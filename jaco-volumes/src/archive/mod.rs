@@ -1,0 +1,12 @@
+//! Converts between trees and tar archives.
+
+mod pack;
+mod unpack;
+
+pub use pack::write_tar;
+pub(crate) use unpack::unpack;
+
+/// The prefix of the pax records with extended attributes.
+const ATTRIBUTE: &str = "SCHILY.xattr.";
+/// The same for values in Base64. The `tar` crate cannot read a value that contains a line feed.
+const ENCODED_ATTRIBUTE: &str = "LIBARCHIVE.xattr.";

@@ -1,0 +1,191 @@
+//! Reads a tar archive into a tree. The `tar` crate only parses it: all writes go through handles.
+
+use std::{
+    cell::Cell,
+    io::{self, BufReader, Read},
+    path::Path,
+};
+
+use base64::prelude::*;
+use rustix::fs::{FileType, makedev};
+use tar::EntryType;
+
+use super::{ATTRIBUTE, ENCODED_ATTRIBUTE};
+use crate::{
+    apply::TreeWriter,
+    diff::is_zero,
+    error::{CopyError, Result},
+    format::{BLOCK_BYTES, CHUNK_BYTES, CopyRecord, EntryKind, EntryPath, TreeEntry},
+    inode::Inode,
+};
+
+/// The parser keeps the headers of an entry in memory.
+const MAX_HEADER_BYTES: usize = 4 << 20;
+const NOT_TAR: &str = "it is truncated, or has another format";
+
+/// Fails at the end of its input, which the parser would take for the end of the archive, and after a number of bytes.
+struct StrictReader<'a>(&'a mut dyn Read, &'a Cell<usize>);
+
+impl Read for StrictReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.0.read(buffer)?;
+        if length == 0 && !buffer.is_empty() {
+            return Err(io::Error::other("it is truncated"));
+        }
+        self.1.set(
+            self.1
+                .get()
+                .checked_sub(length)
+                .ok_or_else(|| io::Error::other("a header is too large"))?,
+        );
+        Ok(length)
+    }
+}
+
+fn refuse(cause: io::Error) -> CopyError {
+    CopyError::Archive(cause.to_string())
+}
+
+fn decompress<'a>(mut input: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
+    let mut magic = Vec::new();
+    (&mut input).take(4).read_to_end(&mut magic)?;
+    let input = BufReader::new(io::Cursor::new(magic.clone()).chain(input));
+    let format = match magic[..] {
+        [0x1f, 0x8b, ..] => return Ok(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
+        [0x28, 0xb5, 0x2f, 0xfd] => "zstd",
+        [0xfd, b'7', b'z', b'X'] => "xz",
+        [b'B', b'Z', b'h', b'1'..=b'9'] => "bzip2",
+        [b'P', b'K', 3, 4] => "zip",
+        _ => return Ok(Box::new(input)),
+    };
+    Err(CopyError::Archive(format!("it is compressed with {format}; decompress it first")))
+}
+
+pub(crate) fn unpack(
+    input: impl Read,
+    root: &str,
+    template: Option<&Path>,
+    writer: &mut TreeWriter,
+    may_write: &dyn Fn() -> Result<()>,
+) -> Result<()> {
+    let root = EntryPath(root.into());
+    let template = match template.map(Inode::open_root).transpose()? {
+        Some(inode) => inode.describe(root.clone(), &inode.0.metadata()?)?,
+        None => {
+            let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+            TreeEntry {
+                path: root.clone(),
+                mode: 0o755,
+                owner,
+                modified: (0, rustix::fs::UTIME_NOW),
+                ..TreeEntry::default()
+            }
+        }
+    };
+    writer.apply(&CopyRecord::Put { entry: template.clone(), is_new: true })?;
+    let (mut input, budget, mut chunk) =
+        (decompress(input)?, Cell::new(MAX_HEADER_BYTES), vec![0; CHUNK_BYTES]);
+    let mut archive = tar::Archive::new(StrictReader(&mut input, &budget));
+    for (number, member) in archive.entries().map_err(refuse)?.enumerate() {
+        let mut member = member.map_err(|error| {
+            if number == 0 { CopyError::Archive(NOT_TAR.to_owned()) } else { refuse(error) }
+        })?;
+        let Some(entry) = describe(&mut member, &root).map_err(refuse)? else { continue };
+        let size = entry.size;
+        may_write()?;
+        writer.insert(entry, &template)?;
+        budget.set(usize::MAX);
+        for start in (0..size).step_by(CHUNK_BYTES) {
+            let chunk = &mut chunk[..(size - start).min(CHUNK_BYTES as u64) as usize];
+            member.read_exact(chunk).map_err(refuse)?;
+            may_write()?;
+            let blocks =
+                (start..).step_by(BLOCK_BYTES as usize).zip(chunk.chunks(BLOCK_BYTES as usize));
+            blocks.filter(|(_, bytes)| !is_zero(bytes)).try_for_each(|(offset, bytes)| {
+                writer.apply(&CopyRecord::Data { offset, bytes })
+            })?;
+        }
+        budget.set(MAX_HEADER_BYTES);
+    }
+    // This also reaches the checksum of gzip.
+    while let length @ 1.. = input.read(&mut chunk[..BLOCK_BYTES as usize]).map_err(refuse)? {
+        if !is_zero(&chunk[..length]) {
+            return Err(CopyError::Archive("more data follows its end marker".to_owned()));
+        }
+    }
+    writer.apply(&CopyRecord::End { commit: None })
+}
+
+fn parse_path(root: &EntryPath, path: &[u8]) -> EntryPath {
+    let names = path.split(|byte| *byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
+    EntryPath([&root.0[..]].into_iter().chain(names).collect::<Vec<_>>().join(&0))
+}
+
+fn parse_time(text: &str) -> Option<(i64, i64)> {
+    let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+    Some((seconds.parse().ok()?, format!("{fraction:0<9.9}").parse().ok()?))
+}
+
+fn describe(
+    member: &mut tar::Entry<'_, impl Read>,
+    root: &EntryPath,
+) -> io::Result<Option<TreeEntry>> {
+    let (header, target) = (member.header(), member.link_name_bytes().unwrap_or_default());
+    let describe_device = |kind: FileType| -> io::Result<_> {
+        let device = makedev(
+            header.device_major()?.unwrap_or_default(),
+            header.device_minor()?.unwrap_or_default(),
+        );
+        Ok(EntryKind::Special { format: kind.as_raw_mode(), device })
+    };
+    let kind = match header.entry_type() {
+        EntryType::XGlobalHeader => return Ok(None),
+        EntryType::Directory => EntryKind::Directory,
+        EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse | EntryType::Link => {
+            EntryKind::File
+        }
+        EntryType::Symlink => EntryKind::Symlink(target.to_vec()),
+        EntryType::Char => describe_device(FileType::CharacterDevice)?,
+        EntryType::Block => describe_device(FileType::BlockDevice)?,
+        EntryType::Fifo => EntryKind::Special { format: FileType::Fifo.as_raw_mode(), device: 0 },
+        other => {
+            return Err(io::Error::other(format!(
+                "entries of type {:?} are not supported",
+                char::from(other.as_byte())
+            )));
+        }
+    };
+    let link = header.entry_type().is_hard_link().then(|| parse_path(root, &target));
+    // Some writers leave the owner blank.
+    let [user, group] = [header.uid(), header.gid()]
+        .map(|id| u32::try_from(id.unwrap_or_default()).map_err(io::Error::other));
+    let mut entry = TreeEntry {
+        path: parse_path(root, &member.path_bytes()),
+        size: if kind == EntryKind::File && link.is_none() { member.size() } else { 0 },
+        kind,
+        link,
+        mode: header.mode()? & 0o7777,
+        owner: (user?, group?),
+        modified: (header.mtime()?.cast_signed(), 0),
+        ..TreeEntry::default()
+    };
+    for extension in member.pax_extensions()?.into_iter().flatten() {
+        let extension = extension?;
+        let (key, value) = (extension.key().unwrap_or_default(), extension.value_bytes());
+        if let Some(name) = key.strip_prefix(ATTRIBUTE) {
+            entry.attributes.insert(name.into(), value.into());
+        } else if let Some(name) = key.strip_prefix(ENCODED_ATTRIBUTE) {
+            entry.attributes.insert(
+                name.into(),
+                BASE64_STANDARD_NO_PAD.decode(value).map_err(io::Error::other)?,
+            );
+        } else if key == "mtime" {
+            entry.modified = extension.value().ok().and_then(parse_time).unwrap_or(entry.modified);
+        } else if key.starts_with("GNU.sparse.") {
+            return Err(io::Error::other(
+                "sparse files in pax format are not supported; create it without --sparse",
+            ));
+        }
+    }
+    Ok(Some(entry))
+}

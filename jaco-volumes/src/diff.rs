@@ -1,0 +1,160 @@
+//! Compares a walk with the previous index. Out: the next index, and the records that turn the previous tree into this one.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    iter::Peekable,
+    path::Path,
+};
+
+use rustix::{
+    fs::{SeekFrom, seek},
+    io::Errno,
+};
+
+use crate::{
+    error::{CopyError, Result},
+    format::{BLOCK_BYTES, BlockHash, CHUNK_BYTES, CopyRecord, TreeDigest, TreeEntry, append},
+    index::{IndexReader, IndexRecord, IndexWriter},
+    walk::WalkedEntry,
+};
+
+pub(crate) fn is_zero(block: &[u8]) -> bool {
+    *block == [0; BLOCK_BYTES as usize][..block.len()]
+}
+
+pub(crate) struct TreeDiff {
+    walk: Peekable<Box<dyn Iterator<Item = Result<WalkedEntry>> + Send>>,
+    old: IndexReader,
+    new: IndexWriter,
+    /// The current entry and its directories. Unchanged ones are sent only when something inside them has changed.
+    unsent: Vec<Option<TreeEntry>>,
+    /// The file that is being read, with the offset of its next chunk.
+    reading: Option<(TreeEntry, File, u64)>,
+    chunk: Vec<u8>,
+    /// The records so far. Absent if only the index is wanted.
+    pub(crate) records: Option<Vec<u8>>,
+}
+
+impl TreeDiff {
+    pub(crate) fn new(
+        walk: impl Iterator<Item = Result<WalkedEntry>> + Send + 'static,
+        index: &Path,
+    ) -> io::Result<Self> {
+        let walk: Box<dyn Iterator<Item = _> + Send> = Box::new(walk);
+        Ok(Self {
+            walk: walk.peekable(),
+            old: IndexReader::open(index)?,
+            new: IndexWriter::create(index)?,
+            unsent: Vec::new(),
+            reading: None,
+            chunk: Vec::new(),
+            records: None,
+        })
+    }
+
+    /// Handles one entry or one chunk. Returns the digest of the tree when it has replaced the index.
+    pub(crate) fn step(&mut self) -> Result<Option<TreeDigest>> {
+        if let Some((entry, file, offset)) = self.reading.take() {
+            let next = self
+                .compare_chunk(&file, offset, entry.size)
+                .map_err(CopyError::at(&entry.path))?;
+            self.reading = (next < entry.size).then_some((entry, file, next));
+            return Ok(None);
+        }
+        let next = self.walk.peek();
+        let is_gone = |path: &_| {
+            next.is_none_or(|next| next.as_ref().is_ok_and(|next| next.entry.path > *path))
+        };
+        if let Some((gone, _)) = self.old.take_entry(is_gone)? {
+            self.old.skip_while(|path| path.is_below(&gone.path))?;
+            self.unsent.truncate(gone.path.depth());
+            self.emit(&CopyRecord::Remove(gone.path));
+            return Ok(None);
+        }
+        let Some(next) = self.walk.next() else { return Ok(Some(self.new.finish()?)) };
+        self.compare_entry(next?)?;
+        Ok(None)
+    }
+
+    fn emit(&mut self, record: &CopyRecord<'_>) {
+        let Some(records) = &mut self.records else { return };
+        for entry in self.unsent.iter_mut().filter_map(Option::take) {
+            append(records, &CopyRecord::Put { entry, is_new: false });
+        }
+        append(records, record);
+    }
+
+    fn compare_entry(
+        &mut self,
+        WalkedEntry { entry, stamp, content }: WalkedEntry,
+    ) -> io::Result<()> {
+        let old = self.old.take_entry(|path| *path == entry.path)?.map(|(old, _)| old);
+        let is_new =
+            old.as_ref().is_none_or(|old| (&old.kind, &old.link) != (&entry.kind, &entry.link));
+        if is_new {
+            self.old.skip_while(|path| path.is_below(&entry.path))?;
+        }
+        self.unsent.truncate(entry.path.depth());
+        let unchanged = old.filter(|old| *old == entry);
+        if unchanged.is_none() {
+            self.emit(&CopyRecord::Put { entry: entry.clone(), is_new });
+        }
+        self.unsent.push(unchanged);
+        self.reading = content.map(|file| (entry.clone(), file, 0));
+        self.new.write(&IndexRecord::Entry(entry, stamp))?;
+        while self.reading.is_none()
+            && let Some(block) = self.old.take_block(u64::MAX)?
+        {
+            self.new.write(&IndexRecord::Block(block))?;
+        }
+        Ok(())
+    }
+
+    /// Compares the next chunk that is not a hole, and returns its end.
+    fn compare_chunk(&mut self, file: &File, from: u64, size: u64) -> io::Result<u64> {
+        let start = match seek(file, SeekFrom::Data(from)) {
+            Err(Errno::NXIO) => size,
+            data => (data? / BLOCK_BYTES * BLOCK_BYTES).min(size),
+        };
+        if let Some(BlockHash { offset, .. }) = self.old.take_block(start)? {
+            self.emit(&CopyRecord::Zero { offset });
+            return Ok(from);
+        }
+        let (length, mut chunk) =
+            ((size - start).min(CHUNK_BYTES as u64), std::mem::take(&mut self.chunk));
+        seek(file, SeekFrom::Start(start))?;
+        chunk.resize(length as usize, 0);
+        // The file may have shrunk since its entry was sent.
+        file.chain(io::repeat(0)).read_exact(&mut chunk)?;
+        let mut changed = 0..0;
+        for (offset, bytes) in
+            (start..).step_by(BLOCK_BYTES as usize).zip(chunk.chunks(BLOCK_BYTES as usize))
+        {
+            let hash = (!is_zero(bytes)).then(|| blake3::hash(bytes));
+            let block = hash
+                .and_then(|hash| Some(BlockHash { offset, hash: *hash.as_bytes().first_chunk()? }));
+            block.map(|block| self.new.write(&IndexRecord::Block(block))).transpose()?;
+            let differs = block != self.old.take_block(offset + 1)?;
+            let end = changed.end + bytes.len();
+            if differs && block.is_some() {
+                changed.end = end;
+                continue;
+            }
+            self.emit_data(start + changed.start as u64, &chunk[changed]);
+            changed = end..end;
+            if differs {
+                self.emit(&CopyRecord::Zero { offset });
+            }
+        }
+        self.emit_data(start + changed.start as u64, &chunk[changed]);
+        self.chunk = chunk;
+        Ok(start + length)
+    }
+
+    fn emit_data(&mut self, offset: u64, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.emit(&CopyRecord::Data { offset, bytes });
+        }
+    }
+}

@@ -1,0 +1,25 @@
+#![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
+
+mod apply;
+mod archive;
+mod diff;
+mod error;
+mod format;
+mod index;
+mod inode;
+mod links;
+mod mirror;
+mod names;
+mod source;
+mod space;
+mod walk;
+mod worker;
+
+pub use archive::write_tar;
+pub use error::CopyError;
+pub use mirror::Mirror;
+pub use source::{CopyMessage, CopySource, PassKind};
+pub use space::{TreeSize, measure, usable_bytes};
+pub use walk::Roots;
+pub use worker::{Cancellation, LowPriorityThread};

@@ -1,0 +1,264 @@
+//! The receiving end of a copy.
+//!
+//! | in its directory | content |
+//! |---|---|
+//! | `data/` | a directory for each root |
+//! | `complete` | exists once `data/` was verified; from then on, changes go through the journal |
+//! | `received/` | the journal while it is written: a file for each pass |
+//! | `committed/` | the same after the last pass was synced. It is replayed after a crash |
+//! | `index` | describes `data/` |
+
+use std::{
+    fs::{self, File, TryLockError},
+    io::{self, Read, Write},
+    os::unix::fs::{DirBuilderExt as _, FileExt as _},
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    apply::TreeWriter,
+    archive,
+    diff::TreeDiff,
+    error::{CopyError, Result},
+    format::{
+        CHUNK_BYTES, CopyRecord, TreeDigest, VERSION, decode, encode, read_frame, write_frame,
+    },
+    index,
+    inode::Inode,
+    space::require_space,
+    walk::{Roots, StampPolicy, TreeWalk},
+    worker::Cancellation,
+};
+
+/// Creates a private directory, and locks it while the returned handle exists.
+pub(crate) fn lock_directory(path: &Path) -> Result<Inode> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    let directory = File::open(path)?;
+    match directory.try_lock() {
+        Ok(()) => Ok(Inode(directory)),
+        Err(TryLockError::WouldBlock) => Err(CopyError::Busy),
+        Err(TryLockError::Error(error)) => Err(error.into()),
+    }
+}
+
+/// A directory that receives copies from a [`CopySource`](crate::CopySource). Its methods block.
+#[derive(Debug)]
+pub struct Mirror {
+    path: PathBuf,
+    directory: Inode,
+    writer: TreeWriter,
+    is_complete: bool,
+    passes: u32,
+    journal_bytes: u64,
+    cancellation: Cancellation,
+}
+
+impl Mirror {
+    /// Opens or creates a mirror, and finishes a commit that was interrupted.
+    ///
+    /// # Errors
+    /// [`CopyError::Busy`], or an error of the file system.
+    pub fn open(path: &Path) -> Result<Self> {
+        let directory = lock_directory(path)?;
+        fs::create_dir_all(path.join("data"))?;
+        directory.remove("received")?;
+        let (writer, is_complete) =
+            (TreeWriter::open(&path.join("data"))?, path.join("complete").try_exists()?);
+        let mut mirror = Self {
+            path: path.to_owned(),
+            directory,
+            writer,
+            is_complete,
+            passes: 0,
+            journal_bytes: 0,
+            cancellation: Cancellation::default(),
+        };
+        mirror.replay()?;
+        Ok(mirror)
+    }
+
+    /// Deletes a mirror, or the cache of a source.
+    ///
+    /// # Errors
+    /// [`CopyError::Busy`] while it is open, or an error of the file system.
+    pub fn delete(path: &Path) -> Result<()> {
+        let directory = lock_directory(path)?;
+        directory.remove("complete")?;
+        Ok(fs::remove_dir_all(path)?)
+    }
+
+    /// Lets another thread cancel the mirror's work.
+    #[must_use]
+    pub fn with_cancellation(mut self, cancellation: Cancellation) -> Self {
+        self.cancellation = cancellation;
+        self
+    }
+
+    /// Returns the directory with the copy of a root.
+    ///
+    /// # Errors
+    /// [`CopyError::Incomplete`] unless a copy was committed.
+    pub fn root(&self, name: &str) -> Result<PathBuf> {
+        self.is_complete.then(|| self.path.join("data").join(name)).ok_or(CopyError::Incomplete)
+    }
+
+    /// Moves a directory of the same file system into the mirror, unless the mirror has this root already.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be renamed.
+    pub fn take_over(&mut self, name: &str, directory: &Path) -> Result<()> {
+        let root = self.path.join("data").join(name);
+        if !root.try_exists()? {
+            fs::rename(directory, root)?;
+        }
+        File::open(self.path.join("data"))?.sync_all()?;
+        Ok(self.set_complete(true)?)
+    }
+
+    /// Replaces a root with the content of a tar archive, which may be compressed with gzip. Directories that the archive
+    /// does not list get the owner and mode of the directory `template`.
+    ///
+    /// # Errors
+    /// [`CopyError::Archive`], or an error of the file system. The mirror is then incomplete.
+    pub fn unpack(&mut self, name: &str, tar: impl Read, template: Option<&Path>) -> Result<()> {
+        self.set_complete(false)?;
+        let may_write =
+            || self.cancellation.check().and_then(|()| Ok(require_space(&self.path, 0)?));
+        archive::unpack(tar, name, template, &mut self.writer, &may_write)?;
+        self.sync()?;
+        Ok(self.set_complete(true)?)
+    }
+
+    /// Handles the messages of a stream until it ends.
+    ///
+    /// # Errors
+    /// The errors of the stream and of [`receive`](Self::receive).
+    pub fn serve(&mut self, stream: &mut (impl Read + Write)) -> Result<()> {
+        while let Some(message) = read_frame(stream)? {
+            if let Some(response) = self.receive(&message)? {
+                write_frame(stream, &response)?;
+                stream.flush()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a message ends the last pass, for which a stopped application may be waiting.
+    #[must_use]
+    pub fn is_commit(message: &[u8]) -> bool {
+        decode(message).is_ok_and(|records| {
+            matches!(records.last(), Some(CopyRecord::End { commit: Some(_) }))
+        })
+    }
+
+    /// Handles a message, and returns its response if it needs one.
+    ///
+    /// # Errors
+    /// Fails if the message is invalid, the disk is almost full, or a committed copy differs from its source.
+    pub fn receive(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>> {
+        let records = decode(message)?;
+        match records[..] {
+            [CopyRecord::Hello] => return Ok(Some(encode(&CopyRecord::Digest(self.scan()?)))),
+            [CopyRecord::ReadIndex { offset }] => {
+                let mut chunk = vec![0; CHUNK_BYTES];
+                let length = File::open(self.path.join("index"))?.read_at(&mut chunk, offset)?;
+                return Ok(Some(encode(&CopyRecord::Index(&chunk[..length]))));
+            }
+            _ => {}
+        }
+        // Replaying the journal may take as much space again.
+        require_space(&self.path, self.journal_bytes + message.len() as u64)?;
+        if self.is_complete {
+            fs::create_dir_all(self.path.join("received"))?;
+            let pass = self.path.join(format!("received/{:010}", self.passes));
+            write_frame(&mut File::options().create(true).append(true).open(pass)?, message)?;
+            self.journal_bytes += message.len() as u64;
+        } else {
+            records.iter().try_for_each(|record| self.writer.apply(record))?;
+        }
+        let Some(CopyRecord::End { commit }) = records.last() else { return Ok(None) };
+        self.end_pass(*commit).map(|()| Some(vec![VERSION]))
+    }
+
+    fn end_pass(&mut self, commit: Option<TreeDigest>) -> Result<()> {
+        self.passes += 1;
+        self.sync()?;
+        if self.is_complete {
+            if commit.is_none() {
+                return Ok(());
+            }
+            fs::rename(self.path.join("received"), self.path.join("committed"))?;
+            self.directory.0.sync_all()?;
+            self.replay()?;
+        }
+        // Reading back a preliminary pass leaves less to read after the last one.
+        let (found, Some(expected)) = (self.scan()?, commit) else { return Ok(()) };
+        self.set_complete(found == expected)?;
+        if self.is_complete { Ok(()) } else { Err(CopyError::Mismatch) }
+    }
+
+    fn replay(&mut self) -> Result<()> {
+        let committed = self.path.join("committed");
+        if !committed.try_exists()? {
+            return Ok(());
+        }
+        let replayed = list(&committed)?.into_values().try_for_each(|pass| {
+            let mut journal = File::open(&pass)?;
+            while let Some(message) = read_frame(&mut journal)? {
+                decode(&message)?.iter().try_for_each(|record| self.writer.apply(record))?;
+            }
+            // A pass must not be repeated once the next one has begun.
+            self.sync()?;
+            fs::remove_file(pass)?;
+            Ok(File::open(&committed)?.sync_all()?)
+        });
+        match &replayed {
+            Err(error) if CopyError::is_disk_full(error) => return replayed,
+            // Another attempt would fail again. The next copy repairs the tree instead.
+            Err(_) => self.set_complete(false)?,
+            Ok(()) => self.journal_bytes = 0,
+        }
+        self.directory.remove("committed")?;
+        replayed
+    }
+
+    /// Updates the index from the files.
+    fn scan(&self) -> Result<TreeDigest> {
+        let index = self.path.join("index");
+        index::verify(&index)?;
+        let walk = TreeWalk::new(list(&self.path.join("data"))?, &self.path);
+        let mut diff = TreeDiff::new(walk.with_index(&index, StampPolicy::Mirror)?, &index)?;
+        loop {
+            self.cancellation.check()?;
+            if let Some(digest) = diff.step()? {
+                return Ok(digest);
+            }
+        }
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(rustix::fs::syncfs(&self.directory.0)?)
+    }
+
+    fn set_complete(&mut self, is_complete: bool) -> io::Result<()> {
+        if is_complete {
+            File::create(self.path.join("complete"))?;
+        } else {
+            self.directory.remove("complete")?;
+        }
+        self.is_complete = is_complete;
+        self.directory.0.sync_all()
+    }
+}
+
+impl Drop for Mirror {
+    fn drop(&mut self) {
+        let _ = self.directory.remove("received");
+    }
+}
+
+fn list(directory: &Path) -> io::Result<Roots> {
+    fs::read_dir(directory)?
+        .map(|entry| entry.map(|entry| (entry.file_name().display().to_string(), entry.path())))
+        .collect()
+}

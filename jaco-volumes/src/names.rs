@@ -1,0 +1,69 @@
+//! Lists a directory in sorted order. Large directories are sorted in runs on disk.
+
+use std::{
+    cmp::Reverse,
+    collections::BinaryHeap,
+    fs::{self, File},
+    io::{self, BufReader, BufWriter, Seek as _},
+    os::unix::ffi::OsStringExt as _,
+    path::Path,
+};
+
+use crate::format::{read_frame, write_frame};
+
+/// The memory for sorting one run.
+const MAX_RUN_BYTES: usize = 1 << 20;
+/// The number of names that stay in memory while subdirectories are read.
+const MAX_KEPT_NAMES: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct SortedNames {
+    /// The next name of each run, and the names that are in no run.
+    next: BinaryHeap<Reverse<(Vec<u8>, Option<usize>)>>,
+    runs: Vec<BufReader<File>>,
+}
+
+impl SortedNames {
+    pub(crate) fn read(directory: &Path, scratch: &Path) -> io::Result<Self> {
+        let (mut sorted, mut names, mut bytes) = (Self::default(), Vec::new(), 0);
+        for entry in fs::read_dir(directory)? {
+            let name = entry?.file_name().into_vec();
+            bytes += name.len() + size_of_val(&name);
+            names.push(name);
+            if bytes > MAX_RUN_BYTES {
+                sorted.spill(&mut names, scratch)?;
+                bytes = 0;
+            }
+        }
+        if names.len() > MAX_KEPT_NAMES {
+            sorted.spill(&mut names, scratch)?;
+        }
+        sorted.next.extend(names.into_iter().map(|name| Reverse((name, None))));
+        Ok(sorted)
+    }
+
+    fn spill(&mut self, names: &mut Vec<Vec<u8>>, scratch: &Path) -> io::Result<()> {
+        let mut run = BufWriter::new(tempfile::tempfile_in(scratch)?);
+        names.sort_unstable();
+        names.drain(..).try_for_each(|name| write_frame(&mut run, &name))?;
+        run.rewind()?;
+        self.runs.push(BufReader::with_capacity(2048, run.into_inner()?));
+        self.refill(self.runs.len() - 1)
+    }
+
+    fn refill(&mut self, run: usize) -> io::Result<()> {
+        self.next.extend(read_frame(&mut self.runs[run])?.map(|name| Reverse((name, Some(run)))));
+        Ok(())
+    }
+
+    pub(crate) fn take(&mut self) -> io::Result<Option<Vec<u8>>> {
+        while let Some(Reverse((name, run))) = self.next.pop() {
+            run.map(|run| self.refill(run)).transpose()?;
+            // A name that is recreated during the listing may appear twice.
+            if self.next.peek().is_none_or(|Reverse((next, _))| *next != name) {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,272 @@
+//! The sending end of a copy.
+
+use std::{
+    fmt,
+    fs::{self, File},
+    io::{self, Read, Seek as _, Write},
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use crate::{
+    diff::TreeDiff,
+    error::{CopyError, Result},
+    format::{CHUNK_BYTES, CopyRecord, VERSION, append, decode, encode, read_frame, write_frame},
+    index::{self, IndexReader, IndexRecord, IndexWriter},
+    inode::Inode,
+    mirror::{Mirror, lock_directory},
+    space::require_space,
+    walk::{Roots, StampPolicy, TreeWalk, WalkedEntry},
+    worker::Cancellation,
+};
+
+/// The role of a pass over the files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PassKind {
+    /// Sends changes in advance, while applications write. A complete mirror does not show them yet.
+    Preliminary,
+    /// Sends the rest, and commits the copy. The copy is of one instant if nothing writes during this pass.
+    Final,
+}
+
+/// A message for [`Mirror::receive`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CopyMessage {
+    /// Its content.
+    pub bytes: Vec<u8>,
+    /// True if [`CopySource::accept`] must get the response before the next message.
+    pub needs_response: bool,
+}
+
+/// The steps by which the source learns what the mirror has.
+enum Handshake {
+    Greeting,
+    FetchingIndex(File),
+    Done,
+}
+
+enum PassState {
+    Requested(PassKind),
+    Reading(PassKind, Box<TreeDiff>),
+    Spooled(File),
+}
+
+/// Sends directories to one [`Mirror`]. Its methods block.
+pub struct CopySource {
+    roots: Roots,
+    cache: PathBuf,
+    directory: Inode,
+    handshake: Handshake,
+    pass: Option<PassState>,
+    cancellation: Cancellation,
+}
+
+impl fmt::Debug for CopySource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CopySource").field("roots", &self.roots).finish_non_exhaustive()
+    }
+}
+
+impl CopySource {
+    /// Prepares a copy. The directory `cache` keeps block hashes between copies; without them, all files are read again. It
+    /// must be outside the roots, and on their file system for reflinks to work.
+    ///
+    /// # Errors
+    /// [`CopyError::Busy`], or an error of the file system.
+    pub fn open(roots: Roots, cache: &Path) -> Result<Self> {
+        let directory = lock_directory(cache)?;
+        Ok(Self {
+            roots,
+            cache: cache.to_owned(),
+            directory,
+            handshake: Handshake::Greeting,
+            pass: None,
+            cancellation: Cancellation::default(),
+        })
+    }
+
+    /// Lets another thread cancel the source's work.
+    #[must_use]
+    pub fn with_cancellation(mut self, cancellation: Cancellation) -> Self {
+        self.cancellation = cancellation;
+        self
+    }
+
+    /// Begins a pass. The previous one must have been sent completely.
+    pub fn begin_pass(&mut self, kind: PassKind) {
+        self.pass = Some(PassState::Requested(kind));
+    }
+
+    /// Begins the final pass, and saves what it needs on the local disk, so that applications may write again before it is
+    /// sent. Changed files are cloned if the file system has reflinks; otherwise they are read, and their changed blocks are saved.
+    ///
+    /// # Errors
+    /// [`CopyError::Cancelled`] at the deadline. [`CopyError::Protocol`] unless a pass was sent before.
+    pub fn capture(&mut self, deadline: Instant) -> Result<()> {
+        if !matches!((&self.handshake, &self.pass), (Handshake::Done, None)) {
+            return Err(CopyError::Protocol("a capture must follow a pass"));
+        }
+        if let Ok(diff) = self.clone_changed_files(deadline) {
+            self.pass = Some(PassState::Reading(PassKind::Final, Box::new(diff)));
+            return Ok(());
+        }
+        let mut spool = tempfile::tempfile_in(&self.cache)?;
+        self.begin_pass(PassKind::Final);
+        while let Some(CopyMessage { bytes, .. }) = self.continue_pass(Some(deadline))? {
+            require_space(&self.cache, 0)?;
+            write_frame(&mut spool, &bytes)?;
+        }
+        spool.rewind()?;
+        self.pass = Some(PassState::Spooled(spool));
+        Ok(())
+    }
+
+    /// Sends the current pass over a stream that leads to [`Mirror::serve`], and returns the number of bytes sent.
+    ///
+    /// # Errors
+    /// The errors of the stream and of the files.
+    pub fn send(&mut self, stream: &mut (impl Read + Write)) -> Result<u64> {
+        let mut sent = 0;
+        while let Some(CopyMessage { bytes, needs_response }) = self.next_message()? {
+            write_frame(stream, &bytes)?;
+            sent += bytes.len() as u64;
+            if needs_response {
+                stream.flush()?;
+                self.accept(
+                    &read_frame(stream)?.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?,
+                )?;
+            }
+        }
+        Ok(sent)
+    }
+
+    /// Returns the next message of the current pass, or `None` at its end.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read.
+    pub fn next_message(&mut self) -> Result<Option<CopyMessage>> {
+        let request = match &mut self.handshake {
+            Handshake::Greeting => CopyRecord::Hello,
+            Handshake::FetchingIndex(file) => {
+                CopyRecord::ReadIndex { offset: file.stream_position()? }
+            }
+            Handshake::Done => return self.continue_pass(None),
+        };
+        Ok(Some(CopyMessage { bytes: encode(&request), needs_response: true }))
+    }
+
+    /// Takes the mirror's response to the last message.
+    ///
+    /// # Errors
+    /// Fails if the response is invalid.
+    pub fn accept(&mut self, response: &[u8]) -> Result<()> {
+        let index = self.index();
+        match (&mut self.handshake, &decode(response)?[..]) {
+            (Handshake::Greeting, [CopyRecord::Digest(digest)])
+                if index::verify(&index)? == *digest =>
+            {
+                self.handshake = Handshake::Done
+            }
+            (Handshake::Greeting, [CopyRecord::Digest(_)]) => {
+                self.handshake = Handshake::FetchingIndex(File::create(index)?)
+            }
+            (Handshake::FetchingIndex(_), [CopyRecord::Index([])]) => {
+                self.handshake = Handshake::Done
+            }
+            (Handshake::FetchingIndex(file), [CopyRecord::Index(bytes)]) => {
+                file.write_all(bytes)?
+            }
+            (Handshake::Done, []) => {}
+            _ => return Err(CopyError::Protocol("the response does not match its request")),
+        }
+        Ok(())
+    }
+
+    fn index(&self) -> PathBuf {
+        self.cache.join("index")
+    }
+
+    fn walk(&self, kind: PassKind) -> io::Result<TreeWalk> {
+        let policy =
+            if kind == PassKind::Final { StampPolicy::Never } else { StampPolicy::AfterSync };
+        TreeWalk::new(self.roots.clone(), &self.cache).with_index(&self.index(), policy)
+    }
+
+    fn check_time(&self, deadline: Option<Instant>) -> Result<()> {
+        if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
+            Err(CopyError::Cancelled)
+        } else {
+            self.cancellation.check()
+        }
+    }
+
+    fn continue_pass(&mut self, deadline: Option<Instant>) -> Result<Option<CopyMessage>> {
+        let (kind, mut diff) = match self.pass.take() {
+            None => return Ok(None),
+            Some(PassState::Requested(kind)) => {
+                (kind, Box::new(TreeDiff::new(self.walk(kind)?, &self.index())?))
+            }
+            Some(PassState::Reading(kind, diff)) => (kind, diff),
+            Some(PassState::Spooled(mut spool)) => {
+                let bytes = read_frame(&mut spool)?.ok_or(CopyError::Incomplete)?;
+                let needs_response = Mirror::is_commit(&bytes);
+                self.pass = (!needs_response).then_some(PassState::Spooled(spool));
+                return Ok(Some(CopyMessage { bytes, needs_response }));
+            }
+        };
+        diff.records = Some(vec![VERSION]);
+        let mut digest = None;
+        while digest.is_none()
+            && diff.records.as_ref().is_some_and(|records| records.len() < CHUNK_BYTES)
+        {
+            self.check_time(deadline)?;
+            digest = diff.step()?;
+        }
+        let mut bytes = diff.records.take().unwrap_or_default();
+        if digest.is_some() {
+            append(
+                &mut bytes,
+                &CopyRecord::End { commit: digest.filter(|_| kind == PassKind::Final) },
+            );
+        } else {
+            self.pass = Some(PassState::Reading(kind, diff));
+        }
+        Ok(Some(CopyMessage { bytes, needs_response: digest.is_some() }))
+    }
+
+    /// Lists the trees and clones their changed files. Returns a comparison that reads only this snapshot.
+    fn clone_changed_files(&self, deadline: Instant) -> Result<TreeDiff> {
+        let clones = self.cache.join("clones");
+        self.directory.remove("clones")?;
+        fs::create_dir(&clones)?;
+        let mut listing = IndexWriter::create(&clones.join("listing"))?;
+        for (number, found) in self.walk(PassKind::Final)?.enumerate() {
+            self.check_time(Some(deadline))?;
+            let WalkedEntry { entry, stamp, content } = found?;
+            if let Some(file) = content {
+                rustix::fs::ioctl_ficlone(File::create(clones.join(number.to_string()))?, file)
+                    .map_err(io::Error::from)?;
+            }
+            listing.write(&IndexRecord::Entry(entry, stamp))?;
+        }
+        listing.finish()?;
+        let mut listing = IndexReader::open(&clones.join("listing"))?;
+        let entries = std::iter::from_fn(move || listing.take_entry(|_| true).transpose());
+        let snapshot = entries.enumerate().map(move |(number, listed)| {
+            let ((entry, stamp), clone) = (listed?, clones.join(number.to_string()));
+            Ok(WalkedEntry {
+                entry,
+                stamp,
+                content: clone.try_exists()?.then(|| File::open(clone)).transpose()?,
+            })
+        });
+        Ok(TreeDiff::new(snapshot, &self.index())?)
+    }
+}
+
+impl Drop for CopySource {
+    fn drop(&mut self) {
+        let _ = self.directory.remove("clones");
+    }
+}

@@ -1,0 +1,71 @@
+//! Measures trees and free disk space.
+
+use std::{
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use crate::{
+    error::Result,
+    walk::{Roots, TreeWalk},
+};
+
+/// Copies leave a twentieth of a disk free, up to this amount.
+const MAX_RESERVED_BYTES: u64 = 1 << 30;
+/// Databases write their tables at least this often.
+const ACTIVITY_WINDOW: Duration = Duration::from_secs(600);
+
+/// The size of trees.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TreeSize {
+    /// The number of files of all kinds.
+    pub files: u64,
+    /// The size of the files without their holes.
+    pub bytes: u64,
+    /// The part of `bytes` in files that were written within the last ten minutes.
+    pub active_bytes: u64,
+    /// True if the time limit has expired, so that the figures are lower bounds.
+    pub is_partial: bool,
+}
+
+/// Measures trees for at most `limit`. Temporary files go to `scratch`.
+///
+/// # Errors
+/// Fails if a file cannot be read.
+pub fn measure(roots: Roots, scratch: &Path, limit: Duration) -> Result<TreeSize> {
+    let (mut size, began) = (TreeSize::default(), Instant::now());
+    for found in TreeWalk::new(roots, scratch) {
+        if began.elapsed() > limit {
+            return Ok(TreeSize { is_partial: true, ..size });
+        }
+        size.files += 1;
+        let Some(status) = found?.content.map(|file| file.metadata()).transpose()? else {
+            continue;
+        };
+        let bytes = status.len().min(status.blocks() * 512);
+        size.bytes += bytes;
+        if status.modified()?.elapsed().unwrap_or_default() < ACTIVITY_WINDOW {
+            size.active_bytes += bytes;
+        }
+    }
+    Ok(size)
+}
+
+/// Returns the free space that copies may take on the disk with this path.
+///
+/// # Errors
+/// Fails if the path does not exist.
+pub fn usable_bytes(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    let [free, total] =
+        [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
+    Ok(free.saturating_sub(MAX_RESERVED_BYTES.min(total / 20)))
+}
+
+pub(crate) fn require_space(path: &Path, bytes: u64) -> io::Result<()> {
+    let error = || io::Error::new(io::ErrorKind::StorageFull, "the disk is almost full");
+    (usable_bytes(path)? > bytes).then_some(()).ok_or_else(error)
+}
