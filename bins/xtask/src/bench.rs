@@ -39,6 +39,8 @@ enum Comparison {
     Replicas,
     /// Measures what clients see while a host is cut off.
     Failover,
+    /// Copies and moves of a volume, beside rsync.
+    Volumes,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
     Ingress,
     /// Compares DNS answers per second: JACO and dnsmasq.
@@ -49,9 +51,9 @@ enum Comparison {
 
 impl Bench {
     pub(crate) fn run(&self) -> Result<()> {
-        use Comparison::{Code, Failover, Images, Ingress, Mesh, Names, Replicas};
+        use Comparison::{Code, Failover, Images, Ingress, Mesh, Names, Replicas, Volumes};
         let Self { rounds, seconds, .. } = *self;
-        let all = vec![Images, Replicas, Failover, Ingress, Names, Mesh];
+        let all = vec![Images, Replicas, Failover, Volumes, Ingress, Names, Mesh];
         for comparison in self.only.clone().map_or(all, |only| vec![only]) {
             let (name, results) = match comparison {
                 Code { arguments } => {
@@ -71,6 +73,7 @@ impl Bench {
                 Images => ("images", comparisons::images(rounds)?),
                 Replicas => ("replicas", comparisons::replicas(rounds)?),
                 Failover => ("failover", comparisons::failover(rounds)?),
+                Volumes => ("volumes", comparisons::volumes(rounds)?),
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),
             };

@@ -15,6 +15,7 @@ mod race;
 mod samples;
 mod swarm;
 mod tunnel;
+mod volumes;
 
 pub use contender::Contender;
 pub use engines::{start_with_compose, start_with_engines};
@@ -28,3 +29,4 @@ pub use race::{Times, race};
 pub use samples::{Measure, Samples, median};
 pub use swarm::Swarm;
 pub use tunnel::{Cable, JacoMesh, Traffic, Tunnel, WireguardGo, throughput};
+pub use volumes::compare_volumes;

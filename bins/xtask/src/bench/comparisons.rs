@@ -6,7 +6,8 @@ use jaco_bench::{
     Cable, Contender, Jaco, JacoMesh,
     Measure::{Cost, Rate},
     NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_images,
-    compare_proxies, lose_host, race, start_with_compose, start_with_engines, throughput,
+    compare_proxies, compare_volumes, lose_host, race, start_with_compose, start_with_engines,
+    throughput,
 };
 use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
 
@@ -128,6 +129,13 @@ pub(super) fn failover(rounds: u8) -> Result<Results> {
         }
     }
     Ok(Results { samples, peers: vec![engine] })
+}
+
+pub(super) fn volumes(rounds: u8) -> Result<Results> {
+    let (mut peers, (mut cluster, engine)) = (install(&[("rsync", "rsync")])?, start_daemons(2)?);
+    cluster.form()?;
+    peers.push(engine);
+    Ok(Results { samples: compare_volumes(&mut cluster, rounds)?, peers })
 }
 
 pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {

@@ -195,7 +195,7 @@ fn certificate(directory: &Path) -> Result<()> {
     write(&directory.join("both.pem"), &(read(&chain)? + &read(&key)?))
 }
 
-fn failed<'a>(
+pub(crate) fn failed<'a>(
     operation: &'static str,
     path: &'a Path,
 ) -> impl Fn(std::io::Error) -> HarnessError + 'a {

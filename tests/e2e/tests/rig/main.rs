@@ -110,6 +110,10 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     // The longest ones begin first, so that all fleets end at about the same time.
     week::a_week_loses_nothing,
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
+    data::databases_are_moved_and_copied_under_load,
+    data::a_move_survives_a_fault_in_every_phase,
+    data::the_host_of_the_example_stack_is_replaced,
+    data::copies_stay_inside_their_volume_and_always_thaw,
     data::tasks_restore_and_repair_a_database_and_leave_nothing,
     image_stores::a_changed_line_costs_its_layer_and_reaches_a_released_node,
     image_stores::containerd_passes_on_indexes_and_runs_incomplete_images,

@@ -91,7 +91,7 @@ pub(super) fn a_node_with_data_of_a_stopped_deployment_is_not_removed(
 
     let refused = testbed.laptop.try_run(&["node", "remove", "node2", "--wait=30s"])?;
     assert_eq!(refused.code, 1, "the node was removed:\n{}{}", refused.stdout, refused.stderr);
-    assert_mentions(&refused, &["seasonal/tables", "--force"]);
+    assert_mentions(&refused, &["seasonal/tables", "--move-data"]);
     testbed.wait_for_volume("seasonal/tables", &[("node", "node2")])?;
     Ok(())
 }

@@ -76,7 +76,7 @@ fn connect_under_compose(fleet: &Fleet) -> Outcome<Postgres> {
     Postgres::connect(fleet.engine(0), &containers.first().ok_or("Compose runs no db")?.id)
 }
 
-fn read_summary(database: &Postgres) -> Outcome<Value> {
+pub(super) fn read_summary(database: &Postgres) -> Outcome<Value> {
     Ok(serde_json::from_str(&database.query("select row_to_json(s) from summary s")?)?)
 }
 
@@ -84,7 +84,7 @@ impl<'a> Journey<'a> {
     /// Runs the stack under Docker Compose, fills its database, and creates a cluster of that host.
     fn start_under_compose(fleet: &'a mut Fleet) -> Outcome<Self> {
         let started = Instant::now();
-        fleet.cluster().rig().load_applications(&ApplicationImage::ALL)?;
+        fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
         let on_host = copy_example(fleet, "host", "orders")?;
         run_compose(fleet, &on_host, &["up", "-d", "--build"])?;
         let database = connect_under_compose(fleet)?;

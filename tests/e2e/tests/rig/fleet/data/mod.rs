@@ -3,11 +3,13 @@
 //! Forming a cluster takes longer than most of these tests, so a scenario consists of several *checks*. Each check has its
 //! own deployment, and a failed check does not stop the others.
 
+mod banks;
 mod checks;
 mod files;
 mod hazards;
 mod hosts;
 mod journey;
+mod move_faults;
 mod nested;
 mod paths;
 mod placement;
@@ -15,6 +17,7 @@ mod postgres;
 mod project;
 mod tasks;
 mod testbed;
+mod transfers;
 mod updates;
 mod upgrade;
 mod vanished;
@@ -22,10 +25,15 @@ mod writers;
 
 use jaco_e2e::{Fleet, Outcome};
 
+pub(crate) use banks::databases_are_moved_and_copied_under_load;
 use checks::{checks, run_concurrently, run_in_order};
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
+pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
+pub(crate) use transfers::{
+    copies_stay_inside_their_volume_and_always_thaw, the_host_of_the_example_stack_is_replaced,
+};
 pub(crate) use updates::the_example_stack_is_updated_under_load_without_a_failed_request;
 pub(crate) use upgrade::an_upgrade_keeps_every_container_on_its_storage;
 

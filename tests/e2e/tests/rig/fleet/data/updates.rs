@@ -66,7 +66,7 @@ const BROKEN: [Update; 7] = [
 pub(crate) fn the_example_stack_is_updated_under_load_without_a_failed_request(
     fleet: &mut Fleet,
 ) -> Outcome {
-    fleet.cluster().rig().load_applications(&ApplicationImage::ALL)?;
+    fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
     let (per_second, updates) =
         if is_long_run() { (100, &UPDATES[..]) } else { (20, &UPDATES[..7]) };
     let testbed = Testbed::form(fleet)?;

@@ -1,0 +1,131 @@
+//! Tests transfers of volumes with the example stack, with a hostile container, and with pauses that go wrong.
+
+use std::{fs, io::Read as _, process::Stdio, time::Instant};
+
+use jaco_e2e::{Fleet, Outcome};
+use jaco_harness::{ApplicationImage, Timeout, until};
+
+use super::{
+    checks::{checks, run_in_order},
+    journey::{copy_example, read_summary},
+    project::{WAIT, render_script_service},
+    testbed::{Testbed, assert_mentions},
+};
+
+/// Follows "Replace a working node" in `docs/guides/nodes.md`.
+pub(crate) fn the_host_of_the_example_stack_is_replaced(fleet: &mut Fleet) -> Outcome {
+    fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
+    fleet.daemons()?;
+    let init = fleet.cluster().init()?;
+    let (project, testbed) = (copy_example(fleet, "host", "orders")?, Testbed::new(fleet, &init));
+    let (fleet, cluster) = (&*testbed.fleet, testbed.fleet.cluster());
+    project.apply_with(&fleet.cli(0).with_engine(&fleet.engine(0)), &["--build", "--wait=240s"])?;
+    testbed.connect_database(&project)?.query("call fill_orders(10000)")?;
+    project.run("redis", "redis-cli set kept yes")?;
+    let (summary, began) = (read_summary(&testbed.connect_database(&project)?)?, Instant::now());
+
+    cluster.join(1, 0)?;
+    cluster.wait_members_ready(&[0, 1], Timeout::NORMAL)?;
+    assert_mentions(
+        &fleet.cli(1).try_run(&["node", "remove", "node1"])?,
+        &["drain_blocked", "--move-data"],
+    );
+    let removed = fleet.cli(1).run(&["node", "remove", "node1", "--move-data", "--wait"])?;
+    assert_mentions(&removed, &["Will move orders/pgdata", "Moved orders/redis.1:/data to node2"]);
+    fleet.record(&format!("after {:.0?}", began.elapsed()), removed.stderr);
+
+    let database = testbed.connect_database(&project)?;
+    assert_eq!((project.locate("db")?.0, read_summary(&database)?), (1, summary));
+    assert_eq!(project.run("redis", "redis-cli get kept")?, "yes");
+    fleet.wait_active(1, "orders")?;
+    database.check_integrity()
+}
+
+pub(crate) fn copies_stay_inside_their_volume_and_always_thaw(fleet: &mut Fleet) -> Outcome {
+    run_in_order(
+        &mut Testbed::form(fleet)?,
+        checks![
+            self::links_to_the_host_are_not_followed,
+            self::a_pause_ends_at_its_limit_and_after_a_crash
+        ],
+    )
+}
+
+fn links_to_the_host_are_not_followed(testbed: &mut Testbed<'_>) -> Outcome {
+    let (host, cli) = (testbed.fleet.scratch()?.join("host"), &testbed.laptop);
+    fs::create_dir(&host)?;
+    fs::write(host.join("file"), "only on the host")?;
+    let script = format!(
+        "cd /data; while :; do rm -rf d; mkdir d; echo own >d/file; rm -r d; ln -s {} d; done",
+        host.display()
+    );
+    let project = testbed.write_project(
+        "links",
+        &(render_script_service("app", &script, &["./data:/data"]) + "    stop_signal: SIGKILL\n"),
+    )?;
+    project.put("jaco.yaml", "deployment: links\nvolumes: {./data: {consistency: live}}")?;
+    project.put("data/kept", "row")?;
+    project.apply(&testbed.fleet.cli(0))?;
+    let archive = project.path("data.tar").display().to_string();
+    for target in ["node2", "node3", "node1"] {
+        for _ in 0..4 {
+            assert_mentions(
+                &cli.run(&["volume", "export", "links/./data", "--output", &archive])?,
+                &["not of one instant"],
+            );
+            assert!(!String::from_utf8_lossy(&fs::read(&archive)?).contains("only on the host"));
+        }
+        cli.run(&["volume", "move", "links/./data", "--to", target, WAIT])?;
+        cli.run(&["volume", "import", "links/./data", "--input", &archive])?;
+    }
+    assert_eq!(
+        (fs::read_to_string(host.join("file"))?.as_str(), fs::read_dir(&host)?.count()),
+        ("only on the host", 1)
+    );
+    assert_eq!(project.read("app", "/data/kept")?, "row");
+    assert_mentions(&cli.run(&["audit"])?, &["move", "import", "download_volume"]);
+    Ok(cli.run(&["delete", "links", "--volumes", WAIT]).map(drop)?)
+}
+
+fn a_pause_ends_at_its_limit_and_after_a_crash(testbed: &mut Testbed<'_>) -> Outcome {
+    let service = render_script_service("app", "exec sleep 1d", &["data:/data"]);
+    let project = testbed
+        .write_project("paused", &(service + "    stop_signal: SIGKILL\nvolumes: {data: {}}\n"))?;
+    let configure = |options: &str| {
+        let hooks = "before: busybox dd if=/dev/urandom of=/data/table bs=1M count=300, after: busybox rm /data/table";
+        project.put(
+            "jaco.yaml",
+            format!("deployment: paused\nvolumes: {{data: {{{options}, {hooks}}}}}"),
+        )?;
+        project.apply(&testbed.laptop)
+    };
+    configure("max_pause: 10ms")?;
+    let (host, container) = project.locate("app")?;
+    assert_mentions(
+        &testbed.laptop.try_run(&["volume", "export", "paused/data"])?,
+        &["raise `max_pause`"],
+    );
+    assert_eq!(project.run("app", "ls /data")?, "");
+
+    let mut events = testbed
+        .fleet
+        .engine(host)
+        .command(&["events", "--since=1ms", "--filter=event=pause"])
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let configured = configure("max_pause: 1m, copy: 1h");
+    let paused =
+        configured.and_then(|_| Ok(events.stdout.as_mut().ok_or("no output")?.read(&mut [0])?));
+    testbed.fleet.cluster_mut().nodes_mut().iter_mut().try_for_each(|node| node.kill())?;
+    events.kill().and(events.wait())?;
+    assert!(paused? > 0 && project.list_running("app")?.is_empty(), "the container is frozen");
+    // The daemon thaws it even without a quorum.
+    testbed.fleet.cluster_mut().node_mut(host).spawn()?;
+    project.assert_untouched("app", &container)?;
+    Ok(until(Timeout::NORMAL, "the `after` hook", || {
+        container
+            .run(&["sh", "-c", "test ! -e /data/table"])
+            .map(drop)
+            .map_err(|error| error.to_string())
+    })?)
+}
