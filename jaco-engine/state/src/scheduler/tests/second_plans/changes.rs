@@ -29,6 +29,9 @@ impl PlanPair<'_> {
         if only_gives_up(first) {
             return Some(EnablingChange::RolloutGivenUp);
         }
+        if self.follows_update_of_client(batch, action) {
+            return Some(EnablingChange::OldClientUpdated);
+        }
         let step = SecondStep {
             before: self.before,
             between: self.between,
@@ -48,6 +51,20 @@ impl PlanPair<'_> {
             (EnablingChange::CountsChanged, step.counts_again()),
         ];
         checks.into_iter().find_map(|(change, holds)| holds.then_some(change))
+    }
+
+    /// Returns whether a step removes a replica that only old clients needed, or ends the rollout with that removal.
+    fn follows_update_of_client(&self, batch: &Reconcile, action: &Action) -> bool {
+        let removes_server = |action: &Action| {
+            let Action::Remove { replica } = action else { return false };
+            let all = self.before.replicas_of(&batch.deployment);
+            let old = all.filter(|r| r.id.service != replica.service && !self.before.is_current(r));
+            let mut clients = old.filter_map(|r| self.between.replica(&r.id));
+            self.before.replica(replica).is_some_and(|r| self.before.has_dropped_endpoint(r))
+                && clients.any(|r| self.between.is_current(r))
+        };
+        removes_server(action)
+            || (matches!(action, Action::EndRollout(_)) && batch.actions.iter().any(removes_server))
     }
 }
 
