@@ -92,6 +92,8 @@ define_cases! {
         "An unnamed volume stays if it is not removed with its container."
     "volume-list" [ListVolumes, Volumes] 0 volumes::list
         "All volumes are listed with their labels and their driver."
+    "volume-directory" [ExposeVolumes, ListVolumes, Volumes] 0 volumes::directory
+        "A volume whose directory was replaced is listed with the same path, and can be removed."
     "volume-writers" [ListVolumes, Volumes] 0 volumes::writers
         "A running container is listed with the volumes that it may write to."
     "create" [] 0 containers::create

@@ -113,3 +113,23 @@ pub(super) async fn writers(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     }
     test.ask("remove a volume", test.engine.remove_volume(&name)).await
 }
+
+pub(super) async fn directory(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
+    let created = create(test).await?;
+    let find_path = || async {
+        let all = test.ask("list its volumes", test.engine.volumes()).await?;
+        Ok::<_, BrokenRule>(
+            all.into_iter()
+                .find(|volume| volume.name == created.name)
+                .and_then(|volume| volume.path),
+        )
+    };
+    // A test that runs without root, or on another host than the engine, sees no directory.
+    if let Some(path) = find_path().await? {
+        let replaced = std::fs::remove_dir(&path).and_then(|()| std::fs::create_dir(&path));
+        check(replaced.is_ok(), "allow the directory of a volume to be replaced", &replaced)?;
+        let found = find_path().await?;
+        check(found == Some(path), "keep the path of a volume", &found)?;
+    }
+    test.ask("remove a volume", test.engine.remove_volume(&created.name)).await
+}

@@ -52,6 +52,8 @@ fn every_accepted_attribute_is_shown_by_a_test() {
     let of_jaco = [
         "jaco.yaml",
         "a service of jaco.yaml",
+        "a volume of jaco.yaml",
+        "a hook of a volume",
         "a schedule",
         "the history of a schedule",
         "a route",

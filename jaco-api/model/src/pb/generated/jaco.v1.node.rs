@@ -5208,7 +5208,7 @@ pub struct CreateTask {
     #[prost(string, repeated, tag = "8")]
     pub privileges: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// Stops and removes a one-off task.
+/// Takes a transfer of volumes to its next phase.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdvanceTransfer {
     #[prost(string, tag = "1")]
@@ -5220,11 +5220,13 @@ pub struct AdvanceTransfer {
     #[prost(bytes = "vec", tag = "3")]
     pub event: ::prost::alloc::vec::Vec<u8>,
 }
+/// Deletes a copy of volumes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveCopy {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
 }
+/// Stops and removes a one-off task.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopTask {
     #[prost(string, tag = "1")]

@@ -12,8 +12,7 @@ use jaco_runtime::{
 use crate::{
     admission::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery},
     contents::ContentStore,
-    node::transfers::NodeTransfers,
-    rpc::Membership,
+    rpc::{Membership, OwnVolumeData},
     state::{State, is_host_path},
 };
 
@@ -26,7 +25,7 @@ pub(crate) struct NodeVolumes {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
     pub(crate) files: Arc<VolumeFiles>,
     pub(crate) contents: Arc<ContentStore>,
-    pub(crate) transfers: Arc<NodeTransfers>,
+    pub(crate) transfers: Arc<dyn OwnVolumeData>,
 }
 
 impl NodeVolumes {
