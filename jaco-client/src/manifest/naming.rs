@@ -66,6 +66,13 @@ impl Manifest {
         })
     }
 
+    /// Returns the name that Docker Compose would give the project, unless it comes only from the directory.
+    #[must_use]
+    pub fn compose_name(&self) -> Option<String> {
+        let project = self.compose_project();
+        (!project.is_named_after_directory).then_some(project.name)
+    }
+
     pub(super) fn compose_project(&self) -> ComposeProject {
         compose_project(&self.compose, &LocalFiles::new(&self.directories), &self.options)
     }

@@ -58,7 +58,13 @@ pub(crate) async fn provide_images(
         let name = document["services"][service]["image"].as_str();
         let pull =
             name.map(|name| format!(", and `--pull always` uses {name}")).unwrap_or_default();
-        out.say(&format!("Keeping image {image}; `--build` rebuilds it{pull}."));
+        let notice = format!("Keeping image {image}; `--build` rebuilds it{pull}.");
+        // A pipeline that pushes to a registry expects that image to be deployed, so even `--quiet` shows this.
+        if name.is_some_and(|name| name.contains('/')) {
+            out.warn(&notice)
+        } else {
+            out.say(&notice)
+        }
     }
     let builds = builds(document.clone(), |service| built.contains(service))?;
     images.extend(built.into_iter().map(|service| (service, UNBUILT.to_owned())));

@@ -79,6 +79,18 @@ impl ProjectArgs {
         let mut manifest = options.read(path.map_or_else(|| self.find_directory(), Ok)?)?;
         if let Some(name) = &self.project_name {
             manifest.set_deployment(name)?;
+        } else if !self.file.is_empty()
+            && manifest.find_name_conflict().is_none()
+            && let (Some(project), Ok(deployment)) =
+                (manifest.compose_name(), manifest.deployment())
+            && project != deployment.as_str()
+        {
+            return Err(Error::refused(
+                format!(
+                    "the compose files name the project {project}, but jaco.yaml names the deployment {deployment}"
+                ),
+                format!("choose with `-p {project}` or `-p {deployment}`"),
+            ));
         }
         if !self.profile.is_empty()
             && manifest

@@ -28,6 +28,19 @@ async fn a_project_name_that_contradicts_jaco_yaml_changes_nothing() {
 }
 
 #[tokio::test]
+async fn a_given_file_whose_name_contradicts_jaco_yaml_changes_nothing() {
+    let laptop = Laptop::with_compose(COMPOSE);
+    laptop.write("jaco.yaml", "deployment: production");
+    laptop.write("staging.yaml", "name: staging");
+    let jaco = "jaco -f compose.yaml -f staging.yaml";
+    for command in ["up -d", "down -v", "apply"] {
+        laptop.check(&format!("{jaco} {command}"), 1, "-p staging").await;
+    }
+    assert_eq!(laptop.fake.calls(), [""; 0]);
+    laptop.check(&format!("{jaco} -p staging up -d"), 0, "Created deployment staging").await;
+}
+
+#[tokio::test]
 async fn a_renamed_project_does_not_adopt_the_volumes_of_the_original() {
     let laptop = Laptop::with_compose(COMPOSE);
     laptop.write("jaco.yaml", "deployment: production");
