@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Availability, Feature, Node, Principal, Role},
+    model::{Availability, Feature, Node, Principal, Role, VolumeCopy, VolumeRef},
 };
 
 use super::{VisibleDeployments, permit_role, permit_unlimited};
@@ -100,17 +100,24 @@ fn refuse_obstacles(state: &State, node: &Node) -> Result<(), ApiError> {
     Err(obstacles.iter().fold(error, |e, (replica, why)| e.with(&replica.to_string(), why)))
 }
 
-/// Refuses to remove a node with data that a service needs, even if the service has no replica there at the moment.
+/// Refuses to remove a node with data that a service needs, even if the service has no replica there at the moment, or with
+/// the last copy of lost data.
 fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
     let there =
         state.volume_records().filter(|record| record.volume.node == node.id && record.confirmed);
     let needed = there.filter(|record| state.dependants_of_volume(record).next().is_some());
     let ids: Vec<String> = needed.map(|record| state.volume_id(record)).collect();
-    if ids.is_empty() {
-        return Ok(());
+    if !ids.is_empty() {
+        let message = format!("{} has data that services need: {}", node.name, ids.join(", "));
+        let hint = suggest_move(state, node);
+        return Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint));
     }
-    let message = format!("{} has data that services need: {}", node.name, ids.join(", "));
-    Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", suggest_move(state, node)))
+    let last = state.copies().find(|copy| copy.node == node.name && state.is_last_copy(copy));
+    last.map_or(Ok(()), |VolumeCopy { id, volumes, .. }| {
+        let message = format!("{} may have the last copy of {}", node.name, VolumeRef::join(volumes));
+        let hint = format!("`jaco volume export VOLUME --copy {id}` saves it, and `jaco volume remove {id}` deletes it");
+        Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint))
+    })
 }
 
 /// Returns the hint for a node with data. Only a node that responds can send it.

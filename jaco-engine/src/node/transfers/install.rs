@@ -15,8 +15,8 @@ use jaco_volumes::Mirror;
 use super::{NodeTransfers, STOP_POLL_INTERVAL, convert_runtime_error};
 use crate::{admission::document_of, state::is_host_path};
 
-/// The time in which the agent removes the containers of the jobs that have moved.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time in which the agent removes the containers of ended jobs and runs.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn sync_parent(path: &Path) -> io::Result<()> {
     fs::File::open(path.parent().unwrap_or(path))?.sync_all()

@@ -289,11 +289,8 @@ impl NodeTransfers {
 
     /// Waits until the replicas that a transfer holds have no containers, and the agent knows that it must not start any.
     async fn wait_until_stopped(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        for replica in self
-            .state()
-            .interrupted_replicas(transfer)
-            .iter()
-            .filter(|replica| !replica.is_completed())
+        let state = self.state();
+        for replica in state.interrupted_replicas(transfer).iter().filter(|r| !state.stays_ended(r))
         {
             let knows = |assignment: &Option<Arc<Assignment>>| {
                 let assigned =

@@ -56,6 +56,11 @@ impl NodeTransfers {
     /// Returns the directory of an engine volume or of a host path.
     pub(super) async fn locate(&self, location: &str) -> Result<PathBuf, ApiError> {
         if location.starts_with('/') {
+            if fs::metadata(location).is_ok_and(|status| !status.is_dir()) {
+                return Err(refuse(format!(
+                    "{location} is not a directory; to transfer it, put it into a directory and mount that"
+                )));
+            }
             return Ok(location.into());
         }
         let node = &self.api.node;

@@ -138,7 +138,10 @@ pub fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<V
         copies.all(|copy| now.since(copy.attempted_at) >= delay(copy))
             && busy.all(|volume| volume.name != *name)
     })?;
-    let group = state.data_group(state.live_volume(name, &own.name)?);
+    let seed = state.live_volume(name, &own.name)?;
+    let mut group = state.data_group(seed);
+    // A manifest must not pause or stop the writers of a volume that it only borrows.
+    group.volumes.retain(|volume| volume.deployment == seed.volume.deployment);
     let to = choose_copy_node(state, &group, own, now).name.clone();
     let mut transfer = VolumeTransfer::new(
         &format!("{name} {}", state.index()),
@@ -151,8 +154,10 @@ pub fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<V
     Some(transfer)
 }
 
-/// Returns whether a copy has expired, or is a standing copy that no manifest asks for.
+/// Returns whether a copy has expired, or is a standing copy that no manifest asks for and whose volumes are reachable.
 pub fn is_unwanted(state: &State, copy: &VolumeCopy, now: Timestamp) -> bool {
     copy.expires_at.is_some_and(|at| at <= now)
-        || (copy.role == CopyRole::Standing && state.copy_policy(&copy.volumes).interval.is_none())
+        || (copy.role == CopyRole::Standing
+            && state.copy_policy(&copy.volumes).interval.is_none()
+            && !state.is_last_copy(copy))
 }

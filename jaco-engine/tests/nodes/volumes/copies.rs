@@ -171,6 +171,47 @@ async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
     assert_eq!(site.read("shop/db", "/db"), "precious");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_the_last_copy_of_lost_data_is_removed_only_by_force() {
+    let (site, project) = (Site::start(&NODES).await, Project::new("shop", &database("")));
+    let jaco = placed_on("c") + "volumes: {data: {copy: 1h}}";
+    project.write("jaco.yaml", &jaco).deploy(&site.laptop).await;
+    let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
+    site.local().remove_node(&node("c"), true).await.unwrap();
+    wait_for_copy(&site, |copy| copy.role == CopyRole::Previous).await;
+    let refused = site.local().remove_node(&copy.node, false).await.map(drop);
+    assert!(format!("{refused:?}").contains("last copy of shop/data"), "{refused:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_standing_copy_leaves_the_volumes_of_other_deployments_alone() {
+    let site = Site::start(&NODES[..2]).await;
+    Project::new("shop", &database("")).deploy(&site.laptop).await;
+    let before = site.container("shop/db");
+    let compose = "services: {web: {image: 'app:1', volumes: ['own:/own', 'theirs:/db:ro']}}
+volumes: {own: {}, theirs: {external: true, name: jaco_shop_data}}";
+    Project::new("blog", compose)
+        .write("jaco.yaml", "deployment: blog\nvolumes: {own: {copy: 1h, consistency: stop}}")
+        .deploy(&site.local())
+        .await;
+    let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
+    assert_eq!(jaco_api::model::VolumeRef::join(&copy.volumes), "blog/own");
+    assert_eq!(site.container("shop/db"), before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_parent_directory_shows_the_data_that_has_replaced_a_directory_in_it() {
+    let (site, db) =
+        (Site::start(&["a"]).await, "db: {image: 'pg:15', volumes: ['./data/db:/db']}");
+    let (admin, project) = (site.local(), Project::new("shop", &format!("services: {{{db}}}")));
+    project.write("data/db/rows", "exported").deploy(&admin).await;
+    let tar = export(&admin, "shop/./data/db", &TransferOptions::default()).await.unwrap();
+    site.finish(import(&admin, "shop/./data/db", tar).await).await.unwrap();
+    let backup = "backup: {image: 'dump:1', volumes: ['./data:/backup:ro']}";
+    project.write("compose.yaml", &format!("services: {{{db}, {backup}}}")).deploy(&admin).await;
+    assert_eq!(site.storage("shop/backup", "/backup/db"), site.storage("shop/db", "/db"));
+}
+
 #[test]
 fn wrong_options_name_their_cause() {
     for (volumes, cause) in [

@@ -178,3 +178,57 @@ async fn a_cancelled_move_restarts_the_service_on_its_cordoned_node() {
     );
     site.wait_for_directories(1 - home, 0).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ended_runs_keep_no_empty_volume_on_the_source() {
+    let site = Site::start(&NODES[..2]).await;
+    let compose = "services:
+  db: {image: 'pg:15', volumes: ['data:/db']}
+  dump: {image: 'dump:1', command: [sh, -c, exit 0], volumes: ['data:/db:ro']}
+volumes: {data: {}}";
+    let project = Project::new("shop", compose);
+    let schedule = |cron: &str| {
+        let services = format!("services: [{{name: dump, schedule: '{cron}'}}]");
+        project.write("jaco.yaml", &format!("deployment: shop\n{services}")).deploy(&site.laptop)
+    };
+    schedule("* * * * * *").await;
+    site.reason("Completed").await;
+    schedule("0 0 29 2 *").await;
+    let home = site.container("shop/db").0;
+    site.move_to("shop/data", 1 - home).await.unwrap();
+    assert!(!site.has_volume(home, "jaco_shop_data"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_job_that_has_failed_does_not_run_again_after_a_move() {
+    let site = Site::start(&NODES[..2]).await;
+    let compose = "services:
+  migrate:
+    image: app:1
+    command: [sh, -c, exit 1]
+    volumes: ['data:/db']
+    deploy: {mode: replicated-job, restart_policy: {condition: none}}
+volumes: {data: {}}";
+    let project = Project::new("shop", compose);
+    site.laptop.deploy(&project.manifest()).await.unwrap().wait().await.unwrap_err();
+    let id = "shop.migrate.1".parse().unwrap();
+    let before = site.laptop.replica(&id).await.unwrap();
+    let started = site.laptop.move_volume("shop/data", &TransferOptions::default()).await.unwrap();
+    site.laptop.wait_for_transfer(&started.id, |_| ()).await.unwrap();
+    let after = site.laptop.replica(&id).await.unwrap();
+    assert_eq!(
+        (after.node, after.generation, after.state),
+        (started.to.clone(), before.generation, before.state)
+    );
+    assert!(site.nodes[usize::from(started.to == "b")].runtime.containers().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_file_of_a_host_is_refused_with_a_way_out() {
+    let site = Site::start(&NODES[..2]).await;
+    let project =
+        Project::new("shop", "services: {db: {image: 'pg:15', volumes: ['./app.db:/app.db']}}");
+    project.write("app.db", "rows").deploy(&site.local()).await;
+    let error = site.local().move_volume("shop/./app.db", &TransferOptions::default()).await;
+    assert!(format!("{error:?}").contains("is not a directory"), "{error:?}");
+}

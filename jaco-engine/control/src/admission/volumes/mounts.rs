@@ -166,7 +166,11 @@ impl StorageChoice<'_> {
                 (
                     Some((path, StoreLocation::Host(node, root))),
                     StoreLocation::Host(other, directory),
-                ) => node == other && path_below(directory, root) == path_below(&inner.path, path),
+                ) => {
+                    node == other
+                        && !self.state.is_replaced_path(&inner.name())
+                        && path_below(directory, root) == path_below(&inner.path, path)
+                }
                 _ => false,
             };
             if is_mounted || is_visible {

@@ -48,6 +48,21 @@ impl State {
         self.copies().filter(move |copy| copy.role == CopyRole::Standing && copy.volumes == volumes)
     }
 
+    /// Returns whether a copy may be all that is left of some data, because its volume was given up or is on a lost node.
+    pub fn is_last_copy(&self, copy: &VolumeCopy) -> bool {
+        let is_unreachable = |volume: &VolumeRef| {
+            let node = self.volume(&volume.name).and_then(|volume| self.node(volume.node));
+            node.is_some_and(|node| node.name != copy.node && !node.condition.holds_replicas())
+        };
+        match copy.role {
+            CopyRole::Previous => copy.expires_at.is_none(),
+            CopyRole::Standing => {
+                copy.taken_at.is_some() && copy.volumes.iter().any(is_unreachable)
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the row of a volume that services use on a node, unless it is being removed.
     pub fn live_volume(&self, name: &str, node: &NodeName) -> Option<&VolumeRecord> {
         let record = self.volume_record(name, self.node_named(node)?.id)?;
@@ -154,6 +169,13 @@ impl State {
             .filter(|r| !(r.tick.is_some() && r.has_ended()) && self.is_interrupted(r, transfer))
             .cloned()
             .collect()
+    }
+
+    /// Returns whether a replica has completed, or is a job that has failed for good. A transfer does not run it again.
+    pub fn stays_ended(&self, replica: &Replica) -> bool {
+        let is_ended_job = |s: &ServiceSchedule| s.mode == Mode::Job && s.has_ended(replica);
+        replica.is_completed()
+            || self.service_of(replica).is_some_and(|s| is_ended_job(&s.schedule))
     }
 
     /// Returns the transfer that keeps a replica from starting.

@@ -12,7 +12,7 @@ use jaco_model::model::{
 
 use super::{copies, reject};
 use crate::{
-    command::{placing, rejection::Rejection, subnet, volumes::data_loss},
+    command::{cron, placing, rejection::Rejection, subnet, volumes::data_loss},
     scheduler::transfers::refuse_target,
     state::{ReplicaVolume, State, Transaction, VolumeRecord, is_host_path, unbind_from_paths},
 };
@@ -71,7 +71,7 @@ pub(super) fn stop_replicas(
         return Err(Rejection::conflict(obstacle));
     }
     let mut replicas = tx.view().interrupted_replicas(transfer);
-    replicas.retain(|replica| replica.intent == Intent::Run && !replica.is_completed());
+    replicas.retain(|replica| replica.intent == Intent::Run && !tx.view().stays_ended(replica));
     replicas.sort_by_key(|replica| replica.beside.is_some());
     for old in replicas {
         let (generation, at) = (tx.view().next_generation(old.generation), tx.at());
@@ -108,6 +108,7 @@ pub(super) fn move_group(
 ) -> Result<(), Rejection> {
     let (to, replicas) =
         (check_target(tx.view(), transfer)?, tx.view().interrupted_replicas(transfer));
+    forget_ended_runs(tx, transfer)?;
     for VolumeRef { name, deployment, .. } in &transfer.volumes {
         let Some(old) = tx.view().live_volume(name, &transfer.from) else { continue };
         let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
@@ -133,7 +134,7 @@ pub(super) fn move_group(
                 .map_err(|refusal| reject(refusal.error.message))?;
             placing::bind_added_volumes(tx, &replica.id.deployment, &planned, to);
         }
-        let observed = if replica.is_completed() {
+        let observed = if tx.view().stays_ended(replica) {
             replica.observed.clone()
         } else {
             Observation { generation: replica.generation, ..Observation::default() }
@@ -146,6 +147,24 @@ pub(super) fn move_group(
         });
     }
     consume_copy(tx, transfer);
+    Ok(())
+}
+
+/// Deletes the ended runs that mount the source's volumes. Their containers would keep these volumes in the engine, and a cluster
+/// that is restored from an older backup would start on them, although they are empty.
+fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    let state = tx.view().clone();
+    for replica in state.replicas_on(find_node(&state, &transfer.from)?) {
+        let (id, mounts) = (&replica.id, |v: &VolumeRef| state.mounts_volume(replica, &v.name));
+        if let Some(tick) = replica.tick
+            && replica.has_ended()
+            && transfer.volumes.iter().any(mounts)
+            && state.deployment(&id.deployment).is_some_and(|row| state.is_kept_run(row, replica))
+        {
+            let service = state.task(id).map_or(&id.service, |task| &task.service);
+            cron::forget(tx, &id.deployment, service, tick)?;
+        }
+    }
     Ok(())
 }
 
