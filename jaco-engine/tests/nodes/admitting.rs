@@ -117,7 +117,7 @@ async fn rights_are_given_to_callers_and_the_audit_log_keeps_who_and_why() {
     }
     for apply in dry_run_and_apply(|| mounting("/etc")) {
         let warnings = trusted.apply(apply).await.unwrap().warnings;
-        assert_eq!(warnings[0].message, "it gets access to the hosts: /etc (web)");
+        assert_eq!(warnings[0].message, "containers get access to their host: /etc (web)");
     }
     local.apply(mounting("/opt")).await.unwrap();
     let found = admissions(&local).await;

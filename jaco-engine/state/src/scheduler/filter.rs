@@ -153,6 +153,9 @@ pub fn explain(refusals: &BTreeMap<Refusal, u32>) -> String {
     let list: Vec<_> = reasons.iter().map(|(text, n)| format!("{n} {text}")).collect();
     match total {
         0 => "the cluster has no nodes".into(),
+        2.. if refusals.keys().eq([&Refusal::NotAHost]) => {
+            format!("its placement lists none of the {total} nodes that could take it")
+        }
         1 => format!("1 node: {}", list.join(", ")),
         n => format!("{n} nodes: {}", list.join(", ")),
     }

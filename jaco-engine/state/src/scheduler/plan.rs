@@ -158,8 +158,12 @@ fn dropped<S>(
     };
     let follows = |r: &Replica| state.main_replica_id(r).is_some_and(goes);
     let stays = |r: &Replica| {
-        rollout::outlasts_its_service(state, r)
-            && (rolling || clients::are_draining(state, deployment, |client| goes(&client.id)))
+        let can_finish = state
+            .node(r.node)
+            .is_some_and(|node| node.condition.holds_replicas() && !node.gives_up_replicas());
+        (state.is_awaited_job(r) && can_finish)
+            || (rollout::outlasts_its_service(state, r)
+                && (rolling || clients::are_draining(state, deployment, |client| goes(&client.id))))
     };
     let replicas = state
         .replicas_of(&deployment.name)

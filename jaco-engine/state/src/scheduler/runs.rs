@@ -96,8 +96,15 @@ fn decide(
     let schedule = &service.planned.schedule;
     if run.replica.as_ref().is_some_and(|task| task.service != *service.name) {
         return match state.replica_of_run(run) {
-            Some(_) => RunDecision::Stays,
-            None => RunDecision::Ends("its task was stopped".to_owned()),
+            Some(task)
+                if task.intent == Intent::Run
+                    || state
+                        .node(task.node)
+                        .is_some_and(|node| node.condition.holds_replicas()) =>
+            {
+                RunDecision::Stays
+            }
+            _ => RunDecision::Ends("its task was stopped".to_owned()),
         };
     }
     // A run that must not restart starts at most once, whatever happens to its node.

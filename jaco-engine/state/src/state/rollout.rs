@@ -87,7 +87,7 @@ impl State {
         self.revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
     }
 
-    /// Returns whether a replica is a running job that an apply has changed. Its next version waits until it has ended.
+    /// Returns whether a replica is a running job that an apply has changed or removed. It runs to its end.
     pub fn is_awaited_job(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;
         let is_changed_job = |planned: &PlannedService| {
@@ -97,7 +97,7 @@ impl State {
             self.revision_before_scaling(deployment, active.number)
                 .is_some_and(|r| r.origin == RevisionOrigin::Apply)
         };
-        self.service(deployment, &replica.id.service).is_some_and(is_changed_job)
+        self.service(deployment, &replica.id.service).is_none_or(is_changed_job)
             && self.service_of(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
             && (replica.intent, replica.tick) == (Intent::Run, None)
             && matches!(replica.observed.state, ReplicaState::Starting | ReplicaState::Running)

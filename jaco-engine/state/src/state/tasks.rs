@@ -9,8 +9,8 @@ use std::{
 };
 
 use jaco_model::model::{
-    DeploymentName, Digest, NetworkName, NetworkSpec, PlannedService, Replica, ReplicaId, Sealed,
-    ServiceName,
+    DeploymentName, Digest, Intent, Mode, NetworkName, NetworkSpec, PlannedService, Replica,
+    ReplicaId, Sealed, ServiceName, shares_data,
 };
 
 use super::{State, view::lowest_replica_id};
@@ -63,14 +63,17 @@ impl State {
         own.filter_map(|(id, task)| Some((self.replica(id)?, &**task)))
     }
 
-    /// Lists the tasks that run a job or a scheduled service, and have not ended.
+    /// Lists the tasks that run a job or a scheduled service, and have not ended. A lost node cannot report the end of a
+    /// stopped task, so that task is left out.
     pub fn open_manual_runs<'a>(
         &'a self,
         deployment: &DeploymentName,
         service: &'a ServiceName,
     ) -> impl Iterator<Item = &'a Arc<Replica>> + use<'a> {
         let runs = self.tasks_of(deployment).filter(move |(replica, task)| {
-            task.is_manual_run && task.service == *service && !replica.has_ended()
+            let may_run = replica.intent == Intent::Run
+                || self.node(replica.node).is_some_and(|node| node.condition.holds_replicas());
+            task.is_manual_run && task.service == *service && may_run && !replica.has_ended()
         });
         runs.map(|(replica, _)| replica)
     }
@@ -79,6 +82,19 @@ impl State {
     pub fn data_written_by<'a>(&'a self, replica: &'a Replica) -> impl Iterator<Item = &'a str> {
         let named = self.service_of(replica).into_iter().flat_map(|s| s.schedule.written_data());
         named.chain(self.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()))
+    }
+
+    /// Finds a service that has started on the exclusive data of a task before the task did. The task would wait for it forever.
+    #[must_use]
+    pub fn find_writer_ahead_of(&self, task: &Replica) -> Option<&Arc<Replica>> {
+        let exclusive = &self.task(&task.id)?.exclusive_data;
+        let is_exclusive = |data: &str| exclusive.iter().any(|own| shares_data(own, data));
+        self.replicas_on(task.node).find(|r| {
+            r.is_running()
+                && r.tick.is_none()
+                && self.service_of(r).is_some_and(|s| s.schedule.mode != Mode::Job)
+                && self.data_written_by(r).any(is_exclusive)
+        })
     }
 
     /// Returns the inactive services of a deployment, if it has any.

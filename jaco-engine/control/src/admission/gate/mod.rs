@@ -139,8 +139,10 @@ pub(super) fn review(
         }
     }
     if !privileges.is_empty() {
-        let message =
-            format!("it gets access to the hosts: {}", refusal::name_privileges(&privileges));
+        let message = format!(
+            "containers get access to their host: {}",
+            refusal::name_privileges(&privileges)
+        );
         grant.warnings.push(Diagnostic::of_cluster(message, None));
     }
     Ok(grant)

@@ -31,7 +31,11 @@ pub(super) fn warn_about_waits<'a>(
     deployment: &'a DeploymentName,
 ) -> impl Iterator<Item = Diagnostic> {
     list_awaited(state, deployment).map(|job| {
-        let message = format!("the job {job} is still running, and its new version waits for it");
+        let outcome = match state.service(deployment, &job.service) {
+            Some(_) => "its new version waits for it",
+            None => "is removed when it ends",
+        };
+        let message = format!("the job {job} is still running, and {outcome}");
         Diagnostic::of_data(
             message,
             Some("to stop it now, apply again with `--allow job-interrupted`".to_owned()),
@@ -39,7 +43,7 @@ pub(super) fn warn_about_waits<'a>(
     })
 }
 
-/// Replaces the jobs that the rollout waits for with their new versions.
+/// Stops the jobs that an apply waits for, and starts their new versions.
 pub(super) async fn interrupt(
     membership: &Membership,
     who: &Principal,
@@ -48,8 +52,11 @@ pub(super) async fn interrupt(
     let mut attempt = 1;
     loop {
         let state = membership.state.newest();
-        let advance = |job: &ReplicaId| Action::Advance { replica: job.clone() };
-        let actions: Vec<_> = list_awaited(&state, deployment).map(advance).collect();
+        let stop = |job: &ReplicaId| match state.service(deployment, &job.service) {
+            Some(_) => Action::Advance { replica: job.clone() },
+            None => Action::Remove { replica: job.clone() },
+        };
+        let actions: Vec<_> = list_awaited(&state, deployment).map(stop).collect();
         let Some(row) = state.deployment(deployment).filter(|_| !actions.is_empty()) else {
             return Ok(());
         };

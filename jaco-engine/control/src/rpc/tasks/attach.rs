@@ -61,6 +61,12 @@ fn judge_start(state: &State, id: &ReplicaId) -> Option<Result<(), ApiError>> {
         return Some(Ok(()));
     }
     let reason = task.observed.reason.as_ref()?;
+    if let Some(writer) = state.find_writer_ahead_of(task) {
+        let message = format!("{} has started, and writes to the data of task {id}", writer.id);
+        return Some(Err(
+            ApiError::new(ErrorCode::Conflict, message).with("hint", "run the task again")
+        ));
+    }
     let is_final = task.has_ended() || reason.code == Some(ErrorCode::VolumeMissing);
     is_final.then(|| Err(describe_failure(id, reason)))
 }

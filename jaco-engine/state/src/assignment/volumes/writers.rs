@@ -42,8 +42,11 @@ pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replic
         let (Some(service), Some(node)) = (state.service_of(other), state.node(other.node)) else {
             return false;
         };
-        let is_awaited = node.condition.holds_replicas()
-            || (service.schedule.needs_fencing() && !node.gives_up_replicas());
+        // A task keeps running on a node that is cut off.
+        let may_still_write = service.schedule.needs_fencing()
+            || state.task(&other.id).is_some_and(|task| !task.exclusive_data.is_empty());
+        let is_awaited =
+            node.condition.holds_replicas() || (may_still_write && !node.gives_up_replicas());
         let has_ended = other.is_completed() || (other.tick.is_some() && other.has_ended());
         is_awaited && !has_ended && !written_exports(&service.schedule).is_disjoint(&own)
     };

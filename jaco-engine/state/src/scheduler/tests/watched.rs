@@ -109,6 +109,18 @@ fn the_next_version_of_a_job_waits_for_the_running_one() {
 }
 
 #[test]
+fn a_removed_job_runs_to_its_end() {
+    let job = ("migrate", ServiceSchedule { mode: Mode::Job, ..service(1) }, "app:1");
+    let web = ("web", service(1), "app:1");
+    let mut world = updating(&[job, web.clone()], &[web]);
+    phase_after(&mut world, 600);
+    assert_eq!(list_wanted(&world), ["shop.migrate.1", "shop.web.1"]);
+    world.enter("shop.migrate.1", ReplicaState::Completed, "");
+    world.settle(&[]);
+    assert_eq!(list_wanted(&world), ["shop.web.1"]);
+}
+
+#[test]
 fn an_old_network_is_served_until_its_old_clients_are_gone() {
     for client_network in ["default", "other"] {
         let on = |network: &str, replicas| ServiceSchedule {
