@@ -162,7 +162,9 @@ impl<'a> Steps<'_, 'a> {
         let mut excess = (current + count(service.outgoing.len())).saturating_sub(self.desired);
         let serving = count(service.outgoing.iter().filter(|o| service.serves(o.replica)).count());
         let settled = self.counters.settled.min(self.desired);
-        let enough = settled + serving >= self.desired;
+        // Replicas that are given up with their node cannot stand in for a lost one.
+        let staying = service.outgoing.iter().filter(|o| !o.forced && service.serves(o.replica));
+        let enough = settled + count(staying.count()) >= self.desired;
         let mut spare = (settled + serving).saturating_sub(self.desired);
         if !service.for_old_clients.is_empty() {
             spare = spare.min(serving.saturating_sub(1));

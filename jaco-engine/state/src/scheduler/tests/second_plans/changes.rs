@@ -29,8 +29,8 @@ impl PlanPair<'_> {
         if only_gives_up(first) {
             return Some(EnablingChange::RolloutGivenUp);
         }
-        if self.follows_update_of_client(batch, action) {
-            return Some(EnablingChange::OldClientUpdated);
+        if self.follows_release_by_client(batch, action) {
+            return Some(EnablingChange::OldClientReleased);
         }
         let step = SecondStep {
             before: self.before,
@@ -53,18 +53,30 @@ impl PlanPair<'_> {
         checks.into_iter().find_map(|(change, holds)| holds.then_some(change))
     }
 
-    /// Returns whether a step removes a replica that only old clients needed, or ends the rollout with that removal.
-    fn follows_update_of_client(&self, batch: &Reconcile, action: &Action) -> bool {
+    /// Returns whether a step removes a replica that only old clients needed, or follows from that removal.
+    fn follows_release_by_client(&self, batch: &Reconcile, action: &Action) -> bool {
+        let is_unplaced = |state: &State, client: &Replica| {
+            state
+                .deployment(&batch.deployment)
+                .is_some_and(|d| d.unplaced.contains_key(&client.id.service))
+        };
         let removes_server = |action: &Action| {
             let Action::Remove { replica } = action else { return false };
             let all = self.before.replicas_of(&batch.deployment);
             let old = all.filter(|r| r.id.service != replica.service && !self.before.is_current(r));
             let mut clients = old.filter_map(|r| self.between.replica(&r.id));
             self.before.replica(replica).is_some_and(|r| self.before.has_dropped_endpoint(r))
-                && clients.any(|r| self.between.is_current(r))
+                && clients.any(|r| {
+                    self.between.is_current(r)
+                        || (is_unplaced(self.between, r) && !is_unplaced(self.before, r))
+                })
         };
-        removes_server(action)
-            || (matches!(action, Action::EndRollout(_)) && batch.actions.iter().any(removes_server))
+        let mut servers = batch.actions.iter().filter(|a| removes_server(a)).filter_map(removed);
+        match action {
+            Action::EndRollout(_) => servers.next().is_some(),
+            Action::Unplaced { service, reason: None } => servers.any(|r| r.service == *service),
+            _ => removes_server(action),
+        }
     }
 }
 

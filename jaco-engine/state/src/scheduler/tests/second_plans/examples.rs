@@ -192,3 +192,13 @@ fn the_reason_for_a_missing_node_counts_replicas_that_were_just_replaced() {
     world.agents(&[]);
     assert_enabled_by(&mut world, EnablingChange::CountsChanged);
 }
+
+#[test]
+fn a_client_without_a_node_does_not_keep_an_old_server() {
+    let mut world = World::new(&["a", "b"]);
+    let old = ServiceSchedule { networks: [name("old")].into(), ..service(1) };
+    world.deploy("shop", &[("proxy", service(1), "proxy:1"), ("web", old, "web:1")]);
+    world.settle(&[]);
+    world.deploy("shop", &[("proxy", on_host("c", 1), "proxy:2"), ("web", service(0), "web:2")]);
+    assert_enabled_by(&mut world, EnablingChange::OldClientReleased);
+}

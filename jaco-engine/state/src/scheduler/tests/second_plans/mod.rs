@@ -43,8 +43,8 @@ pub(super) enum EnablingChange {
     SuccessorWaits,
     /// A replica was replaced or removed that counts in the reason why the service has no node.
     CountsChanged,
-    /// A replica was updated in place, for whose previous version another service had kept an old replica.
-    OldClientUpdated,
+    /// Another service had kept an old replica for a client that was then updated in place, or found no node.
+    OldClientReleased,
 }
 
 /// Two plans without an event in between.
