@@ -44,12 +44,26 @@ pub struct Diagnostic {
 
 /// The path of warnings about data that refer to no part of a manifest.
 const DATA_PATH: &str = "data";
+/// Prefix of the path of a warning about a missing image.
+const IMAGE_PATH: &str = "image.";
 
 impl Diagnostic {
     /// Creates a warning of the cluster about data. Such a warning is shown every time.
     #[must_use]
     pub fn of_data(message: String, hint: Option<String>) -> Self {
         Self { path: DATA_PATH.to_owned(), ..Self::of_cluster(message, hint) }
+    }
+
+    /// Marks a warning as the report that the cluster cannot find an image.
+    #[must_use]
+    pub fn with_missing_image(self, image: &str) -> Self {
+        Self { path: format!("{IMAGE_PATH}{image}"), ..self }
+    }
+
+    /// Returns the image that the cluster cannot find, if the warning reports one.
+    #[must_use]
+    pub fn missing_image(&self) -> Option<&str> {
+        self.path.strip_prefix(IMAGE_PATH)
     }
 
     /// Returns whether it is about data: a hazard, a warning from [`Self::of_data`], or a problem with `volumes`.
@@ -86,7 +100,11 @@ impl fmt::Display for Diagnostic {
         let Self { file, line, column, path, message, .. } = self;
         match (line, path.as_str()) {
             (0, "") => f.write_str(message),
-            (0, path) if path == DATA_PATH || Hazard::from_warning(self).is_some() => {
+            (0, path)
+                if path == DATA_PATH
+                    || self.missing_image().is_some()
+                    || Hazard::from_warning(self).is_some() =>
+            {
                 f.write_str(message)
             }
             (0, path) => write!(f, "{path}: {message}"),

@@ -41,6 +41,8 @@ pub struct Manifest {
     /// The `jaco.yaml`, or its default content if the file does not exist.
     jaco: Source,
     has_jaco_file: bool,
+    /// The name in Compose, if the caller has confirmed another one in `jaco.yaml`.
+    migrated_project: Option<String>,
     /// The first compose file.
     compose: Source,
     directories: Directories,
@@ -185,7 +187,7 @@ impl Manifest {
         let project = self.compose_project();
         ApplyContext {
             allowed: self.allowed.clone(),
-            compose_project: project.name,
+            compose_project: self.migrated_project.clone().unwrap_or(project.name),
             is_named_after_directory: project.is_named_after_directory && !self.has_jaco_file,
         }
     }

@@ -41,6 +41,9 @@ impl Manifest {
     pub fn set_deployment(&mut self, name: &DeploymentName) -> Result<(), ManifestError> {
         if self.deployment()? != *name {
             self.jaco = rename_deployment(&self.jaco, name).ok_or(ManifestError::NotRenamed)?;
+            self.migrated_project = None;
+        } else if let Some(conflict) = self.find_name_conflict() {
+            self.migrated_project = Some(conflict.project);
         }
         // The renamed deployment must not adopt the volumes of the original Compose project.
         self.options.shell.insert(PROJECT_NAME.to_owned(), name.to_string());

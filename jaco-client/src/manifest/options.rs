@@ -146,7 +146,15 @@ impl ManifestOptions {
             Some(jaco) => jaco,
             None => default_jaco(&compose, &LocalFiles::new(&directories), &options),
         };
-        Ok(Manifest { jaco, has_jaco_file, compose, directories, options, allowed: Vec::new() })
+        Ok(Manifest {
+            jaco,
+            has_jaco_file,
+            migrated_project: None,
+            compose,
+            directories,
+            options,
+            allowed: Vec::new(),
+        })
     }
 
     /// Creates the manifest from texts instead of files, like [`Manifest::from_text`]. The files of [`Self::compose_file`]
@@ -182,7 +190,15 @@ impl ManifestOptions {
         } else {
             default_jaco(&compose, &LocalFiles::new(&directories), &options)
         };
-        Manifest { jaco, has_jaco_file, compose, directories, options, allowed: Vec::new() }
+        Manifest {
+            jaco,
+            has_jaco_file,
+            migrated_project: None,
+            compose,
+            directories,
+            options,
+            allowed: Vec::new(),
+        }
     }
 }
 

@@ -53,7 +53,8 @@ pub(crate) async fn provide_images(
         // A node that lags behind would report the previous build.
         find_deployment(&deployment, true, client).await?
     };
-    let BuildPlan { built, kept: mut images } = plan(&document, current.as_ref(), options);
+    let BuildPlan { mut built, kept: mut images, built_if_missing } =
+        plan(&document, current.as_ref(), options);
     for (service, image) in &images {
         let name = document["services"][service]["image"].as_str();
         let pull =
@@ -65,6 +66,15 @@ pub(crate) async fn provide_images(
         } else {
             out.say(&notice)
         }
+    }
+    if !built_if_missing.is_empty() && options.stage != BuildStage::Skip {
+        images.extend(built.iter().map(|service| (service.clone(), UNBUILT.to_owned())));
+        manifest.set_images(share(&document, &images));
+        let warnings = client.diff(manifest).await?.warnings;
+        built.extend(built_if_missing.into_iter().filter(|service| {
+            let image = &document["services"][service]["image"];
+            warnings.iter().any(|warning| warning.missing_image() == image.as_str())
+        }));
     }
     let builds = builds(document.clone(), |service| built.contains(service))?;
     images.extend(built.into_iter().map(|service| (service, UNBUILT.to_owned())));

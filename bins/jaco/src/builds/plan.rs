@@ -43,6 +43,8 @@ pub(super) struct BuildPlan {
     pub(super) built: BTreeSet<String>,
     /// The services that keep an earlier build, with its name.
     pub(super) kept: BTreeMap<String, String>,
+    /// The services to build if the cluster cannot find their `image`.
+    pub(super) built_if_missing: BTreeSet<String>,
 }
 
 /// Returns the repository of a service's built images in the cluster.
@@ -73,6 +75,8 @@ pub(super) fn plan(
             plan.built.insert(name.clone());
         } else if let Some(image) = kept {
             plan.kept.insert(name.clone(), image);
+        } else if is_selected && options.builds_missing && !pulls {
+            plan.built_if_missing.insert(name.clone());
         }
     }
     plan

@@ -78,6 +78,12 @@ impl ProjectArgs {
         let project = match self.find_name(client).await {
             Ok(Some(project)) => project,
             Err(error) if !is_ambiguous => return Err(error),
+            // The files name two deployments, and the text is none.
+            Err(error @ Error::Refused { .. })
+                if find_deployment(&text.parse()?, false, client).await?.is_none() =>
+            {
+                return Err(error);
+            }
             // Broken files in the working directory must not prevent work on other deployments.
             Ok(None) | Err(_) => return literal,
         };

@@ -1,6 +1,6 @@
 //! Tests which images services with `build` get.
 
-use jaco_api::model::Digest;
+use jaco_api::{manifest::Diagnostic, model::Digest};
 
 use super::laptop::Laptop;
 
@@ -38,6 +38,17 @@ async fn up_builds_a_missing_image_and_pull_does_not() {
     assert!(!laptop.check("jaco pull", 0, "no new images").await.contains("Building"));
     laptop.check("jaco up -d --no-build", 1, "has `build` and no `image`").await;
     laptop.check("jaco up -d", 0, "Pushed").await;
+}
+
+#[tokio::test]
+async fn up_builds_a_named_image_only_if_the_cluster_cannot_find_it() {
+    let laptop = Laptop::with_compose("services: {web: {build: ., image: acme/web}}");
+    assert!(!laptop.check("jaco up -d", 0, "Applied").await.contains("Building"));
+    let warning = Diagnostic::of_cluster("cannot resolve acme/web".into(), None);
+    laptop.fake.edit(|t| t.warnings = vec![warning.with_missing_image("acme/web")]);
+    assert!(!laptop.check("jaco up -d --no-build", 0, "Applied").await.contains("Building"));
+    laptop.check("jaco up -d", 0, "Pushed").await;
+    laptop.check("jaco -q up -d", 0, "warning: Keeping image").await;
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ fn write_docker(directory: &Path) {
          version*) echo linux/amd64 ;;\n\
          'buildx version') test -e \"$directory/buildx\" ;;\n\
          build*) echo \"$*\"; echo \"token=$NPM_TOKEN\" ;;\n\
-         'image inspect shop.web:1'|'image inspect shop-web') cat \"$directory/image.json\" ;;\n\
+         'image inspect shop.web:1'|'image inspect shop-web'|'image inspect acme/web') cat \"$directory/image.json\" ;;\n\
          'image save sha256:{id}') cat \"$directory/image.tar\" ;;\n\
          *) echo \"Error: No such image: $3\" >&2; exit 1 ;;\n\
          esac\n"

@@ -25,6 +25,10 @@ async fn a_project_name_that_contradicts_jaco_yaml_changes_nothing() {
     assert_eq!(laptop.fake.calls(), [""; 0]);
     laptop.check("jaco apply", 0, "warning: using deployment production").await;
     laptop.check("jaco status production", 0, "ACTIVE").await;
+    laptop.check("jaco logs web", 1, "-p staging").await;
+    laptop.check("jaco -p production up -d", 0, "Applied").await;
+    let project = laptop.fake.read(|t| t.last_apply.clone().unwrap().compose_project);
+    assert_eq!(project, "staging", "the cluster can warn about that project's volumes");
 }
 
 #[tokio::test]

@@ -229,7 +229,12 @@ impl Admitted {
             };
             let name = &image.name;
             let message = format!("cannot resolve {name} to a digest: {reason}; {consequence}");
-            Some(Diagnostic::of_cluster(message, Some(hint.to_owned())))
+            let warning = Diagnostic::of_cluster(message, Some(hint.to_owned()));
+            Some(if pinned(&known, image).is_some() {
+                warning
+            } else {
+                warning.with_missing_image(name)
+            })
         }));
         (self.command.services, self.command.documents) =
             seal_containers(state, keyring, &self.document);
