@@ -42,7 +42,7 @@ pub(crate) async fn deploy_or_ask(
             jaco_client::Error::Api(refusal) if has_new_hazard && out.can_ask() => refusal,
             other => return Err(other.into()),
         };
-        out.warn(&format!("this apply would harm data: {}", refusal.message));
+        out.warn(&format!("this apply is hazardous: {}", refusal.message));
         if let Some(hint) = refusal.hint() {
             out.hint(hint);
         }

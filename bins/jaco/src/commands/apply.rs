@@ -26,7 +26,8 @@ use crate::{
 - volume-in-use: Docker Compose containers are still using a volume that would be adopted
 - volume-recreated: changing driver_opts requires a new, empty volume
 - project-replaced: the deployment named after this directory has none of these services
-- job-interrupted: a running job is stopped; without this, the apply waits for it")]
+- job-interrupted: a running job is stopped; without this, the apply waits for it
+- port-closed: a working route or published port would lead to a port on which nothing listens")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]

@@ -79,7 +79,7 @@ pub(super) async fn preview(
     refused.retain(|hazard| !allowed.contains(hazard));
     if !refused.is_empty() {
         let option = format_option(&refused);
-        out.say(&format!("This change would harm data: `jaco apply` needs `{option}` for it."));
+        out.say(&format!("This change is hazardous: `jaco apply` needs `{option}` for it."));
     }
     Ok(applied)
 }

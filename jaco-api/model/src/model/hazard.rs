@@ -1,4 +1,4 @@
-//! The ways in which an apply can harm data.
+//! The ways in which an apply can harm data or clients.
 
 use std::{fmt, str::FromStr};
 
@@ -14,7 +14,7 @@ const HAZARDS_DETAIL: &str = "hazards";
 /// Prefix of the path of a warning that describes a hazard.
 const HAZARD_PATH: &str = "hazard.";
 
-/// A way in which an apply would harm data. The apply fails with `confirmation_required` unless the caller allows it.
+/// A way in which an apply would harm data or clients. The apply fails with `confirmation_required` unless the caller allows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -29,6 +29,8 @@ pub enum Hazard {
     ProjectReplaced,
     /// A running job would be stopped for its next version. An apply that does not allow this waits for the job.
     JobInterrupted,
+    /// A route or a published port that works would lead to a port on which the running containers do not listen.
+    PortClosed,
 }
 
 impl Hazard {
@@ -39,6 +41,7 @@ impl Hazard {
         Self::VolumeRecreated,
         Self::ProjectReplaced,
         Self::JobInterrupted,
+        Self::PortClosed,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -50,6 +53,7 @@ impl Hazard {
             Self::VolumeRecreated => "volume-recreated",
             Self::ProjectReplaced => "project-replaced",
             Self::JobInterrupted => "job-interrupted",
+            Self::PortClosed => "port-closed",
         }
     }
 

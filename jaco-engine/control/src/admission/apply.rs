@@ -57,12 +57,16 @@ impl Admitted {
     }
     /// Fails as the state machine would, for example if another deployment has one of the ports.
     pub(crate) fn rehearse(&self, state: &State, at: Timestamp) -> Result<(), ApiError> {
-        let command = Command::ApplyDeployment(Box::new(self.command.clone()));
-        let envelope = Envelope { at, actor: Actor::system(None), request_id: None, command };
-        match state.apply(state.index() + 1, &envelope) {
+        match self.simulate(state, at) {
             (_, Outcome::Rejected(error)) => Err(error),
             _ => Ok(()),
         }
+    }
+    /// Applies the manifest to a copy of the state.
+    pub(crate) fn simulate(&self, state: &State, at: Timestamp) -> (State, Outcome) {
+        let command = Command::ApplyDeployment(Box::new(self.command.clone()));
+        let envelope = Envelope { at, actor: Actor::system(None), request_id: None, command };
+        state.apply(state.index() + 1, &envelope)
     }
     /// Returns the command that puts the manifest in force.
     #[must_use]

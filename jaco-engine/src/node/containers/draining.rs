@@ -4,7 +4,7 @@
 //! This module decides nothing: [`DrainingReplicas`](crate::assignment::DrainingReplicas) decides which replicas keep running, and
 //! for how long.
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use jaco_api::model::{EndpointMode, Node, NodeCondition};
@@ -18,6 +18,8 @@ use crate::{
 const ACCEPT_DELAY: Duration = Duration::from_millis(100);
 /// The same for a replica whose own address clients may have cached for the second that a DNS answer is valid.
 const DNS_CACHE_DELAY: Duration = Duration::from_millis(1_100);
+/// Time for the nodes to stop sending new connections, however short the grace period is.
+const REROUTE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Access to the ingress of this node and of the other nodes.
 #[derive(Clone)]
@@ -27,8 +29,7 @@ pub(crate) struct DrainProbe {
 }
 
 impl DrainProbe {
-    /// Waits until no node sends requests to the replica and none is in progress, but not longer than the
-    /// replica's stop grace period. Nodes that do not answer are ignored.
+    /// Waits until no node sends requests to the replica and none is in progress. Nodes that do not answer are ignored.
     pub(crate) async fn wait_until_drained(
         &self,
         membership: &Membership,
@@ -36,21 +37,19 @@ impl DrainProbe {
         leaving: DrainRequest,
     ) -> DrainRequest {
         let state = membership.state.newest();
-        let nodes = state.nodes().filter(|node| node.condition != NodeCondition::Down);
-        let checks = nodes.map(|node| async {
-            while !self.is_drained_on(membership, node, index, &leaving).await {}
-        });
-        let service = state.replica(&leaving.id).and_then(|replica| state.service_of(replica));
-        let is_cached = service.is_some_and(|s| s.schedule.endpoint != EndpointMode::Vip);
-        let drained = async {
-            join_all(checks).await;
-            tokio::time::sleep(if is_cached { DNS_CACHE_DELAY } else { ACCEPT_DELAY }).await;
+        let wait_for = |addresses| {
+            let nodes = state.nodes().filter(|node| node.condition != NodeCondition::Down);
+            join_all(nodes.map(|node| async move {
+                while !self.is_drained_on(membership, node, index, addresses).await {}
+            }))
         };
-        let grace = leaving.grace.to_std();
-        if tokio::time::timeout(grace, drained).await.is_err() {
+        if !wait_within(leaving.grace.to_std(), wait_for(&leaving.addresses), wait_for(&[])).await {
             tracing::info!(replica = %leaving.id,
                 "stopping a replica with requests in progress: the grace period has ended");
         }
+        let service = state.replica(&leaving.id).and_then(|replica| state.service_of(replica));
+        let is_cached = service.is_some_and(|s| s.schedule.endpoint != EndpointMode::Vip);
+        tokio::time::sleep(if is_cached { DNS_CACHE_DELAY } else { ACCEPT_DELAY }).await;
         leaving
     }
 
@@ -59,16 +58,44 @@ impl DrainProbe {
         membership: &Membership,
         node: &Node,
         index: u64,
-        leaving: &DrainRequest,
+        addresses: &[IpAddr],
     ) -> bool {
         if node.id == membership.id {
-            return is_drained(&*self.serving, &leaving.addresses, index).await;
+            return is_drained(&*self.serving, addresses, index).await;
         }
-        let answer = ask_if_drained(&*self.peers, node, &leaving.addresses, index).await;
+        let answer = ask_if_drained(&*self.peers, node, addresses, index).await;
         answer.unwrap_or_else(|error| {
             tracing::debug!(%error,
                 "cannot ask a node whether it still sends requests to a replica");
             true
         })
+    }
+}
+
+/// Returns whether a replica was `drained` within its grace period. If not, still waits until new connections are `rerouted`.
+async fn wait_within(grace: Duration, drained: impl Future, rerouted: impl Future) -> bool {
+    let is_drained = tokio::time::timeout(grace, drained).await.is_ok();
+    if !is_drained {
+        let _ = tokio::time::timeout(REROUTE_TIMEOUT.saturating_sub(grace), rerouted).await;
+    }
+    is_drained
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_short_grace_period_does_not_shorten_the_wait_for_other_nodes() {
+        for (seconds, expected) in
+            [([0, 60, 2], 2), ([0, 60, 60], 5), ([10, 60, 2], 10), ([10, 3, 2], 3)]
+        {
+            let (began, [grace, drained, rerouted]) =
+                (Instant::now(), seconds.map(Duration::from_secs));
+            wait_within(grace, sleep(drained), sleep(rerouted)).await;
+            assert_eq!(began.elapsed().as_secs(), expected, "{seconds:?}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! An update may change the service or the port that a route leads to. Each replica is therefore reached as its own revision
 //! defines it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use jaco_model::model::{
     Backend, DeploymentName, Intent, NodeCondition, Protocol, Replica, ReplicaState, Revision,
@@ -27,6 +27,38 @@ impl Entrance {
     pub fn from_route(route: &RouteSpec) -> Self {
         Self::Route(route.domain.clone(), route.path.clone())
     }
+}
+
+impl fmt::Display for Entrance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Route(domain, path) => write!(f, "route {domain}{path}"),
+            Self::Port(port, _) => write!(f, "published port {port}"),
+        }
+    }
+}
+
+/// A TCP entrance that an update leads to another service or container port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RetargetedEntrance<'a> {
+    /// The entrance.
+    pub entrance: Entrance,
+    /// The previous service and port.
+    pub from: (&'a ServiceName, u16),
+    /// The new service and port.
+    pub to: (&'a ServiceName, u16),
+}
+
+/// Lists the TCP entrances whose destinations differ between two revisions.
+#[must_use]
+pub fn list_retargeted<'a>(old: &'a Revision, new: &'a Revision) -> Vec<RetargetedEntrance<'a>> {
+    let old = list_destinations(old);
+    let changed = list_destinations(new).into_iter().filter_map(|(entrance, to)| {
+        let from = *old.get(&entrance)?;
+        let is_tcp = matches!(entrance, Entrance::Route(..) | Entrance::Port(_, Protocol::Tcp));
+        (is_tcp && from != to).then_some(RetargetedEntrance { entrance, from, to })
+    });
+    changed.collect()
 }
 
 /// The service and the container port of each entrance of a revision.

@@ -30,7 +30,7 @@ use jaco_model::model::{
 };
 
 pub(crate) use backends::BackendFinder;
-pub use backends::Entrance;
+pub use backends::{Entrance, RetargetedEntrance, list_retargeted};
 pub use certificates::{ServedCertificates, served_certificates};
 pub use compat::*;
 pub use content::Content;
@@ -130,9 +130,10 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     let unmet = revision.map(|revision| depend::unmet(state, revision, &replica.id));
     // The containers of a job never overlap. Scheduled runs follow their `concurrency` instead.
     let manual = state.open_manual_runs(&replica.id.deployment, &replica.id.service);
-    let manual = manual.filter(|_| replica.tick.is_none()).map(|run| format!("{} to end", run.id));
+    let runs = manual.chain(state.removed_jobs_before(replica)).filter(|_| replica.tick.is_none());
+    let runs = runs.map(|run| format!("{} to end", run.id));
     let writers = volumes::writers::remote_predecessors(state, replica);
-    unmet.into_iter().flatten().chain(manual).chain(writers).collect()
+    unmet.into_iter().flatten().chain(runs).chain(writers).collect()
 }
 
 fn has_service(revision: &jaco_model::model::Revision, replica: &ReplicaId) -> bool {

@@ -1,8 +1,8 @@
-//! Derives how a node finds out that a new container without a health check is ready for clients.
+//! Derives how a node finds out that a new container is ready for clients.
 
 use jaco_model::model::{ContainerSpec, Mode, Protocol, Replica, Span, StartCheck};
 
-use super::network_config::exposed;
+use super::{list_retargeted, network_config::exposed};
 use crate::state::State;
 
 /// Maximum number of ports that are tried. A service may publish thousands.
@@ -14,7 +14,7 @@ const MIN_RUN_TIME: Span = Span::secs(2);
 /// Returns the check for a replica that has not counted as running yet, while its deployment has an unfinished rollout.
 pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> Option<StartCheck> {
     let (deployment, service) = (&replica.id.deployment, &replica.id.service);
-    state.outgoing_revision(deployment).filter(|_| !replica.is_running())?;
+    let outgoing = state.outgoing_revision(deployment).filter(|_| !replica.is_running())?;
     let revision = state.defining_revision(replica)?;
     let schedule = &revision.services.get(service)?.schedule;
     if schedule.mode == Mode::Job || spec.networks.is_empty() {
@@ -22,7 +22,14 @@ pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> 
     }
     let mut check = StartCheck::default();
     let routes = revision.routes.iter().filter(|route| route.options.redirect_to.is_none());
-    check.ports.extend(routes.filter(|route| route.service == *service).map(|route| route.port));
+    // A port that stays must not vouch for a changed one.
+    let changed = list_retargeted(outgoing, revision).into_iter().filter(|e| e.from.1 != e.to.1);
+    check.ports.extend(changed.filter(|e| e.to.0 == service).map(|e| e.to.1));
+    if check.ports.is_empty() {
+        check
+            .ports
+            .extend(routes.filter(|route| route.service == *service).map(|route| route.port));
+    }
     // A sidecar may be the one that listens, and wait for this container first.
     let has_sidecars =
         revision.services.values().any(|s| s.schedule.beside.as_ref() == Some(service));

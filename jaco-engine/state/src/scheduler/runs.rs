@@ -96,14 +96,7 @@ fn decide(
     let schedule = &service.planned.schedule;
     if run.replica.as_ref().is_some_and(|task| task.service != *service.name) {
         return match state.replica_of_run(run) {
-            Some(task)
-                if task.intent == Intent::Run
-                    || state
-                        .node(task.node)
-                        .is_some_and(|node| node.condition.holds_replicas()) =>
-            {
-                RunDecision::Stays
-            }
+            Some(task) if state.may_still_run(task) => RunDecision::Stays,
             _ => RunDecision::Ends("its task was stopped".to_owned()),
         };
     }
@@ -139,10 +132,7 @@ fn decide(
 /// that.
 fn waits_for_stopped_run(state: &State, service: &ServiceInput<'_>, cron: &CronSchedule) -> bool {
     let stops = |r: &Arc<Replica>| {
-        r.tick.is_some()
-            && r.intent == Intent::Remove
-            && !r.has_ended()
-            && state.node(r.node).is_some_and(|n| n.condition.holds_replicas())
+        r.tick.is_some() && r.intent == Intent::Remove && !r.has_ended() && state.may_still_run(r)
     };
     let (deployment, name) = (&service.deployment.name, service.name);
     let manual = state.open_manual_runs(deployment, name);

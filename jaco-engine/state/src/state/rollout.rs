@@ -87,6 +87,27 @@ impl State {
         self.revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
     }
 
+    /// Lists the running jobs of removed services for which an added job waits: it may be one of them under a new name.
+    pub(crate) fn removed_jobs_before<'a>(
+        &'a self,
+        job: &'a Replica,
+    ) -> impl Iterator<Item = &'a Arc<Replica>> {
+        use ReplicaState::{Running, Starting, Stopping};
+        let is_job = |r: &Replica| {
+            r.tick.is_none() && self.service_of(r).is_some_and(|own| own.schedule.mode == Mode::Job)
+        };
+        let others = is_job(job).then(|| self.replicas_of(&job.id.deployment));
+        others.into_iter().flatten().filter(move |other| {
+            self.service(&other.id.deployment, &other.id.service).is_none()
+                && is_job(other)
+                && self
+                    .defining_revision(other)
+                    .is_some_and(|old| !old.services.contains_key(&job.id.service))
+                && matches!(other.observed.state, Starting | Running | Stopping)
+                && self.may_still_run(other)
+        })
+    }
+
     /// Returns whether a replica is a running job that an apply has changed or removed. It runs to its end.
     pub fn is_awaited_job(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;

@@ -63,17 +63,23 @@ impl State {
         own.filter_map(|(id, task)| Some((self.replica(id)?, &**task)))
     }
 
-    /// Lists the tasks that run a job or a scheduled service, and have not ended. A lost node cannot report the end of a
-    /// stopped task, so that task is left out.
+    /// Returns false for a stopped replica on a lost node, which cannot report its end.
+    pub(crate) fn may_still_run(&self, replica: &Replica) -> bool {
+        replica.intent == Intent::Run
+            || self.node(replica.node).is_some_and(|node| node.condition.holds_replicas())
+    }
+
+    /// Lists the tasks that run a job or a scheduled service, and have not ended.
     pub fn open_manual_runs<'a>(
         &'a self,
         deployment: &DeploymentName,
         service: &'a ServiceName,
     ) -> impl Iterator<Item = &'a Arc<Replica>> + use<'a> {
         let runs = self.tasks_of(deployment).filter(move |(replica, task)| {
-            let may_run = replica.intent == Intent::Run
-                || self.node(replica.node).is_some_and(|node| node.condition.holds_replicas());
-            task.is_manual_run && task.service == *service && may_run && !replica.has_ended()
+            task.is_manual_run
+                && task.service == *service
+                && self.may_still_run(replica)
+                && !replica.has_ended()
         });
         runs.map(|(replica, _)| replica)
     }

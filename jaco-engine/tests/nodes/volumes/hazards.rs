@@ -56,6 +56,38 @@ async fn of_two_deployments_that_are_applied_at_once_only_one_gets_a_volume() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_working_route_or_published_port_is_not_led_to_a_closed_port() {
+    let site = Site::start(&["a", "b"]).await;
+    let project = |routed: u16, published: u16| {
+        let compose = format!("services: {{db: {{image: 'app:1', ports: ['18099:{published}']}}}}");
+        let route = format!("{{domain: shop.test, service: db, port: {routed}, tls: off}}");
+        let project = Project::new("shop", &compose);
+        project.write("jaco.yaml", &format!("{}routes: [{route}]", placed_on("b")));
+        project
+    };
+    project(7000, 7000).deploy(&site.laptop).await;
+    // Nothing worked before either.
+    project(8000, 8000).deploy(&site.laptop).await;
+    let (node, container, _) = site.container("shop/db");
+    site.nodes[node].runtime.listen(&container, 8000).listen(&container, 9000);
+    for (wrong, entrance) in
+        [(project(8001, 8000), "route shop.test"), (project(8000, 8001), "port 18099")]
+    {
+        let refusal = wrong.refusal(&site.laptop).await;
+        assert!(
+            refusal.message.contains(entrance) && refusal.message.contains("8001"),
+            "{refusal}"
+        );
+        assert_eq!(site.laptop.diff(&wrong.manifest()).await.unwrap().hazards().len(), 1);
+    }
+    project(9000, 9000).deploy(&site.laptop).await;
+    let closed = project(8001, 8001);
+    let mut allowed = closed.manifest();
+    allowed.allow(Hazard::PortClosed);
+    deploy(&site.laptop, &allowed).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_sharing_is_a_warning() {
     let site = Site::start(&["a"]).await;
     Project::new("shop", &database("name: orders")).deploy(&site.laptop).await;

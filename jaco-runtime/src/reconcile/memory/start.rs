@@ -1,4 +1,4 @@
-//! Judges the start of a container without a health check by its [`StartCheck`]. Pure.
+//! Judges the start of a container by its [`StartCheck`]. Pure.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -18,10 +18,12 @@ const CONNECT_INTERVALS: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_secs(1));
 
 impl WorkerMemory {
-    /// Returns the check of a run that has no health check and has not counted as healthy yet.
+    /// Returns the check of a run that has not counted as healthy yet. A health check comes first, but may test another port.
     fn start_check(&self, replica: &AssignedReplica, c: &Container) -> Option<StartCheck> {
-        let is_new = c.health == Health::None && self.settled != Some(run_of(c));
-        replica.spec.as_deref().filter(|_| is_new).map(StartCheck::read)
+        let is_new = self.settled != Some(run_of(c));
+        let check = StartCheck::read(replica.spec.as_deref().filter(|_| is_new)?);
+        (c.health == Health::None || (c.health == Health::Healthy && check.is_routed))
+            .then_some(check)
     }
 
     /// Lists the ports of which one must accept a connection before a running container gets clients.

@@ -60,3 +60,13 @@ async fn a_later_step_waits_only_for_the_port_and_stays_running_without_its_chec
     let states = node.states(WEB).into_iter().skip_while(|state| *state != ReplicaState::Running);
     assert_eq!(states.collect::<Vec<_>>(), [ReplicaState::Running]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_health_check_does_not_vouch_for_a_routed_port() {
+    let (mut node, _) = start(true, false).await;
+    node.engine.0.set_health(NAME, Health::Healthy);
+    node.pass(Duration::from_secs(30)).await;
+    assert_eq!(node.seen(WEB).unwrap().state, ReplicaState::Starting);
+    node.engine.0.listen(NAME, 80);
+    node.until_state(WEB, ReplicaState::Running).await;
+}

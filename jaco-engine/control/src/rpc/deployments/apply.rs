@@ -10,7 +10,7 @@ use jaco_api::{
     pb,
 };
 
-use super::{host_paths, jobs, revision};
+use super::{closed_ports, host_paths, jobs, revision};
 use crate::{
     admission::{
         self, Admitted, RequestedManifest, StorageFacts, TagMeaning, TagMeanings, VolumeQuery,
@@ -89,8 +89,13 @@ async fn try_apply(
         let found = host_paths::ask_nodes(api, membership, &paths).await;
         admitted.follow_paths(&state, &found)?;
     }
+    let deployment = admitted.document.deployment.clone();
+    let (after, _) = admitted.simulate(&state, api.clock.now());
+    admitted
+        .warnings
+        .extend(closed_ports::find_hazards(api, who, &deployment, &state, &after).boxed().await);
     let mut answer = pb::ApplyResponse {
-        deployment: admitted.document.deployment.to_string(),
+        deployment: deployment.to_string(),
         warnings: admitted.warnings.iter().cloned().map(Into::into).collect(),
         ..pb::ApplyResponse::default()
     };
@@ -99,6 +104,7 @@ async fn try_apply(
         preview_apply(membership, &state, &admitted, message.show_secrets, &mut answer)?;
         return Ok(answer);
     }
+    allowed.check(&admitted.warnings)?;
     // The answer tells what is replaced. An old document that cannot be read must not prevent a new one.
     if let Err(error) = preview_apply(membership, &state, &admitted, false, &mut answer) {
         tracing::debug!(%error, "cannot tell what the new manifest changes");
@@ -116,7 +122,6 @@ async fn try_apply(
             images::pin_build(api, &state, build).await?;
         }
     }
-    let deployment = admitted.document.deployment.clone();
     let outcome = membership.submit(who, &message.request_id, admitted.into_command()).await?;
     (answer.revision, answer.changed) = revision(&outcome)?;
     if allowed.0.contains(&Hazard::JobInterrupted) {

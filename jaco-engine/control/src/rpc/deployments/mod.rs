@@ -1,6 +1,7 @@
 //! `jaco.v1.Deploy`.
 
 pub(super) mod apply;
+mod closed_ports;
 pub(super) mod host_paths;
 mod jobs;
 pub(super) mod port_reports;

@@ -6,13 +6,16 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, stream::BoxStream};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{NodeName, ReplicaId},
+    model::{DeploymentName, NodeName, Principal, ReplicaId, ServiceName},
     pb::{self, forward_input, forward_output::Output},
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::{Response, Status, Streaming};
 
-use super::location::{ExecTarget, Location, RemoteNode};
+use super::{
+    location::{AuthorizedExec, ExecTarget, Location, RemoteNode},
+    target::ReplicaSelector,
+};
 use crate::rpc::{
     Api, Duplex,
     relay::{MessageSender, pass_on, relayed},
@@ -72,6 +75,19 @@ pub(super) async fn open(
             Ok(OpenConnection::There(target.node, upstream, outputs))
         }
     }
+}
+
+/// Connects to a port of a service's best replica, and closes the connection without sending anything.
+pub(in crate::rpc) async fn try_port(
+    api: &Api,
+    who: &Principal,
+    deployment: &DeploymentName,
+    service: ServiceName,
+    port: u16,
+) -> Result<(), ApiError> {
+    let selector = ReplicaSelector::Service(deployment.clone(), service);
+    let target = AuthorizedExec::admit(api, who.clone(), &selector)?.best(api)?;
+    open(api, target, port).await.map(drop)
 }
 
 /// Connects to a container of this node.

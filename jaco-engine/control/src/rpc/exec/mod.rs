@@ -12,6 +12,7 @@ mod target;
 
 use std::sync::Arc;
 
+pub(super) use forward::try_port;
 use futures::StreamExt as _;
 use jaco_api::{
     convert::parse,

@@ -8,7 +8,10 @@ use jaco_model::{
     },
 };
 
-use crate::testing::world::{World, name, seen, service};
+use crate::{
+    assignment::waiting_on,
+    testing::world::{World, name, seen, service},
+};
 
 type Services<'a> = &'a [(&'a str, ServiceSchedule, &'a str)];
 
@@ -118,6 +121,18 @@ fn a_removed_job_runs_to_its_end() {
     world.enter("shop.migrate.1", ReplicaState::Completed, "");
     world.settle(&[]);
     assert_eq!(list_wanted(&world), ["shop.web.1"]);
+}
+
+#[test]
+fn a_renamed_job_waits_for_its_predecessor() {
+    let job = |name| [(name, ServiceSchedule { mode: Mode::Job, ..service(1) }, "app:1")];
+    let mut world = updating(&job("migrate"), &job("schema"));
+    let awaited = |world: &World| {
+        waiting_on(world.state(), world.state().replica(&name("shop.schema.1")).unwrap())
+    };
+    assert_eq!(awaited(&world), ["shop.migrate.1 to end"]);
+    world.enter("shop.migrate.1", ReplicaState::Completed, "");
+    assert_eq!(awaited(&world), [""; 0]);
 }
 
 #[test]

@@ -45,7 +45,7 @@ configs:
 pub(crate) type Update =
     (&'static str, &'static [(&'static str, &'static str)], Option<&'static str>);
 
-const UPDATES: [Update; 9] = [
+const UPDATES: [Update; 10] = [
     ("environment", &[("VERSION: one", "VERSION: two")], None),
     ("port", &[(":8000", ":9000")], None),
     ("service name", &[("  web:", "  front:")], None),
@@ -55,6 +55,11 @@ const UPDATES: [Update; 9] = [
         None,
     ),
     ("wrong port", &[("-b :9000", "-b :9001")], Some("accepts no connections on port 9000")),
+    (
+        "wrong published port",
+        &[("18081:9000", "18081:9001"), ("VERSION: two", "VERSION: three")],
+        Some("accepts no connections on port 9001"),
+    ),
     ("broken rename", &[("  front:", "  site:"), ("sleep 3", "exit 7")], Some("code 7")),
     ("worker dies after 1 s", &[("86400", "1")], Some("worker dies")),
     ("worker dies after 4 s", &[("86400", "4")], Some("worker dies")),
@@ -149,6 +154,9 @@ pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
         fleet.wait_replicas(0, Timeout::NORMAL, "the old replicas to go", |all| all.len() == 4)?;
     }
     trial.finish();
+    stack.edit("compose.yml", "80:9000", "80:9001")?;
+    let refused = cli.try_run(&apply)?;
+    assert!(refused.code == 1 && refused.stderr.contains("--allow port-closed"), "{refused:?}");
     Ok(())
 }
 
@@ -214,6 +222,11 @@ pub(crate) fn jobs_end_runs_give_up_and_killed_processes_are_events(fleet: &mut 
     stack.put("compose.yml", job(3))?;
     cli.run(&["apply", &stack.manifest(), "--allow", "job-interrupted"])?;
     shows(&["logs", "shop"], "begin 3")?;
+    stack.put("compose.yml", job(4).replace("  app:", "  renamed:"))?;
+    cli.run(&["apply", &stack.manifest()])?;
+    shows(&["status", "shop"], "shop.app.1 to end")?;
+    cli.run(&["apply", &stack.manifest(), "--allow", "job-interrupted"])?;
+    shows(&["logs", "shop"], "begin 4")?;
 
     let small = fleet
         .stack(&named("small"), &shell(QUIET, "    mem_limit: 16m\n    memswap_limit: 16m\n"))?;
