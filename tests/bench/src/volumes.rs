@@ -134,8 +134,8 @@ impl VolumeRound<'_> {
         })
     }
 
-    /// Returns the Unix time of the last event of a kind.
-    fn find_event(&self, host: usize, kind: &str) -> Result<f64> {
+    /// Returns the Unix time of the last event of a kind before a time.
+    fn find_event(&self, host: usize, kind: &str, before: f64) -> Result<f64> {
         let times = self.cluster.rig().host(host).engine().docker(&[
             "events",
             "--since=1h",
@@ -143,7 +143,8 @@ impl VolumeRound<'_> {
             &format!("--filter=event={kind}"),
             "--format={{.TimeNano}}",
         ])?;
-        Ok(times.lines().last().and_then(|time| time.parse().ok()).unwrap_or(f64::NAN) / 1e9)
+        let mut times = times.lines().filter_map(|time| Some(time.parse::<f64>().ok()? / 1e9));
+        Ok(times.rfind(|time| *time < before).unwrap_or(f64::NAN))
     }
 
     fn time_rsync(&self, volume: &str) -> Result<f64> {
@@ -199,7 +200,9 @@ impl VolumeRound<'_> {
         self.wait_for("transfers", |transfer| transfer["kind"] == "copy")?;
         self.apply("node1, node2", "1h")?;
         self.wait_for("copies", |copy| copy["taken_at"] != first["taken_at"])?;
-        let pause = self.find_event(0, "unpause")? - self.find_event(0, "pause")?;
+        // The next copy may have paused the service again.
+        let resumed = self.find_event(0, "unpause", f64::MAX)?;
+        let pause = resumed - self.find_event(0, "pause", resumed)?;
 
         change_pages(volume, 50)?;
         let started = cli.json(&["volume", "move", "shop/data"])?;
@@ -207,7 +210,8 @@ impl VolumeRound<'_> {
             transfer["id"] == started["id"] && transfer["phase"] == "done"
         })?;
         self.apply("node2", "off")?;
-        let downtime = self.find_event(1, "start")? - self.find_event(0, "kill")?;
+        let restarted = self.find_event(1, "start", f64::MAX)?;
+        let downtime = restarted - self.find_event(0, "kill", restarted)?;
         let sent = moved["sent_bytes"].as_f64().unwrap_or(f64::NAN)
             / (TABLE_PAGES / 100 * PAGE_BYTES) as f64;
         // The standing copy in the other direction may have begun.
