@@ -113,11 +113,16 @@ impl UpdateTrial {
         })?;
         let requests = load.finish();
         let (seconds, failed) = (began.elapsed().as_secs(), requests.failed.len());
-        let (code, answered) = (output.code, requests.answered);
+        let (code, answered, slowest) = (output.code, requests.answered, requests.slowest);
         fleet.record(
             update,
-            format!("{seconds} s, exit {code}, {answered} answered, {failed} failed"),
+            format!("{seconds} s, exit {code}, {answered} answered within {slowest:.1?}, {failed} failed"),
         );
+        // An overloaded machine fails on every way.
+        for (way, _) in WAYS {
+            let first = requests.failed.iter().find(|why| why.contains(&format!(": {way}: ")));
+            first.into_iter().for_each(|first| fleet.record(update, first));
+        }
         self.wrong.extend(
             requests.failed.first().map(|first| format!("{update}: {failed} failed: {first}")),
         );
