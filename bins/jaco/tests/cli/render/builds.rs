@@ -47,6 +47,8 @@ async fn up_builds_a_named_image_only_if_the_cluster_cannot_find_it() {
     let warning = Diagnostic::of_cluster("cannot resolve acme/web".into(), None);
     laptop.fake.edit(|t| t.warnings = vec![warning.with_missing_image("acme/web")]);
     assert!(!laptop.check("jaco up -d --no-build", 0, "Applied").await.contains("Building"));
+    // The fake records images only for a new deployment.
+    laptop.fake.edit(|t| t.deployments.clear());
     laptop.check("jaco up -d", 0, "Pushed").await;
     laptop.check("jaco -q up -d", 0, "warning: Keeping image").await;
 }
