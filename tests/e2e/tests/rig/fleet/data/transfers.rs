@@ -107,10 +107,12 @@ fn a_pause_ends_at_its_limit_and_after_a_crash(testbed: &mut Testbed<'_>) -> Out
     );
     assert_eq!(project.run("app", "ls /data")?, "");
 
+    // Docker rounds a relative time down to seconds, which would include the previous pause.
+    let since = format!("--since={:.6}", std::time::UNIX_EPOCH.elapsed()?.as_secs_f64());
     let mut events = testbed
         .fleet
         .engine(host)
-        .command(&["events", "--since=1ms", "--filter=event=pause"])
+        .command(&["events", &since, "--filter=event=pause"])
         .stdout(Stdio::piped())
         .spawn()?;
     let configured = configure("max_pause: 1m, copy: 1h");
