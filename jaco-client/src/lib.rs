@@ -46,6 +46,7 @@ mod top;
 mod transfers;
 mod trust;
 mod upgrades;
+mod volume_backups;
 mod volumes;
 mod wait;
 mod watch;

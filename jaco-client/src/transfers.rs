@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{NodeName, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{NodeName, Timestamp, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
     pb::{self, volume_transfers_client::VolumeTransfersClient},
 };
 use tokio::time::Instant;
@@ -28,8 +28,12 @@ pub struct TransferOptions {
     pub to: Option<NodeName>,
     /// The id of a copy that an export or a clone reads instead of the volume.
     pub copy: Option<String>,
-    /// Only checks and measures a move or a clone.
+    /// Only checks and measures a move, a clone, a restore or a promotion.
     pub dry_run: bool,
+    /// Makes a restore take the newest backup up to this time.
+    pub at: Option<Timestamp>,
+    /// Lets a restore leave out damaged files.
+    pub partial: bool,
 }
 
 impl TransferOptions {
@@ -39,7 +43,11 @@ impl TransferOptions {
         Self { to: Some(node), ..Self::default() }
     }
 
-    fn to_request(&self, kind: TransferKind, volume: Option<&str>) -> pb::StartTransfersRequest {
+    pub(crate) fn to_request(
+        &self,
+        kind: TransferKind,
+        volume: Option<&str>,
+    ) -> pb::StartTransfersRequest {
         pb::StartTransfersRequest {
             kind: kind.to_string(),
             volume: volume.map(str::to_owned),
@@ -47,7 +55,9 @@ impl TransferOptions {
             to: self.to.as_ref().map(NodeName::to_string),
             destination: None,
             copy: self.copy.clone(),
-            dry_run: self.dry_run && matches!(kind, TransferKind::Move | TransferKind::Clone),
+            dry_run: self.dry_run && !matches!(kind, TransferKind::Export | TransferKind::Import),
+            at: self.at.map(|at| at.0),
+            partial: self.partial,
             request_id: request_id(),
         }
     }
@@ -55,6 +65,17 @@ impl TransferOptions {
 
 fn fail(message: impl Into<String>) -> Error {
     ApiError::new(ErrorCode::TransferFailed, message).into()
+}
+
+/// Returns the chunks of a download, which an empty one must end.
+pub(crate) fn read_to_end(
+    chunks: tonic::Streaming<pb::VolumeChunk>,
+) -> stream::BoxStream<'static, Result<Bytes, Error>> {
+    let chunks = chunks
+        .map_ok(|chunk| chunk.data)
+        .err_into()
+        .chain(stream::iter([Err(fail("the download has ended early"))]));
+    chunks.try_take_while(|chunk| ready(Ok(!chunk.is_empty()))).boxed()
 }
 
 /// # Transfers of volumes
@@ -136,11 +157,7 @@ impl Client {
                 VolumeTransfersClient::new(c).download(r).await
             })
             .await?;
-        let chunks = chunks
-            .map_ok(|chunk| chunk.data)
-            .err_into()
-            .chain(stream::iter([Err(fail("the archive has ended early"))]));
-        Ok(chunks.try_take_while(|chunk| ready(Ok(!chunk.is_empty()))).boxed())
+        Ok(read_to_end(chunks))
     }
 
     /// Uploads a tar archive, plain or with gzip, that replaces the content of a volume. The returned transfer then restarts
@@ -241,11 +258,15 @@ impl Client {
                 .await
                 .and_then(|all| all.into_iter().find(|t| t.id == id).ok_or_else(unknown))
             {
-                Ok(t) if t.phase == TransferPhase::Done => return Ok(t),
+                Ok(t) if t.has_succeeded() => return Ok(t),
                 Ok(t) if t.has_ended() => {
                     return Err(fail(format!(
                         "cannot {} {}: {}",
-                        t.kind,
+                        match t.kind {
+                            TransferKind::Backup => "back up",
+                            TransferKind::Failover => "fail over",
+                            other => other.as_str(),
+                        },
                         VolumeRef::join(&t.volumes),
                         t.reason.unwrap_or_default()
                     )));
@@ -261,7 +282,10 @@ impl Client {
         }
     }
 
-    async fn list_transfers(&self, progress: bool) -> Result<pb::ListTransfersResponse, Error> {
+    pub(crate) async fn list_transfers(
+        &self,
+        progress: bool,
+    ) -> Result<pb::ListTransfersResponse, Error> {
         self.call(Idempotent::Yes, &pb::ListTransfersRequest { progress }, |c, r| async move {
             VolumeTransfersClient::new(c).list(r).await
         })
@@ -280,7 +304,7 @@ impl Client {
         response.transfers.into_iter().map(|t| t.try_into().map_err(Error::answer)).collect()
     }
 
-    async fn start_transfer(
+    pub(crate) async fn start_transfer(
         &self,
         request: pb::StartTransfersRequest,
     ) -> Result<VolumeTransfer, Error> {

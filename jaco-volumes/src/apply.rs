@@ -10,6 +10,7 @@ use std::{
 use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
 
 use crate::{
+    diff::is_zero,
     error::{CopyError, Result},
     format::{BLOCK_BYTES, CopyRecord, EntryKind, EntryPath, TreeEntry},
     inode::Inode,
@@ -123,6 +124,23 @@ impl TreeWriter {
                 .set_len(entry.size)?;
         }
         self.open.push((entry.clone(), inode));
+        Ok(())
+    }
+
+    /// Writes bytes into a new file, and leaves holes for zeros.
+    pub(crate) fn write_sparse(&mut self, mut offset: u64, mut bytes: &[u8]) -> Result<()> {
+        while !bytes.is_empty() {
+            let (first, rest) =
+                bytes.split_at(bytes.len().min((BLOCK_BYTES - offset % BLOCK_BYTES) as usize));
+            let is_hole = is_zero(first);
+            let alike =
+                rest.chunks(BLOCK_BYTES as usize).take_while(|block| is_zero(block) == is_hole);
+            let (run, after) = bytes.split_at(first.len() + alike.map(<[u8]>::len).sum::<usize>());
+            if !is_hole {
+                self.write(offset, Some(run))?;
+            }
+            (offset, bytes) = (offset + run.len() as u64, after);
+        }
         Ok(())
     }
 

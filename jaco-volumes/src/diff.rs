@@ -87,7 +87,7 @@ impl TreeDiff {
 
     fn compare_entry(
         &mut self,
-        WalkedEntry { entry, stamp, content }: WalkedEntry,
+        WalkedEntry { entry, stamp, content, .. }: WalkedEntry,
     ) -> io::Result<()> {
         let old = self.old.take_entry(|path| *path == entry.path)?.map(|(old, _)| old);
         let is_new =

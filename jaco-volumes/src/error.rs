@@ -37,6 +37,15 @@ pub enum CopyError {
     /// Another source or mirror has the directory open.
     #[error("the copy is in use")]
     Busy,
+    /// A part of a backup repository is missing, or differs from what was written.
+    #[error("{0} of the repository is damaged or missing")]
+    Damaged(String),
+    /// A store has accepted a file of a backup, but does not return it.
+    #[error("the store does not return {0} as it was written")]
+    NotStored(String),
+    /// Another process has locked a backup repository.
+    #[error("{0} has locked the repository; if it has crashed, its lock expires within 30 minutes")]
+    Locked(String),
     /// The work was cancelled, or its time limit has expired.
     #[error("the copy was cancelled")]
     Cancelled,

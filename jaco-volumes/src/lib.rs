@@ -3,6 +3,7 @@
 
 mod apply;
 mod archive;
+pub mod backup;
 mod diff;
 mod error;
 mod format;

@@ -22,25 +22,33 @@ impl HardLinks {
         Ok(Self { heads: vec![None; BUCKETS as usize], file: tempfile::tempfile_in(scratch)? })
     }
 
-    /// Returns the first path of an inode, or records this entry as its first.
-    pub(crate) fn find_or_add(
-        &mut self,
-        inode: u64,
-        entry: &TreeEntry,
-    ) -> io::Result<Option<EntryPath>> {
-        let head = &mut self.heads[(inode % BUCKETS) as usize];
-        let mut next = *head;
+    /// Returns the first path of an inode.
+    pub(crate) fn find(&mut self, inode: u64, wanted: &EntryKind) -> io::Result<Option<EntryPath>> {
+        let mut next = self.heads[(inode % BUCKETS) as usize];
         while let Some(position) = next {
             self.file.seek(SeekFrom::Start(position))?;
             let frame = read_frame(&mut self.file)?.unwrap_or_default();
             let (older, other, kind, path): (_, u64, EntryKind, _) =
                 postcard::from_bytes(&frame).map_err(io::Error::other)?;
             // The number of a deleted inode may have been reused.
-            if other == inode && kind == entry.kind {
+            if other == inode && kind == *wanted {
                 return Ok(Some(path));
             }
             next = older;
         }
+        Ok(None)
+    }
+
+    /// Returns the first path of an inode, or records this entry as its first.
+    pub(crate) fn find_or_add(
+        &mut self,
+        inode: u64,
+        entry: &TreeEntry,
+    ) -> io::Result<Option<EntryPath>> {
+        if let first @ Some(_) = self.find(inode, &entry.kind)? {
+            return Ok(first);
+        }
+        let head = &mut self.heads[(inode % BUCKETS) as usize];
         let (older, mut frame) = (head.replace(self.file.seek(SeekFrom::End(0))?), Vec::new());
         append(&mut frame, &(older, inode, &entry.kind, &entry.path));
         write_frame(&mut self.file, &frame).map(|()| None)

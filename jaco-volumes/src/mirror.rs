@@ -121,12 +121,21 @@ impl Mirror {
     /// # Errors
     /// [`CopyError::Archive`], or an error of the file system. The mirror is then incomplete.
     pub fn unpack(&mut self, name: &str, tar: impl Read, template: Option<&Path>) -> Result<()> {
+        self.fill(|writer, may_write| archive::unpack(tar, name, template, writer, may_write))
+    }
+
+    /// Writes roots without a journal. `write` gets a function that checks for cancellation and free space.
+    pub(crate) fn fill<T>(
+        &mut self,
+        write: impl FnOnce(&mut TreeWriter, &dyn Fn() -> Result<()>) -> Result<T>,
+    ) -> Result<T> {
         self.set_complete(false)?;
         let may_write =
             || self.cancellation.check().and_then(|()| Ok(require_space(&self.path, 0)?));
-        archive::unpack(tar, name, template, &mut self.writer, &may_write)?;
+        let written = write(&mut self.writer, &may_write)?;
         self.sync()?;
-        Ok(self.set_complete(true)?)
+        self.set_complete(true)?;
+        Ok(written)
     }
 
     /// Handles the messages of a stream until it ends.

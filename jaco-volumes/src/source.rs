@@ -243,7 +243,7 @@ impl CopySource {
         let mut listing = IndexWriter::create(&clones.join("listing"))?;
         for (number, found) in self.walk(PassKind::Final)?.enumerate() {
             self.check_time(Some(deadline))?;
-            let WalkedEntry { entry, stamp, content } = found?;
+            let WalkedEntry { entry, stamp, content, .. } = found?;
             if let Some(file) = content {
                 rustix::fs::ioctl_ficlone(File::create(clones.join(number.to_string()))?, file)
                     .map_err(io::Error::from)?;
@@ -256,6 +256,7 @@ impl CopySource {
         let snapshot = entries.enumerate().map(move |(number, listed)| {
             let ((entry, stamp), clone) = (listed?, clones.join(number.to_string()));
             Ok(WalkedEntry {
+                shared_inode: None,
                 entry,
                 stamp,
                 content: clone.try_exists()?.then(|| File::open(clone)).transpose()?,

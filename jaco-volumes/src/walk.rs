@@ -47,6 +47,8 @@ pub(crate) struct WalkedEntry {
     pub(crate) stamp: Option<ChangeStamp>,
     /// Present for a regular file whose blocks may differ from the index.
     pub(crate) content: Option<File>,
+    /// The inode number and the link count of a hard link, if the walk repeats them.
+    pub(crate) shared_inode: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,7 @@ pub(crate) struct TreeWalk {
     clean_at: Duration,
     device: u64,
     links: Option<HardLinks>,
+    repeats_links: bool,
     open: Vec<(EntryPath, Inode, SortedNames)>,
 }
 
@@ -72,12 +75,18 @@ impl TreeWalk {
             clean_at: Duration::ZERO,
             device: 0,
             links: None,
+            repeats_links: false,
             open: Vec::new(),
         }
     }
 
     pub(crate) fn with_index(self, index: &Path, policy: StampPolicy) -> io::Result<Self> {
         Ok(Self { index: Some(IndexReader::open(index)?), policy, ..self })
+    }
+
+    /// Describes every path of an inode in full, instead of referring to the first one.
+    pub(crate) fn with_repeated_links(self) -> Self {
+        Self { repeats_links: true, ..self }
     }
 
     fn advance(&mut self) -> Result<Option<WalkedEntry>> {
@@ -130,6 +139,8 @@ impl TreeWalk {
         if status.is_dir() {
             let names = SortedNames::read(&inode.path(), &self.scratch)?;
             self.open.push((path.clone(), inode, names));
+        } else if status.nlink() > 1 && self.repeats_links {
+            found.shared_inode = Some((status.ino(), status.nlink()));
         } else if status.nlink() > 1 {
             let links = self.links.take().map_or_else(|| HardLinks::new(&self.scratch), Ok)?;
             if let link @ Some(_) =
@@ -141,7 +152,7 @@ impl TreeWalk {
                     link,
                     ..TreeEntry::default()
                 };
-                found = WalkedEntry { entry, stamp: None, content: None };
+                found = WalkedEntry { entry, stamp: None, content: None, shared_inode: None };
             }
         }
         Ok(found)
@@ -161,7 +172,7 @@ impl TreeWalk {
             if let Some((entry, _)) =
                 index.take_entry(|other| other == path)?.filter(|(_, known)| *known == stamp)
             {
-                return Ok(WalkedEntry { entry, stamp, content: None });
+                return Ok(WalkedEntry { entry, stamp, content: None, shared_inode: None });
             }
         }
         let limit = self.clean_at.saturating_sub(if is_of_mirror && changed.1 != 0 {
@@ -174,6 +185,7 @@ impl TreeWalk {
             stamp: stamp
                 .filter(|_| changed < (limit.as_secs().cast_signed(), limit.subsec_nanos().into())),
             content: status.is_file().then(|| File::open(inode.path())).transpose()?,
+            shared_inode: None,
         })
     }
 }

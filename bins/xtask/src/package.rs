@@ -16,6 +16,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-client",
     "jaco-runtime",
     "jaco-net",
+    "jaco-https",
     "jaco-ingress",
     "jaco-volumes",
     "jaco-state",

@@ -24,8 +24,13 @@ const NEEDED: &[(&str, &str)] = &[
 ];
 
 /// The programs that only tests need.
-const TEST_PROGRAMS: &[(&str, &str)] =
-    &[("pebble", "pebble"), ("rpm", "rpm"), ("rsync", "rsync"), ("mkfs.xfs", "xfsprogs")];
+const TEST_PROGRAMS: &[(&str, &str)] = &[
+    ("pebble", "pebble"),
+    ("rpm", "rpm"),
+    ("rsync", "rsync"),
+    ("mkfs.xfs", "xfsprogs"),
+    ("restic", "restic"),
+];
 /// The servers that only tests need. Their packages start a service if the machine has systemd.
 const TEST_SERVERS: &[(&str, &str)] = &[("named", "bind9"), ("docker-registry", "docker-registry")];
 

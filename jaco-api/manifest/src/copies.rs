@@ -1,8 +1,10 @@
 //! Decodes `volumes` of `jaco.yaml`, and attaches its options to the services that mount the volumes.
 
+mod protection;
+
 use jaco_model::model::{
-    CopyConsistency, CopyHookPoint, CopyPolicy, Hook, ManifestDocument, Mode, MountSource, Span,
-    network_address,
+    BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, Hook, ManifestDocument, Mode,
+    MountSource, Span, network_address,
 };
 
 use super::{
@@ -27,7 +29,8 @@ pub(super) struct CopyDraft {
 
 #[derive(Default)]
 struct CopyHookDraft {
-    point: CopyHookPoint,
+    /// Absent for a dump.
+    point: Option<CopyHookPoint>,
     mark: Mark,
     service: Option<String>,
     hook: Hook,
@@ -54,7 +57,7 @@ static VOLUME: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "consistency",
-            "Treatment of the volume's writers during the last pass of a copy, export or clone: `pause` (default), `stop` or `live`.",
+            "Treatment of the volume's writers during the last pass of a copy, backup, export or clone: `pause` (default), `stop` or `live`.",
             |d, n, r| {
                 let words = [CopyConsistency::Pause, CopyConsistency::Stop, CopyConsistency::Live]
                     .map(|mode| (mode.as_str(), mode));
@@ -77,19 +80,29 @@ static VOLUME: Schema<CopyDraft> = Schema {
         accepted(
             "before",
             "Command that runs in the volume's writer before the last pass, or `{command, service, user}`.",
-            |d, n, r| d.hooks.push(decode_hook(CopyHookPoint::Before, n, r)),
+            |d, n, r| d.hooks.push(decode_hook(Some(CopyHookPoint::Before), n, r)),
         ),
         accepted(
             "after",
             "Like `before`, but runs after the last pass, even if the copy has failed.",
-            |d, n, r| d.hooks.push(decode_hook(CopyHookPoint::After, n, r)),
+            |d, n, r| d.hooks.push(decode_hook(Some(CopyHookPoint::After), n, r)),
+        ),
+        accepted(
+            "backup",
+            "Backs the volume up: a cron expression in UTC, `{schedule, keep, dump}`, or `off`.",
+            protection::decode_backup,
+        ),
+        accepted(
+            "failover",
+            "Starts the volume's services on the standing copy when their node is lost: `{after, max_loss}`, `on` or `off` (default).",
+            protection::decode_failover,
         ),
     ],
 };
 
 static HOOK: Schema<CopyHookDraft> = Schema {
     what: "a hook of a volume",
-    at: &["volumes.*.before", "volumes.*.after"],
+    at: &["volumes.*.before", "volumes.*.after", "volumes.*.backup.dump"],
     extensions: false,
     attributes: &[
         accepted(
@@ -109,7 +122,7 @@ static HOOK: Schema<CopyHookDraft> = Schema {
 };
 
 pub(super) fn describe() -> impl Iterator<Item = Supported> {
-    VOLUME.describe().chain(HOOK.describe())
+    VOLUME.describe().chain(HOOK.describe()).chain(protection::describe())
 }
 
 pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Vec<CopyDraft>> {
@@ -119,14 +132,17 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
     let drafts = entries.iter().map(|entry| {
         let mut draft =
             CopyDraft { key: entry.key.clone(), mark: entry.mark, ..CopyDraft::default() };
-        report.within(&entry.key, |report| VOLUME.decode(&entry.value, &mut draft, report));
+        report.within(&entry.key, |report| {
+            VOLUME.decode(&entry.value, &mut draft, report);
+            protection::check_failover(&mut draft, VOLUME.lacks(&entry.value, "copy"), report);
+        });
         draft
     });
     Some(drafts.collect())
 }
 
 fn decode_hook(
-    point: CopyHookPoint,
+    point: Option<CopyHookPoint>,
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) -> CopyHookDraft {
@@ -181,13 +197,15 @@ impl CopyDraft {
             .iter_mut()
             .filter(|(_, (schedule, _))| schedule.volumes.contains(&name))
         {
-            if self.policy.interval.is_some() && (is_remote || schedule.is_global()) {
+            let has_backup = self.policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
+            if (has_backup || self.policy.interval.is_some()) && (is_remote || schedule.is_global())
+            {
                 return report.error(
                     self.mark,
-                    "network volumes and volumes of global services cannot have a standing copy",
+                    "network volumes and volumes of global services cannot have a standing copy or backups",
                 );
             }
-            schedule.set_copy_policy(&name, self.policy);
+            schedule.set_copy_policy(&name, &self.policy);
             let is_written = |source: &MountSource| matches!(source, MountSource::Volume { name: other, .. } if *other == name);
             let writes = if knows_storage {
                 schedule.written_data().contains(&&*name)
@@ -204,12 +222,16 @@ impl CopyDraft {
                 .iter_mut()
                 .filter(|(name, _)| service.as_ref().is_none_or(|service| service == name));
             match (chosen.next(), chosen.next()) {
-                _ if self.policy.consistency == CopyConsistency::Stop => report.error_hint(
-                    *mark,
-                    "hooks do not run with `consistency: stop`",
-                    "use `pre_stop` and `post_start` in the compose file",
-                ),
-                (Some((_, labels)), None) => point.add(hook.clone(), labels),
+                _ if point.is_some() && self.policy.consistency == CopyConsistency::Stop => report
+                    .error_hint(
+                        *mark,
+                        "hooks do not run with `consistency: stop`",
+                        "use `pre_stop` and `post_start` in the compose file",
+                    ),
+                (Some((_, labels)), None) => match point {
+                    Some(point) => point.add(hook.clone(), labels),
+                    None => BackupPolicy::set_dump(&name, hook, labels),
+                },
                 _ if names.is_empty() => report.error(
                     *mark,
                     "no long-running service writes to the volume, so the hook cannot run",

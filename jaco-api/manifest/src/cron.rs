@@ -150,7 +150,7 @@ fn deadline(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Span> {
 }
 
 /// Decodes an expression and normalizes its spaces.
-fn expression(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
+pub(super) fn expression(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
     let text = values::text(node, report)?;
     match check_expression(text) {
         Ok(()) => Some(text.split_ascii_whitespace().collect::<Vec<_>>().join(" ")),

@@ -38,7 +38,7 @@ enum Shape {
     Named(&'static MappingSchema),
     /// A string or a list of strings.
     Command,
-    /// A duration or `off`, which many editors parse as a boolean.
+    /// A duration, a schedule or `off`, which many editors parse as a boolean.
     Interval,
     /// A mapping.
     Mapping(&'static MappingSchema),
@@ -111,6 +111,56 @@ static VOLUME: MappingSchema = MappingSchema {
         SchemaKey("max_pause", "Longest pause; default `5s`.", Text("")),
         SchemaKey("before", "Command that runs before the last pass.", Either(&Command, &HOOK)),
         SchemaKey("after", "Command that runs after the last pass.", Either(&Command, &HOOK)),
+        SchemaKey(
+            "backup",
+            "Schedule of backups, `off`, or more options.",
+            Either(&Interval, &BACKUP),
+        ),
+        SchemaKey(
+            "failover",
+            "Starts the services on the standing copy when their node is lost.",
+            Either(&Switch, &FAILOVER),
+        ),
+    ],
+};
+
+static BACKUP: MappingSchema = MappingSchema {
+    of: "the backup of a volume",
+    required: &[],
+    keys: &[
+        SchemaKey("schedule", "Cron expression in UTC.", Text("")),
+        SchemaKey("keep", "Number of backups to keep.", Either(&Number(1, 1000), &KEEP)),
+        SchemaKey(
+            "dump",
+            "Command whose output is backed up instead of the files.",
+            Either(&Command, &HOOK),
+        ),
+    ],
+};
+
+static KEEP: MappingSchema = MappingSchema {
+    of: "the retention of backups",
+    required: &[],
+    keys: &[
+        SchemaKey("last", "Number of newest backups to keep.", Number(0, 1000)),
+        SchemaKey("hourly", "Number of hours whose newest backup is kept.", Number(0, 1000)),
+        SchemaKey("daily", "Number of days whose newest backup is kept.", Number(0, 1000)),
+        SchemaKey("weekly", "Number of weeks whose newest backup is kept.", Number(0, 1000)),
+        SchemaKey("monthly", "Number of months whose newest backup is kept.", Number(0, 1000)),
+        SchemaKey("yearly", "Number of years whose newest backup is kept.", Number(0, 1000)),
+    ],
+};
+
+static FAILOVER: MappingSchema = MappingSchema {
+    of: "the failover of a volume",
+    required: &[],
+    keys: &[
+        SchemaKey("after", "Time for which the node must have been down; default `2m`.", Text("")),
+        SchemaKey(
+            "max_loss",
+            "Longest period of writes that may be lost; default `15m`.",
+            Text(""),
+        ),
     ],
 };
 

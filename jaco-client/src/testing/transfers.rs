@@ -24,7 +24,11 @@ pub struct TransferTables {
     pub transfers: Vec<pb::VolumeTransfer>,
     /// Copies.
     pub copies: Vec<pb::VolumeCopy>,
-    /// The content of volumes as tar archives, by id.
+    /// Backups, the oldest first. Every backup and restore reports the last one.
+    pub backups: Vec<pb::VolumeBackup>,
+    /// The gaps in the protection of volumes.
+    pub gaps: Vec<pb::ProtectionGap>,
+    /// The content of volumes as tar archives or dumps, by id.
     pub archives: BTreeMap<String, Vec<u8>>,
 }
 
@@ -60,6 +64,11 @@ impl FakeCluster {
                 .clone()
                 .map(|id| pb::VolumeRef { id, ..source.clone() }),
             volumes: vec![source],
+            backup: tables
+                .backups
+                .last()
+                .cloned()
+                .filter(|_| matches!(&*request.kind, "backup" | "restore")),
             consistency: CopyConsistency::default().to_string(),
             total_bytes: volume.size_bytes.unwrap_or_default(),
             ..Default::default()
@@ -80,6 +89,7 @@ impl FakeCluster {
 #[tonic::async_trait]
 impl VolumeTransfers for FakeCluster {
     type DownloadStream = Rows<pb::VolumeChunk>;
+    type DownloadDumpStream = Rows<pb::VolumeChunk>;
 
     async fn start(
         &self,
@@ -108,7 +118,43 @@ impl VolumeTransfers for FakeCluster {
             Ok(Response::new(pb::ListTransfersResponse {
                 transfers: t.transfers.clone(),
                 copies: t.copies.clone(),
+                gaps: t.gaps.clone(),
             }))
+        })
+    }
+
+    async fn list_backups(
+        &self,
+        r: Request<pb::ListVolumeBackupsRequest>,
+    ) -> Answer<pb::ListVolumeBackupsResponse> {
+        let mut backups = self.edit_transfers(|t| t.backups.clone());
+        backups.retain(|b| {
+            r.get_ref()
+                .volume
+                .iter()
+                .all(|id| b.volumes.iter().flat_map(|v| &v.volume).any(|v| v.id == *id))
+        });
+        self.answer(&r, "list backups".to_owned(), |_| {
+            Ok(pb::ListVolumeBackupsResponse { backups, problems: Vec::new() })
+        })
+    }
+
+    async fn download_dump(
+        &self,
+        r: Request<pb::DownloadDumpRequest>,
+    ) -> Answer<Self::DownloadDumpStream> {
+        self.download(
+            r.map(|r| pb::DownloadVolumeRequest { volume: r.volume, copy: String::new() }),
+        )
+        .await
+    }
+
+    async fn test_targets(
+        &self,
+        r: Request<pb::TestTargetsRequest>,
+    ) -> Answer<pb::TestTargetsResponse> {
+        self.answer(&r, "test targets".to_owned(), |_| {
+            Ok(pb::TestTargetsResponse { targets: vec!["/var/lib/jaco-backups".to_owned()] })
         })
     }
 

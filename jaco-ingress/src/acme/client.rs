@@ -4,7 +4,7 @@
 //! with the text of the CA. The client keeps only connections. It must not decide which certificates are ordered, or
 //! when.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, time::Duration};
 
 use instant_acme::{
     Account, AccountCredentials, CertificateIdentifier, ExternalAccountKey, Key, NewAccount,
@@ -17,7 +17,6 @@ use super::{
     error::AcmeError,
     http::{AcmeHttpClient, LastError},
 };
-use crate::tls::provider;
 
 /// The number of retries after the CA has rejected a nonce. The library has then already sent each request three times.
 pub(super) const MAX_NONCE_RETRIES: u32 = 10;
@@ -92,21 +91,18 @@ impl AcmeClient {
         extra_roots: Option<&str>,
         limits: Limits,
     ) -> Result<Self, AcmeError> {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let mut roots = jaco_https::load_system_roots();
         let bundle = |source| AcmeError::Input { what: "the CA bundle", source };
         for root in CertificateDer::pem_slice_iter(extra_roots.unwrap_or_default().as_bytes()) {
-            roots.add(root.map_err(|e| bundle(e.into()))?).map_err(|e| bundle(e.into()))?;
+            let root = root.map_err(|e| bundle(e.into()))?;
+            rustls::RootCertStore::empty().add(root.clone()).map_err(|e| bundle(e.into()))?;
+            roots.push(root);
         }
         if roots.is_empty() {
             return Err(bundle("it and the system have no root certificate".into()));
         }
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|e| AcmeError::Input { what: "the TLS provider", source: e.into() })?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let http = AcmeHttpClient::new(tls, limits.answer);
+        let http = AcmeHttpClient::new(roots, limits.answer)
+            .map_err(|e| AcmeError::Input { what: "the environment", source: e.into() })?;
         Ok(Self { directory: directory.to_owned(), http, limits })
     }
 

@@ -10,12 +10,11 @@ use std::{
 use bytes::Bytes;
 use http::{HeaderMap, Request, header::RETRY_AFTER};
 use http_body_util::{BodyExt as _, Limited};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
 use instant_acme::{BodyWrapper, BytesResponse, HttpClient};
+use jaco_https::{
+    HttpsError,
+    reqwest::{self, Client},
+};
 use jaco_model::sync::LockExt as _;
 
 use super::error::Cause;
@@ -39,41 +38,29 @@ pub struct CaErrorResponse {
 pub(super) enum HttpError {
     #[error("no response in time")]
     TimedOut,
-    #[error("the connection failed: {}", format_causes(.0))]
-    Transport(hyper_util::client::legacy::Error),
+    #[error("the connection failed: {}", .0.describe())]
+    Transport(HttpsError),
     #[error("the response cannot be read: {0}")]
     Body(Cause),
 }
 
-/// Formats an error with its causes. The error of the library itself names neither the host nor the reason.
-fn format_causes(error: &hyper_util::client::legacy::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = std::error::Error::source(error);
-    while let Some(inner) = cause {
-        text = format!("{text}: {inner}");
-        cause = inner.source();
-    }
-    text
-}
-
-type Https = Client<HttpsConnector<HttpConnector>, BodyWrapper<Bytes>>;
-
 /// An HTTP client for a CA. Sessions share its connections but not the last error.
 pub(super) struct AcmeHttpClient {
-    client: Https,
+    client: Client,
     timeout: Duration,
     error_response: Arc<Mutex<Option<CaErrorResponse>>>,
 }
 
 impl AcmeHttpClient {
-    pub(super) fn new(tls: rustls::ClientConfig, timeout: Duration) -> Self {
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(timeout / 2));
-        let https = HttpsConnectorBuilder::new().with_tls_config(tls);
-        let connector = https.https_only().enable_http1().wrap_connector(tcp);
-        let client = Client::builder(TokioExecutor::new()).build(connector);
-        Self { client, timeout, error_response: Arc::default() }
+    pub(super) fn new(
+        roots: Vec<rustls::pki_types::CertificateDer<'static>>,
+        timeout: Duration,
+    ) -> Result<Self, HttpsError> {
+        let client = jaco_https::configure_client(roots)?
+            .https_only(true)
+            .connect_timeout(timeout / 2)
+            .build()?;
+        Ok(Self { client, timeout, error_response: Arc::default() })
     }
 
     /// Returns a client with the same connections, and a handle for its last error response.
@@ -99,10 +86,17 @@ impl HttpClient for AcmeHttpClient {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, instant_acme::Error>> + Send>> {
-        let sent = self.client.request(request);
+        let (client, (head, body)) = (self.client.clone(), request.into_parts());
         let (timeout, error_response) = (self.timeout, Arc::clone(&self.error_response));
         let answer = async move {
-            let (parts, body) = sent.await.map_err(HttpError::Transport)?.into_parts();
+            let Ok(body) = body.collect().await;
+            let sent = client
+                .request(head.method, head.uri.to_string())
+                .headers(head.headers)
+                .body(body.to_bytes())
+                .send();
+            let response = sent.await.map_err(|error| HttpError::Transport(error.into()))?;
+            let (parts, body) = http::Response::<reqwest::Body>::from(response).into_parts();
             let body =
                 Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(HttpError::Body)?;
             let body = body.to_bytes();

@@ -99,11 +99,7 @@ pub(crate) fn unpack(
             let chunk = &mut chunk[..(size - start).min(CHUNK_BYTES as u64) as usize];
             member.read_exact(chunk).map_err(refuse)?;
             may_write()?;
-            let blocks =
-                (start..).step_by(BLOCK_BYTES as usize).zip(chunk.chunks(BLOCK_BYTES as usize));
-            blocks.filter(|(_, bytes)| !is_zero(bytes)).try_for_each(|(offset, bytes)| {
-                writer.apply(&CopyRecord::Data { offset, bytes })
-            })?;
+            writer.write_sparse(start, chunk)?;
         }
         budget.set(MAX_HEADER_BYTES);
     }

@@ -29,7 +29,15 @@ const DAEMON: &str = "jacod";
 pub struct BackupArgs {
     /// Path to write the backup to. An existing file is replaced only after the backup is complete.
     #[arg(long = "output", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    #[arg(
+        required = false,
+        required_unless_present = "test_target",
+        default_value_if("test_target", "true", "-")
+    )]
     pub file: PathBuf,
+    /// Check that every node can use the targets of scheduled backups and volume backups, and take no backup.
+    #[arg(long, conflicts_with_all = ["file", "passphrase_stdin", "stale", "offline"])]
+    pub test_target: bool,
     /// Read a passphrase from standard input and allow it to decrypt this backup too.
     #[arg(long)]
     pub passphrase_stdin: bool,
@@ -67,6 +75,12 @@ struct Written {
 /// # Errors
 /// `recovery_key_missing`, `no_leader`, or a problem with the file. No file is left then.
 pub async fn run(args: &BackupArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if args.test_target {
+        let targets = client.test_backup_targets().await?;
+        return out.result(&targets, |out| {
+            targets.iter().try_for_each(|target| out.line(&format!("{target} works")))
+        });
+    }
     let mut file = OutputFile::create(&args.file)?;
     let mut options = BackupOptions::default();
     options.recipients = read_recipients(args, out)?;
@@ -160,7 +174,10 @@ fn finish(args: &BackupArgs, mut file: OutputFile, out: &mut Output) -> Result<(
         warn_of_missing_files(&args.file, out)?;
     }
     let written = Written { bytes, file: args.file.display().to_string() };
-    out.result(&written, |out| out.line(&format!("Wrote {bytes} bytes to {}", written.file)))
+    out.result(&written, |out| out.line(&format!("Wrote {bytes} bytes to {}", written.file)))?;
+    out.flush().map(|()| {
+        out.say("The data of volumes is not in this file; `jaco volume backup` saves it.")
+    })
 }
 
 /// Warns if the backup lacks files of manifests, because no node that could be reached has them.

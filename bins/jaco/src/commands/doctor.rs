@@ -31,6 +31,7 @@ pub struct DoctorArgs {
 pub async fn run(args: &DoctorArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let reports = client.diagnose(args.node.as_ref(), !args.no_repair).await?;
     out.result(&reports, |out| print(&reports, out))?;
+    crate::resources::backups::warn_of_gaps(|_| true, client, out).await?;
     let failed_reports = || reports.iter().filter(|report| report.failures() > 0);
     let failures = failed_reports().map(DoctorReport::failures).sum();
     if failures == 0 {

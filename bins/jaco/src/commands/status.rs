@@ -16,7 +16,7 @@ use crate::{
     output::{Output, table::Table},
     project::ProjectArgs,
     resources::{
-        certs, copies, replicas,
+        backups, certs, copies, replicas,
         routes::{self, RouteRow},
         runs,
     },
@@ -75,9 +75,10 @@ pub async fn run(
             copy.role == CopyRole::Standing
                 && copy.volumes.iter().any(|volume| view.deployment(&volume.deployment).is_some())
         });
-        return out.result(&Snapshot { copies: &copies, ..snapshot(&view) }, |out| {
+        out.result(&Snapshot { copies: &copies, ..snapshot(&view) }, |out| {
             print(target, &view, &copies, out)
-        });
+        })?;
+        return backups::warn_of_gaps(|name| view.deployment(name).is_some(), client, out).await;
     }
     client
         .follow(&query, |view| {

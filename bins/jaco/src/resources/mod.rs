@@ -1,6 +1,7 @@
 //! Prints the resources that several commands show: certificates, networks, volumes, ports, routes, replicas and
 //! scheduled runs.
 
+pub(crate) mod backups;
 pub(crate) mod certs;
 pub(crate) mod copies;
 pub(crate) mod networks;

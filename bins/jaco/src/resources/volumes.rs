@@ -8,7 +8,7 @@ use jaco_api::model::{
 };
 use jaco_client::{ApiError, Client, ErrorCode};
 
-use super::copies::summarize;
+use super::{backups, copies};
 use crate::{
     error::Error,
     output::{
@@ -36,7 +36,7 @@ pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
     })?;
     out.flush()?;
     print_hints(&volumes, out);
-    Ok(())
+    backups::warn_of_gaps(|_| true, client, out).await
 }
 
 /// Prints every node's copy of the volumes with these ids or engine names.
@@ -101,7 +101,7 @@ fn build_script_table(volumes: &[VolumeDetails], now: Timestamp) -> Table {
             state.into(),
             volume.id.as_str().into(),
             format_size(volume).into(),
-            summarize(&volume.copies, now).join(", ").into(),
+            summarize(volume, now).join(", ").into(),
         ];
         table.add_row(fields.into_iter().take(columns));
     }
@@ -109,7 +109,16 @@ fn build_script_table(volumes: &[VolumeDetails], now: Timestamp) -> Table {
 }
 
 fn has_copies(volumes: &[VolumeDetails]) -> bool {
-    volumes.iter().any(|volume| !volume.copies.is_empty())
+    volumes.iter().any(|volume| !volume.copies.is_empty() || volume.backup.is_some())
+}
+
+fn summarize(volume: &VolumeDetails, now: Timestamp) -> Vec<String> {
+    volume
+        .backup
+        .iter()
+        .map(|status| backups::summarize(status, now))
+        .chain(copies::summarize(&volume.copies, now))
+        .collect()
 }
 
 /// Builds the most complete table for people that fits the terminal. Users move to lines of their own first. Then the owner
@@ -144,7 +153,7 @@ fn build_terminal_table(
             volume.summary.node.as_str().into(),
             format_size(volume).into(),
             format_state(volume).into(),
-            Field::from_lines(&summarize(&volume.copies, now)),
+            Field::from_lines(&summarize(volume, now)),
         ];
         let columns = HEADERS.into_iter().zip(fields).filter(|(header, _)| is_shown(header));
         table.add_row(columns.map(|(_, field)| field));
@@ -210,7 +219,7 @@ fn format_details(volume: &VolumeDetails, now: Timestamp) -> String {
     let format = |(label, value): (&str, String)| {
         format!("{label:<11}{}\n", one_line(if value.is_empty() { "-" } else { &value }))
     };
-    let copies = summarize(&volume.copies, now).into_iter().map(|copy| ("Copy:", copy));
+    let copies = summarize(volume, now).into_iter().map(|copy| ("Copy:", copy));
     lines.into_iter().chain(copies).map(format).collect()
 }
 

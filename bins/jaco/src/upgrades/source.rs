@@ -74,19 +74,6 @@ impl fmt::Display for ReleaseSource {
     }
 }
 
-/// Returns the URL to which a server redirects a request.
-pub(super) fn follow_redirect(from: &Uri, location: &str) -> Option<Uri> {
-    let next: Uri = match location.starts_with('/') && !location.starts_with("//") {
-        true => format!("{}://{}{location}", from.scheme_str()?, from.authority()?).parse().ok()?,
-        false => location.parse().ok()?,
-    };
-    match (from.scheme_str()?, next.scheme_str()?) {
-        // The rest of the way must stay as private as its beginning.
-        ("https", "https") | ("http", "http" | "https") => Some(next),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -112,15 +99,5 @@ mod tests {
         for wrong in ["", "ftp://example.com/jaco.tar.gz", "https://"] {
             assert!(wrong.parse::<ReleaseSource>().is_err(), "{wrong}");
         }
-    }
-
-    #[test]
-    fn redirects_never_leave_tls() {
-        let from: Uri = "https://example.com/a".parse().unwrap();
-        let to = |location| follow_redirect(&from, location).map(|uri| uri.to_string());
-        assert_eq!(to("/b?c"), Some("https://example.com/b?c".to_owned()));
-        assert_eq!(to("https://other.example/b"), Some("https://other.example/b".to_owned()));
-        assert_eq!(to("http://example.com/b"), None);
-        assert_eq!(to("b"), None);
     }
 }

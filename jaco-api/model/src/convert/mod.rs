@@ -27,6 +27,7 @@ mod token;
 mod transfer;
 mod upgrades;
 mod usage;
+mod volume_backup;
 
 use std::fmt;
 

@@ -48,6 +48,7 @@ impl From<model::VolumeDetails> for pb::VolumeSummary {
             users: v.users.iter().map(user).collect(),
             size_bytes: v.size_bytes,
             copies: v.copies.into_iter().map(Into::into).collect(),
+            backup: v.backup.map(Into::into),
             ..v.summary.into()
         }
     }
@@ -75,6 +76,7 @@ impl TryFrom<pb::VolumeSummary> for model::VolumeDetails {
             users: v.users.iter().map(user).collect::<Result<_, InvalidMessage>>()?,
             size_bytes: v.size_bytes,
             copies: v.copies.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            backup: v.backup.map(TryInto::try_into).transpose()?,
             summary: derived.summary,
         })
     }

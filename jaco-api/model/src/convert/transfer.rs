@@ -41,6 +41,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             sent_bytes: v.sent_bytes,
             expected_downtime_ms: v.expected_downtime.0,
             pause_ms: v.pause.0,
+            backup: v.backup.map(|backup| (*backup).into()),
+            partial: v.is_partial,
         }
     }
 }
@@ -68,6 +70,8 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             sent_bytes: m.sent_bytes,
             expected_downtime: Span(m.expected_downtime_ms),
             pause: Span(m.pause_ms),
+            backup: m.backup.map(TryInto::try_into).transpose()?.map(Box::new),
+            is_partial: m.partial,
         })
     }
 }
@@ -84,6 +88,7 @@ impl From<VolumeCopy> for pb::VolumeCopy {
             attempted_at: v.attempted_at.0,
             expires_at: millis(v.expires_at),
             error: v.error,
+            fails_over: v.fails_over,
         }
     }
 }
@@ -101,6 +106,7 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
             attempted_at: Timestamp(m.attempted_at),
             expires_at: m.expires_at.map(Timestamp),
             error: m.error,
+            fails_over: m.fails_over,
         })
     }
 }

@@ -76,7 +76,7 @@ features! {
         SealedOptions,
         /// Volumes have a name, an origin and a confirmed place in the state, and nodes report which volumes they have.
         VolumeIdentity,
-        /// Volumes can be moved, copied, exported and imported.
+        /// Volumes can be moved, copied, exported, imported, backed up and failed over.
         VolumeTransfers,
         /// Rollouts include added services, watch the first new replica, and wait for running jobs.
         WatchedRollouts,

@@ -148,12 +148,18 @@ pub use usage::{NodeUsage, Pressure, ReplicaUsage, Stall};
 pub(crate) use version::is_short_commit;
 pub use version::{NodeVersion, release_numbers};
 pub use virtual_address::{VirtualAddress, VirtualAddressKey};
-pub use volumes::copy_policy::{CopyConsistency, CopyHookPoint, CopyPolicy};
+pub use volumes::backup::{
+    BackedUpVolume, ProtectionGap, VolumeBackup, VolumeBackupList, VolumeBackupStatus,
+};
+pub use volumes::copy_policy::{
+    BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
+};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_system_path,
     is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,
     unnamed_file_path,
 };
+pub use volumes::retention::BackupRetention;
 pub use volumes::transfer::{
     COPIES_VOLUME_PREFIX, CopyRole, PATH_VOLUME_PREFIX, TransferKind, TransferPhase, VolumeCopy,
     VolumeRef, VolumeTransfer, transferred_volume_name,

@@ -43,6 +43,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Files" | "jaco.v1.Certs", "List")
         | ("jaco.v1.Images" | "jaco.v1.Networks" | "jaco.v1.VolumeTransfers", "List")
         | ("jaco.v1.Resources", "Volumes" | "Ports")
+        | ("jaco.v1.VolumeTransfers", "ListBackups")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
@@ -54,7 +55,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Contents", "Missing" | "Put")
         | ("jaco.v1.Images", "Missing" | "Push")
         | ("jaco.v1.Resources", "RemoveVolume" | "AdoptVolumes" | "ForgetVolume")
-        | ("jaco.v1.VolumeTransfers", "Start" | "Cancel" | "Download" | "Upload")
+        | ("jaco.v1.VolumeTransfers", "Start" | "Cancel" | "Download" | "DownloadDump" | "Upload")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {
             of(Need::Operator(Role::Deployer))
@@ -67,6 +68,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Files", "Set" | "Delete")
         | ("jaco.v1.Certs", "Import" | "Renew" | "Remove")
         | ("jaco.v1.Registries", "Login" | "Logout" | "List")
+        | ("jaco.v1.VolumeTransfers", "TestTargets")
         | ("jaco.v1.Token", "Issue" | "Revoke") => of(Need::Operator(Role::Admin)),
         ("jaco.v1.Internal" | "jaco.v1.Raft" | "jaco.v1.Relay", _) => of(Need::Member),
         // The caller is not a member yet: its join token is in the request.

@@ -54,10 +54,18 @@ pub fn set(
         state.supports(feature).then_some(()).ok_or(error)
     };
     if BackupSettings::KEYS.contains(&key.as_str()) {
-        require(Feature::ScheduledBackups)?;
+        let is_newer = key.starts_with("volume_") || key == "backup_s3_style";
+        require(if is_newer { Feature::VolumeTransfers } else { Feature::ScheduledBackups })?;
         let next = state.backup_settings().with(&key, &value).map_err(invalid)?;
         check_credentials(state, &key, &next)?;
-        check_schedule(&key, &next)?;
+        check_schedule(&key, &next, "backup_schedule", &next.schedule, &next.target)?;
+        check_schedule(
+            &key,
+            &next,
+            "volume_backup_schedule",
+            &next.volume_schedule,
+            &next.volume_target,
+        )?;
     } else if AccessSettings::KEYS.contains(&key.as_str()) {
         require(Feature::AccessRules)?;
         state.access_settings().with(&key, &value).map_err(invalid)?;
@@ -86,32 +94,40 @@ fn check_credentials(state: &State, key: &str, next: &BackupSettings) -> Result<
 
 /// Checks that a schedule has everything that its backups need. The state machine does not check the expression, because
 /// versions of JACO may judge it differently.
-fn check_schedule(key: &str, next: &BackupSettings) -> Result<(), ApiError> {
-    let Some(schedule) = &next.schedule else { return Ok(()) };
+fn check_schedule(
+    key: &str,
+    next: &BackupSettings,
+    setting: &str,
+    schedule: &Option<String>,
+    target: &Option<BackupTarget>,
+) -> Result<(), ApiError> {
+    let Some(schedule) = schedule else { return Ok(()) };
     let invalid = |message: String, hint: &str| {
         ApiError::new(ErrorCode::ValidationFailed, message).with("hint", hint)
     };
-    if key == "backup_schedule" {
+    if key == setting {
         check_expression(schedule).map_err(|problem| {
             let message = format!("the schedule {schedule:?} {problem}");
             invalid(message, problem.hint.as_deref().unwrap_or("for example 30 3 * * * or @daily"))
         })?;
     }
     if next.recipients.is_empty() {
-        let message = "`backup_schedule` needs a recovery key: without one, its backups could never be restored";
+        let message = format!(
+            "`{setting}` needs a recovery key: without one, its backups could never be restored"
+        );
         return Err(ApiError::new(ErrorCode::RecoveryKeyMissing, message)
             .with("hint", "run `jaco cluster set recovery-key` to create one"));
     }
-    match (&next.target, &next.credentials) {
-        (None, _) => Err(invalid(
+    match (target, &next.credentials) {
+        (None, _) if setting == "backup_schedule" => Err(invalid(
             "`backup_schedule` needs `backup_target`".to_owned(),
             "set `backup_target` first, for example to /var/backups/jaco",
         )),
         (Some(BackupTarget::Bucket(store)), None) => Err(invalid(
-            format!("`backup_schedule` needs `backup_credentials` for {store}"),
+            format!("`{setting}` needs `backup_credentials` for {store}"),
             "set `backup_credentials` first, to the name of a secret with the access key",
         )),
-        (Some(_), _) => Ok(()),
+        _ => Ok(()),
     }
 }
 

@@ -3,7 +3,7 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
-    model::{Feature, ManifestDocument, NetworkName},
+    model::{FailoverPolicy, Feature, ManifestDocument, NetworkName},
 };
 
 use super::OUTDATED_NODES_HINT;
@@ -42,7 +42,7 @@ pub(super) fn find_duplicate_names(state: &State, document: &ManifestDocument) -
 /// Refuses a manifest that nodes of an earlier version would misread, as long as there are such nodes.
 ///
 /// # Errors
-/// `version_mismatch`.
+/// `version_mismatch`, or `validation_failed` if there are too few nodes for a failover.
 pub(super) fn refuse_unknown_to_members(
     state: &State,
     document: &ManifestDocument,
@@ -51,6 +51,23 @@ pub(super) fn refuse_unknown_to_members(
     let has_contents = document.services.values().any(|(s, _)| s.contents().next().is_some());
     let has_copies =
         document.services.values().any(|(schedule, _)| schedule.copy_policies().next().is_some());
+    let mut policies =
+        document.services.values().flat_map(|(schedule, _)| schedule.copy_policies());
+    let mut active = state
+        .revision_in_force(&document.deployment)
+        .into_iter()
+        .flat_map(|r| r.services.values())
+        .flat_map(|s| s.schedule.copy_policies());
+    // A cluster that has lost a node must still take updates.
+    if state.nodes().count() < FailoverPolicy::MIN_NODES
+        && policies.any(|(_, p)| p.failover.is_some())
+        && active.all(|(_, p)| p.failover.is_none())
+    {
+        let message =
+            "`failover` needs three nodes or more, so that a majority outlives the volume's node";
+        return Err(ApiError::new(ErrorCode::ValidationFailed, message)
+            .with("hint", "add nodes, or use only `copy`"));
+    }
     let needs = [
         (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
         (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),

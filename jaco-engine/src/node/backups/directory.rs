@@ -10,10 +10,7 @@ use std::{
 use jaco_backup::OutputFile;
 
 use super::error::TargetError;
-use crate::{
-    backup::BackupSource,
-    mount_table::{MountTable, PathRestriction},
-};
+use crate::backup::BackupSource;
 
 /// Writes a backup and reads it back. Creates the directory if it is missing. Returns the length of the backup.
 pub(super) fn write(
@@ -21,10 +18,6 @@ pub(super) fn write(
     directory: &Path,
     name: &str,
 ) -> Result<u64, TargetError> {
-    // An earlier version, or a node with other mounts, may have accepted the setting.
-    if MountTable::from_process().find_restriction(directory) == Some(PathRestriction::PrivateTmp) {
-        return Err(TargetError::InPrivateTmp(directory.to_owned()));
-    }
     let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
     created.map_err(failed("create", directory))?;
     let mut file = OutputFile::create(&directory.join(name))?;
@@ -36,7 +29,10 @@ pub(super) fn write(
 
 /// Lists the files of the directory.
 pub(super) fn list(directory: &Path) -> Result<Vec<String>, TargetError> {
-    let entries = fs::read_dir(directory).map_err(failed("read", directory))?;
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.map_err(failed("read", directory))?,
+    };
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
     Ok(names.collect())
 }

@@ -35,8 +35,8 @@ pub(crate) enum TargetError {
     Request(String, #[source] Box<dyn Error + Send + Sync>),
     #[error("the store {0} did not respond in time")]
     TimedOut(String),
-    #[error("the store {store} refuses to {operation}: {reason}")]
-    Refused { store: String, operation: &'static str, reason: String },
+    #[error("the store {store} refuses to {operation}: {status} {reason}")]
+    Refused { store: String, operation: &'static str, status: http::StatusCode, reason: String },
     #[error("the store {0} returns another file than it has received")]
     Changed(String),
 }

@@ -9,6 +9,7 @@ use std::{
 
 use jaco_api::model::Digest;
 use jaco_backup::check_archive;
+use md5::Md5;
 use sha2::{Digest as _, Sha256};
 
 use super::{directory::failed, error::TargetError};
@@ -24,18 +25,21 @@ pub(super) struct LocalCopy {
     /// Its length.
     pub(super) bytes: u64,
     pub(super) digest: Digest,
+    pub(super) md5: [u8; 16],
 }
 
 /// Computes the digest of everything that is read.
 struct DigestReader<R> {
     source: R,
     digest: Sha256,
+    md5: Md5,
 }
 
 impl<R: Read> Read for DigestReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.source.read(buffer)?;
         self.digest.update(&buffer[..read]);
+        self.md5.update(&buffer[..read]);
         Ok(read)
     }
 }
@@ -50,10 +54,10 @@ impl LocalCopy {
         fs::remove_file(&path).map_err(failed("delete", &path))?;
         source.write(&mut file)?;
         file.rewind().map_err(failed("read", &path))?;
-        let mut reader = DigestReader { source: &file, digest: Sha256::new() };
+        let mut reader = DigestReader { source: &file, digest: Sha256::new(), md5: Md5::new() };
         let bytes = check_archive(&mut reader)?;
-        let digest = Digest(reader.digest.finalize().into());
+        let (digest, md5) = (Digest(reader.digest.finalize().into()), reader.md5.finalize().into());
         file.rewind().map_err(failed("read", &path))?;
-        Ok(Self { file, bytes, digest })
+        Ok(Self { file, bytes, digest, md5 })
     }
 }

@@ -3,6 +3,7 @@
 //! In: the settings of the cluster, and a backup of its present state. Out: a file at the target that was read back, and
 //! no old ones beyond the number in the settings. The leader's task decides when that happens.
 
+mod bucket_store;
 mod directory;
 mod error;
 mod local_copy;
@@ -18,8 +19,10 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{BackupSettings, BackupTarget, FileId, FileKind, Timestamp},
     pb,
+    sync::LockExt as _,
 };
-use tokio::task::spawn_blocking;
+use jaco_volumes::backup::{BackupStore, DirectoryStore};
+use tokio::{runtime::Handle, task::spawn_blocking};
 
 use crate::{
     backup::{
@@ -27,15 +30,18 @@ use crate::{
         schedule::{file_name, outdated_files},
     },
     control::TakeBackup,
+    mount_table::{MountTable, PathRestriction},
     rpc::{self, Api, Membership},
     seal,
 };
+use bucket_store::BucketStore;
+pub(super) use bucket_store::wait_for;
 use error::TargetError;
 use local_copy::LocalCopy;
 use s3::BucketClient;
 use signature::AccessKey;
 
-/// Writes the backups of this node's cluster while the node is the leader.
+/// Opens the targets of backups, and writes the cluster's backups while this node is the leader.
 pub(crate) struct BackupTargets {
     pub(crate) api: Arc<Api>,
     pub(crate) membership: Arc<Membership>,
@@ -44,7 +50,7 @@ pub(crate) struct BackupTargets {
 }
 
 /// A target that can be used.
-enum OpenTarget {
+pub(super) enum OpenTarget {
     Directory(PathBuf),
     /// A store, and the directory for the copy that is sent to it.
     Store(Box<BucketClient>, PathBuf),
@@ -53,7 +59,7 @@ enum OpenTarget {
 #[async_trait]
 impl TakeBackup for BackupTargets {
     async fn take(&self, settings: &BackupSettings) -> Result<pb::ScheduledBackup, ApiError> {
-        let target = self.open(settings)?;
+        let target = self.open(settings.target.as_ref().ok_or(TargetError::NoTarget)?)?;
         let source = rpc::prepare_backup(&self.api, &self.membership, Vec::new(), false).await?;
         let (taken_at, index) = (source.taken_at.0, source.state.index());
         let name = file_name(source.cluster, source.taken_at);
@@ -67,32 +73,44 @@ impl TakeBackup for BackupTargets {
         settings: &BackupSettings,
         newest: &pb::ScheduledBackup,
     ) -> Result<(), ApiError> {
-        let target = self.open(settings)?;
+        let target = self.open(settings.target.as_ref().ok_or(TargetError::NoTarget)?)?;
         let cluster = self.membership.cluster;
         let newest = file_name(cluster, Timestamp(newest.taken_at));
-        let files = target.list(&cluster.to_string()).await?;
-        for file in outdated_files(files, cluster, &newest, settings.keep) {
-            target.delete(&file).await?;
-            tracing::info!(file, "deleted an old backup");
+        let deleted = async {
+            let files = target.list(&cluster.to_string()).await?;
+            for file in outdated_files(files, cluster, &newest, settings.keep) {
+                target.delete(&file).await?;
+                tracing::info!(file, "deleted an old backup");
+            }
+            Ok::<_, ApiError>(())
         }
-        Ok(())
+        .await;
+        *self.membership.board.retention_failure.lock_anyway() = deleted
+            .as_ref()
+            .err()
+            .map(|error| format!("old backups were not deleted: {}", error.message));
+        deleted
     }
 }
 
 impl BackupTargets {
-    /// Opens the target in the settings. Connects to nothing.
-    fn open(&self, settings: &BackupSettings) -> Result<OpenTarget, TargetError> {
-        match settings.target.clone().ok_or(TargetError::NoTarget)? {
-            BackupTarget::Directory(path) => {
-                let path = PathBuf::from(path);
-                match path.starts_with(&self.data_dir) {
-                    true => Err(TargetError::InDataDirectory(path)),
-                    false => Ok(OpenTarget::Directory(path)),
+    /// Opens a target. Connects to nothing.
+    pub(super) fn open(&self, target: &BackupTarget) -> Result<OpenTarget, TargetError> {
+        match target.clone() {
+            BackupTarget::Directory(path) => match PathBuf::from(path) {
+                path if path.starts_with(&self.data_dir) => Err(TargetError::InDataDirectory(path)),
+                // An earlier version, or a node with other mounts, may have accepted the setting.
+                path if MountTable::from_process().find_restriction(&path)
+                    == Some(PathRestriction::PrivateTmp) =>
+                {
+                    Err(TargetError::InPrivateTmp(path))
                 }
-            }
+                path => Ok(OpenTarget::Directory(path)),
+            },
             BackupTarget::Bucket(bucket) => {
-                let (key, clock) = (self.access_key(settings)?, Arc::clone(&self.api.clock));
-                let client = BucketClient::new(bucket, key, clock)?;
+                let settings = Arc::clone(self.membership.state.newest().backup_settings());
+                let (key, clock) = (self.access_key(&settings)?, Arc::clone(&self.api.clock));
+                let client = BucketClient::new(bucket, settings.is_host_style, key, clock)?;
                 Ok(OpenTarget::Store(Box::new(client), self.data_dir.clone()))
             }
         }
@@ -110,6 +128,14 @@ impl BackupTargets {
 }
 
 impl OpenTarget {
+    /// Returns the target as the store of a repository.
+    pub(super) fn into_store(self) -> Arc<dyn BackupStore> {
+        match self {
+            Self::Directory(path) => Arc::new(DirectoryStore(path)),
+            Self::Store(client, _) => Arc::new(BucketStore(client.into(), Handle::current())),
+        }
+    }
+
     /// Writes a backup and reads it back. Returns its length.
     async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
         match self {
@@ -127,13 +153,15 @@ impl OpenTarget {
     }
 
     /// Lists the files whose names may have this beginning.
-    async fn list(&self, beginning: &str) -> Result<Vec<String>, ApiError> {
+    pub(super) async fn list(&self, beginning: &str) -> Result<Vec<String>, ApiError> {
         match self {
             Self::Directory(path) => {
                 let path = path.clone();
                 in_background(move || directory::list(&path)).await
             }
-            Self::Store(client, _) => Ok(client.list(beginning).await?),
+            Self::Store(client, _) => {
+                Ok(client.list(beginning, false).await?.into_keys().collect())
+            }
         }
     }
 

@@ -2,21 +2,21 @@
 //!
 //! In: checked backups. Out: signed requests, each sent to the host in the settings only. Redirects are errors.
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, error::Error, ops::Range, sync::Arc, time::Duration};
 
-use axum::body::{Body, to_bytes};
-use futures::StreamExt as _;
+use base64::prelude::*;
+use bytes::Bytes;
 use http::{
-    Method, Request,
-    header::{AUTHORIZATION, CONTENT_LENGTH, HOST},
-};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
+    Method, StatusCode,
+    header::{AUTHORIZATION, CONTENT_LENGTH, HOST, RANGE},
 };
 use jaco_api::model::{BackupBucket, Digest};
-use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs::default_provider};
+use jaco_https::{
+    HttpsError, configure_client, load_system_roots, read_body,
+    reqwest::{Body, Client, Response, redirect::Policy},
+};
+use md5::Md5;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest as _, Sha256};
 use tokio::{fs::File, time::timeout};
 use tokio_util::io::ReaderStream;
@@ -28,67 +28,81 @@ use super::{
 };
 use crate::{backup::schedule::basic_time, clock::Clock};
 
-/// Maximum time to connect to the store.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time to send or receive a backup.
-const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-/// Maximum time for all other answers.
+/// Maximum time for a request or a response, besides the time for its body.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// A body that is transferred more slowly times out.
+const MIN_BYTES_PER_SECOND: u64 = 32 << 10;
+/// Maximum length of a file that is read into memory.
+const MAX_OBJECT_BYTES: usize = 1 << 30;
+/// The characters that a signature expects to be encoded in a parameter.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 /// Maximum length of an answer that is not a backup. A list of a thousand files has about 500 kB.
 const MAX_ANSWER_BYTES: usize = 4 << 20;
 /// Size of the pieces in which a backup is read from the disk.
 const PIECE_BYTES: usize = 256 << 10;
 
 /// Calls the store of one bucket.
-pub(super) struct BucketClient {
-    http: Client<HttpsConnector<HttpConnector>, Body>,
+pub(in crate::node) struct BucketClient {
+    http: Client,
     pub(super) bucket: BackupBucket,
+    /// True if the bucket's name is a part of the host name instead of the path.
+    is_host_style: bool,
     key: AccessKey,
     clock: Arc<dyn Clock>,
 }
 
 /// One request to the store.
+#[derive(Default)]
 struct StoreCall<'a> {
-    /// The operation in words, for the error.
-    operation: &'static str,
-    method: Method,
-    /// Name of a file; absent for requests about the bucket.
+    /// Name of a file; absent for a list.
     file: Option<&'a str>,
     /// Encoded parameters in alphabetical order.
     query: &'a str,
-    /// The backup in the body.
-    backup: Option<&'a LocalCopy>,
+    range: Option<Range<u64>>,
+    upload: Option<Upload>,
+}
+
+/// The content of a file, with its length and its digests.
+pub(super) struct Upload {
+    body: Body,
+    bytes: u64,
+    digest: Digest,
+    md5: [u8; 16],
+}
+
+impl Upload {
+    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
+        Self {
+            body: Bytes::copy_from_slice(bytes).into(),
+            bytes: bytes.len() as u64,
+            digest: Digest::of(bytes),
+            md5: Md5::digest(bytes).into(),
+        }
+    }
 }
 
 impl BucketClient {
     /// Creates a client that trusts the CAs of the system.
     pub(super) fn new(
         bucket: BackupBucket,
+        is_host_style: bool,
         key: AccessKey,
         clock: Arc<dyn Clock>,
     ) -> Result<Self, TargetError> {
-        let mut roots = RootCertStore::empty();
-        if bucket.tls {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| TargetError::Request(bucket.to_string(), error.into()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-        let http = Client::builder(TokioExecutor::new())
-            .build(connector.enable_http1().wrap_connector(tcp));
-        Ok(Self { http, bucket, key, clock })
+        let client = configure_client(if bucket.tls { load_system_roots() } else { Vec::new() });
+        let http = client.and_then(|client| Ok(client.redirect(Policy::none()).build()?));
+        let http = http.map_err(|error| TargetError::Request(bucket.to_string(), error.into()))?;
+        Ok(Self { http, bucket, is_host_style, key, clock })
     }
 
     /// Stores a backup and reads it back. Deletes it if the store returns something else.
     pub(super) async fn store(&self, name: &str, backup: &LocalCopy) -> Result<(), TargetError> {
-        self.limit(TRANSFER_TIMEOUT, self.upload(name, backup)).await?;
-        let stored = self.limit(TRANSFER_TIMEOUT, self.download_digest(name)).await;
+        let LocalCopy { bytes, digest, md5, .. } = *backup;
+        let file = backup.file.try_clone().map_err(|error| self.failed(error))?;
+        let body =
+            Body::wrap_stream(ReaderStream::with_capacity(File::from_std(file), PIECE_BYTES));
+        self.upload(name, Upload { body, bytes, digest, md5 }).await?;
+        let stored = self.limit(bytes, self.download_digest(name)).await;
         if stored.as_ref().is_ok_and(|digest| *digest == backup.digest) {
             return Ok(());
         }
@@ -98,147 +112,199 @@ impl BucketClient {
         Err(stored.err().unwrap_or_else(|| TargetError::Changed(self.bucket.to_string())))
     }
 
-    async fn upload(&self, name: &str, backup: &LocalCopy) -> Result<(), TargetError> {
-        let file = backup.file.try_clone().map_err(|error| self.failed(error))?;
-        let pieces = ReaderStream::with_capacity(File::from_std(file), PIECE_BYTES);
-        let call = StoreCall {
-            operation: "store a backup",
-            method: Method::PUT,
-            file: Some(name),
-            query: "",
-            backup: Some(backup),
-        };
-        self.send(call, Body::from_stream(pieces)).await.map(drop)
+    pub(super) async fn upload(&self, name: &str, upload: Upload) -> Result<(), TargetError> {
+        self.send(
+            Method::PUT,
+            StoreCall { file: Some(name), upload: Some(upload), ..StoreCall::default() },
+        )
+        .await
+        .map(drop)
     }
 
     async fn download_digest(&self, name: &str) -> Result<Digest, TargetError> {
-        let call = StoreCall {
-            operation: "return a backup",
-            method: Method::GET,
-            file: Some(name),
-            query: "",
-            backup: None,
-        };
-        let mut pieces = self.send(call, Body::empty()).await?.into_data_stream();
+        let mut response =
+            self.send(Method::GET, StoreCall { file: Some(name), ..StoreCall::default() }).await?;
         let mut digest = Sha256::new();
-        while let Some(piece) = pieces.next().await {
-            digest.update(&piece.map_err(|error| self.failed(error))?);
+        while let Some(piece) = response.chunk().await.map_err(|error| self.failed(error))? {
+            digest.update(&piece);
         }
         Ok(Digest(digest.finalize().into()))
     }
 
-    /// Lists the files whose names have this beginning, in alphabetical order.
-    pub(super) async fn list(&self, beginning: &str) -> Result<Vec<String>, TargetError> {
-        let mut files: Vec<String> = Vec::new();
-        loop {
-            let mut query = "delimiter=%2F&list-type=2&prefix=".to_owned();
-            query += &encode(&self.bucket.key(beginning));
-            if let Some(last) = files.last() {
-                query = format!("{query}&start-after={}", encode(&self.bucket.key(last)));
+    /// Returns a file, or as much of a range as it has.
+    pub(super) async fn download(
+        &self,
+        name: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<Vec<u8>, TargetError> {
+        let response = match self
+            .send(
+                Method::GET,
+                StoreCall { file: Some(name), range: range.clone(), ..StoreCall::default() },
+            )
+            .await
+        {
+            Err(TargetError::Refused { status: StatusCode::RANGE_NOT_SATISFIABLE, .. }) => {
+                return Ok(Vec::new());
             }
-            let answer = self.limit(ANSWER_TIMEOUT, self.list_page(&query)).await?;
-            let names =
-                elements(&answer, "Key").into_iter().filter_map(|key| key.rsplit('/').next());
-            let page: Vec<String> = names.map(str::to_owned).collect();
-            // A store that ignores `start-after` returns the first page again.
-            let is_new = page.last() > files.last();
-            if is_new {
-                files.extend(page);
-            }
-            if !is_new || elements(&answer, "IsTruncated").first() != Some(&"true") {
-                return Ok(files);
-            }
+            response => response?,
+        };
+        let ignored = range.filter(|_| response.status() != StatusCode::PARTIAL_CONTENT);
+        let mut bytes = self.read(response, MAX_OBJECT_BYTES).await?;
+        if let Some(Range { start, end }) = ignored {
+            bytes.truncate(end as usize);
+            bytes.drain(..bytes.len().min(start as usize));
         }
+        Ok(bytes)
     }
 
-    async fn list_page(&self, query: &str) -> Result<String, TargetError> {
-        let call = StoreCall {
-            operation: "list backups",
-            method: Method::GET,
-            file: None,
-            query,
-            backup: None,
-        };
-        let answer = self.send(call, Body::empty()).await?;
-        let answer = to_bytes(answer, MAX_ANSWER_BYTES).await.map_err(|e| self.failed(e))?;
-        Ok(String::from_utf8_lossy(&answer).into_owned())
+    /// Returns the last names and the sizes of the files whose paths have this beginning. Unless the list `is_recursive`, it has
+    /// directories instead of the files in them.
+    pub(super) async fn list(
+        &self,
+        beginning: &str,
+        is_recursive: bool,
+    ) -> Result<BTreeMap<String, u64>, TargetError> {
+        let (mut files, mut token) = (BTreeMap::new(), String::new());
+        let (delimiter, prefix) =
+            (if is_recursive { "" } else { "delimiter=%2F&" }, self.bucket.key(beginning));
+        loop {
+            let query = &format!(
+                "{token}{delimiter}list-type=2&prefix={}",
+                utf8_percent_encode(&prefix, RESERVED)
+            );
+            let page = self
+                .read(
+                    self.send(Method::GET, StoreCall { query, ..StoreCall::default() }).await?,
+                    MAX_ANSWER_BYTES,
+                )
+                .await?;
+            let page = String::from_utf8_lossy(&page);
+            for entry in [elements(&page, "Contents"), elements(&page, "CommonPrefixes")].concat() {
+                let [key, directory, size] =
+                    ["Key", "Prefix", "Size"].map(|name| elements(entry, name).concat());
+                let name = (key + &directory)
+                    .trim_end_matches('/')
+                    .rsplit('/')
+                    .next()
+                    .unwrap_or_default()
+                    .to_owned();
+                files.insert(name, size.parse().unwrap_or_default());
+            }
+            let next = elements(&page, "NextContinuationToken")
+                .pop()
+                .map(|next| format!("continuation-token={}&", utf8_percent_encode(next, RESERVED)));
+            match (elements(&page, "IsTruncated").pop(), next) {
+                (Some("false"), _) => return Ok(files),
+                (_, Some(next)) if next != token => token = next,
+                _ => return Err(self.failed("it returns no complete list of the bucket")),
+            }
+        }
     }
 
     /// Deletes a file.
     pub(super) async fn delete(&self, name: &str) -> Result<(), TargetError> {
-        let call = StoreCall {
-            operation: "delete a backup",
-            method: Method::DELETE,
-            file: Some(name),
-            query: "",
-            backup: None,
-        };
-        self.limit(ANSWER_TIMEOUT, self.send(call, Body::empty())).await.map(drop)
+        match self
+            .send(Method::DELETE, StoreCall { file: Some(name), ..StoreCall::default() })
+            .await
+        {
+            Err(TargetError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(()),
+            other => other.map(drop),
+        }
     }
 
-    /// Signs and sends a request. Returns the body of the answer.
-    async fn send(&self, call: StoreCall<'_>, body: Body) -> Result<Body, TargetError> {
-        let StoreCall { operation, method, file, query, backup } = call;
+    /// Signs and sends a request.
+    async fn send(
+        &self,
+        method: Method,
+        StoreCall { file, query, range, upload }: StoreCall<'_>,
+    ) -> Result<Response, TargetError> {
         let BackupBucket { tls, authority, name, .. } = &self.bucket;
-        let path = match file {
-            Some(file) => format!("/{name}/{}", self.bucket.key(file)),
-            None => format!("/{name}"),
+        let (host, path) = match (self.is_host_style, file.map(|file| self.bucket.key(file))) {
+            (true, key) => (format!("{name}.{authority}"), format!("/{}", key.unwrap_or_default())),
+            (false, Some(key)) => (authority.clone(), format!("/{name}/{key}")),
+            (false, None) => (authority.clone(), format!("/{name}")),
         };
-        let time = basic_time(self.clock.now());
-        let content = backup.map_or_else(|| Digest::of(b""), |backup| backup.digest);
+        let (time, md5) = (
+            basic_time(self.clock.now()),
+            upload.as_ref().map(|upload| BASE64_STANDARD.encode(upload.md5)),
+        );
+        let (content, bytes) =
+            upload.as_ref().map_or((Digest::of(b""), 0), |upload| (upload.digest, upload.bytes));
         let signed = SignedRequest {
             method: method.as_str(),
             path: &path,
             query,
-            host: authority,
+            host: &host,
             content,
+            md5: md5.as_deref(),
             time: &time,
         };
-        let authorization = self.key.sign(&signed, self.bucket.region());
-        let scheme = if *tls { "https" } else { "http" };
-        let separator = if query.is_empty() { "" } else { "?" };
-        let mut request = Request::builder()
-            .method(method)
-            .uri(format!("{scheme}://{authority}{path}{separator}{query}"))
-            .header(HOST, authority.as_str())
-            .header(AUTHORIZATION, authorization)
+        let (scheme, separator) =
+            (if *tls { "https" } else { "http" }, if query.is_empty() { "" } else { "?" });
+        let mut request = self
+            .http
+            .request(method.clone(), format!("{scheme}://{host}{path}{separator}{query}"))
+            .header(AUTHORIZATION, self.key.sign(&signed, self.bucket.region()))
+            .header(HOST, host)
             .header(CONTENT_HEADER, content.to_string())
             .header(DATE_HEADER, time);
-        if let Some(backup) = backup {
-            request = request.header(CONTENT_LENGTH, backup.bytes);
+        if let Some(Range { start, end }) = range {
+            request = request.header(RANGE, format!("bytes={start}-{}", end.saturating_sub(1)));
         }
-        let request = request.body(body).map_err(|error| self.failed(error))?;
-        let answer = self.http.request(request).await.map_err(|error| self.failed(error))?;
-        let (head, body) = answer.into_parts();
-        let body = Body::new(body);
-        if head.status.is_success() {
-            return Ok(body);
+        if let Some((upload, md5)) = upload.zip(md5) {
+            request =
+                request.header(CONTENT_LENGTH, bytes).header("content-md5", md5).body(upload.body);
         }
-        let text = to_bytes(body, MAX_ANSWER_BYTES).await.unwrap_or_default();
+        let response = self
+            .limit(bytes, async {
+                request.send().await.map_err(|error| self.failed(HttpsError::from(error)))
+            })
+            .await?;
+        if response.status().is_success() {
+            return Ok(response);
+        }
+        let operation = match (method, file) {
+            (_, None) => "list backups",
+            (Method::PUT, _) => "store a backup",
+            (Method::DELETE, _) => "delete a backup",
+            _ => "return a backup",
+        };
+        let (status, text) =
+            (response.status(), self.read(response, MAX_ANSWER_BYTES).await.unwrap_or_default());
         let text = String::from_utf8_lossy(&text);
-        let reasons = [elements(&text, "Code"), elements(&text, "Message")].concat();
-        let reason = format!("{} {}", head.status, reasons.join(": "));
-        let (store, reason) = (self.bucket.to_string(), reason.trim_end().to_owned());
-        Err(TargetError::Refused { store, operation, reason })
+        let mut reason = [elements(&text, "Code"), elements(&text, "Message")].concat().join(": ");
+        if (file, status) == (None, StatusCode::NOT_FOUND) {
+            reason +=
+                "; write the target as s3://<host>/<bucket>, without the bucket in the host name";
+        }
+        Err(TargetError::Refused { store: self.bucket.to_string(), operation, status, reason })
+    }
+
+    async fn read(&self, response: Response, max_bytes: usize) -> Result<Vec<u8>, TargetError> {
+        let expected =
+            response.content_length().unwrap_or(MAX_ANSWER_BYTES as u64).min(max_bytes as u64);
+        self.limit(expected, async {
+            read_body(response, max_bytes).await.map_err(|error| self.failed(error))
+        })
+        .await
     }
 
     fn failed(&self, error: impl Into<Box<dyn Error + Send + Sync>>) -> TargetError {
         TargetError::Request(self.bucket.to_string(), error.into())
     }
 
+    /// Limits the time of work that transfers this number of bytes.
     async fn limit<T>(
         &self,
-        limit: Duration,
+        bytes: u64,
         work: impl Future<Output = Result<T, TargetError>>,
     ) -> Result<T, TargetError> {
         let timed_out = |_| Err(TargetError::TimedOut(self.bucket.to_string()));
-        timeout(limit, work).await.unwrap_or_else(timed_out)
+        timeout(ANSWER_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND), work)
+            .await
+            .unwrap_or_else(timed_out)
     }
-}
-
-/// Encodes the name of a file for a parameter. No other character of such names needs it.
-fn encode(key: &str) -> String {
-    key.replace('/', "%2F")
 }
 
 /// Returns the texts of all elements of this name. The answers of stores have none inside of each other.

@@ -36,6 +36,8 @@ pub(super) struct SignedRequest<'a> {
     pub(super) host: &'a str,
     /// The SHA-256 of the body.
     pub(super) content: Digest,
+    /// The value of the header `content-md5`, which buckets with Object Lock require.
+    pub(super) md5: Option<&'a str>,
     /// The time in the basic format of ISO 8601.
     pub(super) time: &'a str,
 }
@@ -51,10 +53,12 @@ impl AccessKey {
 
     /// Returns the value of the header `authorization`.
     pub(super) fn sign(&self, request: &SignedRequest<'_>, region: &str) -> String {
-        let SignedRequest { method, path, query, host, content, time } = request;
+        let SignedRequest { method, path, query, host, content, md5, time } = request;
+        let (md5_line, md5_name) =
+            md5.map(|md5| (format!("content-md5:{md5}\n"), "content-md5;")).unwrap_or_default();
         let canonical = format!(
-            "{method}\n{path}\n{query}\nhost:{host}\n{CONTENT_HEADER}:{content}\n{DATE_HEADER}:{time}\n\n\
-             {SIGNED_HEADERS}\n{content}"
+            "{method}\n{path}\n{query}\n{md5_line}host:{host}\n{CONTENT_HEADER}:{content}\n{DATE_HEADER}:{time}\n\n\
+             {md5_name}{SIGNED_HEADERS}\n{content}"
         );
         let date = time.get(..8).unwrap_or(time);
         let scope = format!("{date}/{region}/s3/aws4_request");
@@ -69,7 +73,7 @@ impl AccessKey {
         });
         let id = &self.id;
         format!(
-            "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={SIGNED_HEADERS}, Signature={signature}"
+            "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={md5_name}{SIGNED_HEADERS}, Signature={signature}"
         )
     }
 }
@@ -91,6 +95,7 @@ mod tests {
             ),
         ] {
             let request = SignedRequest {
+                md5: None,
                 method: "GET",
                 path: "/",
                 query,

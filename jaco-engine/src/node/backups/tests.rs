@@ -8,8 +8,10 @@ use axum::{
     extract::{Request, State},
     http::{HeaderMap, Method, Response, StatusCode, header},
 };
+use base64::prelude::*;
 use jaco_api::model::{ClusterId, Digest};
 use jaco_backup::{RecoveryKey, check_archive};
+use md5::{Digest as _, Md5};
 use tokio::net::TcpListener;
 
 use super::{
@@ -72,7 +74,7 @@ impl FakeStore {
         tokio::spawn(async move { axum::serve(listener, router).await });
         let target = format!("s3+http://{address}/backups/jaco").parse::<BackupTarget>();
         let Ok(BackupTarget::Bucket(bucket)) = target else { panic!("{target:?}") };
-        let client = BucketClient::new(bucket, access_key(secret), Arc::new(SystemClock));
+        let client = BucketClient::new(bucket, false, access_key(secret), Arc::new(SystemClock));
         (store, client.unwrap())
     }
 
@@ -85,14 +87,17 @@ impl FakeStore {
             let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
             pairs.find(|(key, _)| *key == name).map(|(_, value)| value.replace("%2F", "/"))
         };
-        let (prefix, after) = (parameter("prefix").unwrap(), parameter("start-after"));
+        let (prefix, after) = (parameter("prefix").unwrap(), parameter("continuation-token"));
         let mut names = self.names();
         names.retain(|name| name.starts_with(&prefix) && Some(name) > after.as_ref());
         let is_truncated = names.len() > PAGE;
         names.truncate(PAGE);
-        let keys: String = names.iter().map(|name| format!("<Key>{name}</Key>")).collect();
+        let keys: String =
+            names.iter().map(|name| format!("<Contents><Key>{name}</Key></Contents>")).collect();
+        let last = names.pop().unwrap_or_default();
         format!(
-            "<ListBucketResult><IsTruncated>{is_truncated}</IsTruncated>{keys}</ListBucketResult>"
+            "<ListBucketResult><IsTruncated>{is_truncated}</IsTruncated>{keys}\
+             <NextContinuationToken>{last}</NextContinuationToken></ListBucketResult>"
         )
     }
 }
@@ -136,7 +141,10 @@ async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Respon
 fn is_signed(method: &Method, path: &str, query: &str, headers: &HeaderMap, body: &[u8]) -> bool {
     let text = |name: &str| headers[name].to_str().unwrap();
     let content = Digest::of(body);
+    // A bucket with Object Lock requires this header.
+    let md5 = (method == Method::PUT).then(|| BASE64_STANDARD.encode(Md5::digest(body)));
     let signed = SignedRequest {
+        md5: md5.as_deref(),
         method: method.as_str(),
         path,
         query,
@@ -145,6 +153,7 @@ fn is_signed(method: &Method, path: &str, query: &str, headers: &HeaderMap, body
         time: text(DATE_HEADER),
     };
     text(CONTENT_HEADER) == content.to_string()
+        && md5.as_ref().is_none_or(|md5| text("content-md5") == md5)
         && text("authorization") == access_key("right").sign(&signed, "us-east-1")
 }
 

@@ -156,6 +156,7 @@ impl MemberTasks {
             runtime,
             agent.volume_files(),
             assignments.subscribe(),
+            node.config.data_dir.clone(),
         ));
         background.spawn(Arc::clone(&transfers).run(catching_up.clone()));
         let volumes = Arc::new(NodeVolumes {

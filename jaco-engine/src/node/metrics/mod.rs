@@ -19,7 +19,8 @@ use std::{
 
 use jaco_api::{
     model::{
-        CopyRole, DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName, VolumeCopy,
+        CopyRole, DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName,
+        VolumeBackupStatus, VolumeCopy,
     },
     pb,
 };
@@ -80,6 +81,7 @@ struct MemberMetrics {
     /// True for each scheduled service whose last run has failed.
     run_failures: BTreeMap<(DeploymentName, ServiceName), bool>,
     standing_copies: Vec<VolumeCopy>,
+    volume_backups: Vec<VolumeBackupStatus>,
 }
 
 /// Reads the metrics and the readiness of a node.
@@ -169,6 +171,7 @@ fn read_member(membership: &Membership) -> MemberMetrics {
         backup: state.backup_settings().schedule.as_ref().and_then(|_| last_backup(&state)),
         backup_failures: membership.board.backups().map_or(0, |task| task.failures),
         run_failures: crate::summary::last_run_failures(&state),
+        volume_backups: state.backup_statuses().cloned().collect(),
         standing_copies: state
             .copies()
             .filter(|copy| copy.role == CopyRole::Standing)

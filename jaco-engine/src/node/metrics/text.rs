@@ -4,8 +4,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::model::MeshStatus;
-use jaco_api::model::VolumeCopy;
+use jaco_api::model::{MeshStatus, VolumeBackupStatus, VolumeCopy};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _, text::encode},
@@ -102,21 +101,57 @@ impl MetricsEncoder<'_> {
         }
         self.certificates(member.certificates.iter())?;
         self.copies(&member.standing_copies)?;
+        self.volume_backups(&member.volume_backups)?;
         self.backups(member)
+    }
+
+    /// Encodes a gauge whose labels may have any characters, as the ids of volumes do.
+    fn labelled<'l, const N: usize>(
+        &mut self,
+        (name, help, unit): (&str, &str, Option<&Unit>),
+        values: impl Iterator<Item = ([(&'l str, &'l str); N], u64)>,
+    ) -> fmt::Result {
+        let mut family = self.0.encode_descriptor(name, help, unit, MetricType::Gauge)?;
+        BTreeMap::from_iter(values).into_iter().try_for_each(|(labels, value)| {
+            let labels = labels.map(|(key, text)| {
+                (key, text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))
+            });
+            family.encode_family(&labels)?.encode_gauge(&gauge_value(value))
+        })
+    }
+
+    fn volume_backups(&mut self, statuses: &[VolumeBackupStatus]) -> fmt::Result {
+        let mut encode = |name, help, unit, value: fn(&VolumeBackupStatus) -> u64| {
+            self.labelled(
+                (name, help, unit),
+                statuses.iter().map(|status| ([("volume", &*status.volume.id)], value(status))),
+            )
+        };
+        let help = "Instant of a volume's newest good backup, in Unix time; 0 if it has none";
+        encode("volume_backup_timestamp", help, Some(&Unit::Seconds), |status| {
+            status.taken_at.map_or(0, |at| at.0 / 1000)
+        })?;
+        encode(
+            "volume_backup_size",
+            "Size of a volume in that backup",
+            Some(&Unit::Bytes),
+            |status| status.bytes,
+        )?;
+        let help =
+            "1 if the last backup of a volume has failed, or has found a problem with older ones";
+        encode("volume_backup_failed", help, None, |status| {
+            (status.error.is_some() || status.warning.is_some()).into()
+        })
     }
 
     fn copies(&mut self, copies: &[VolumeCopy]) -> fmt::Result {
         let mut encode = |name, help, unit, value: fn(&VolumeCopy) -> u64| {
-            let mut family = self.0.encode_descriptor(name, help, unit, MetricType::Gauge)?;
             let all = copies.iter().flat_map(|copy| {
-                copy.volumes.iter().map(move |volume| ((&volume.id, &copy.node), value(copy)))
+                copy.volumes
+                    .iter()
+                    .map(move |v| ([("volume", &*v.id), ("node", copy.node.as_str())], value(copy)))
             });
-            all.collect::<BTreeMap<_, _>>().into_iter().try_for_each(|((id, node), value)| {
-                let id = id.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
-                family
-                    .encode_family(&[("volume", id.as_str()), ("node", node.as_str())])?
-                    .encode_gauge(&gauge_value(value))
-            })
+            self.labelled((name, help, unit), all)
         };
         let help = "Instant that a standing copy shows, in Unix time; 0 while it is incomplete";
         encode("volume_copy_timestamp", help, Some(&Unit::Seconds), |copy| {
@@ -244,6 +279,7 @@ mod tests {
         let commits = commit_times();
         [0.003, 0.02, 7.0].into_iter().for_each(|seconds| commits.observe(seconds));
         let member = MemberMetrics {
+            volume_backups: transfer().volumes.into_iter().map(VolumeBackupStatus::new).collect(),
             standing_copies: vec![VolumeCopy::new(
                 "c",
                 Default::default(),
@@ -299,6 +335,7 @@ mod tests {
             replicas: BTreeMap::new(),
             certificates: BTreeMap::new(),
             standing_copies: Vec::new(),
+            volume_backups: Vec::new(),
             run_failures: BTreeMap::new(),
             backup: None,
             backup_failures: 0,

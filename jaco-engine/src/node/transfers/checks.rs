@@ -93,13 +93,20 @@ impl NodeTransfers {
     pub(super) async fn check_target(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
         let (node, state, store) = (&self.api.node, self.state(), self.open_store().await?);
         let is_move = transfer.kind == TransferKind::Move;
-        let has_copy = is_move
+        self.require_recovery_key(transfer)?;
+        if transfer.kind.is_backup() {
+            self.targets.open(&self.name_target())?;
+        }
+        let has_copy = (is_move || transfer.kind == TransferKind::Backup)
             && state
                 .standing_copies(&transfer.volumes)
                 .any(|copy| copy.node == *node && copy.taken_at.is_some());
         let usable =
             jaco_volumes::usable_bytes(&store).map_err(|error| convert_copy_error(node, error))?;
-        if !has_copy && usable <= transfer.total_bytes {
+        if !has_copy
+            && !matches!(transfer.kind, TransferKind::Dump | TransferKind::Failover)
+            && usable <= transfer.total_bytes
+        {
             let message = format!(
                 "{} needs {} MiB, but {node} can spare only {} MiB",
                 VolumeRef::join(&transfer.volumes),
@@ -111,8 +118,11 @@ impl NodeTransfers {
                 "free some space; `jaco volume copies` lists the copies that take some",
             ));
         }
-        for volume in if is_move { &transfer.volumes[..] } else { transfer.destination.as_slice() }
-        {
+        for volume in if is_move || transfer.kind.is_recovery() {
+            &transfer.volumes[..]
+        } else {
+            transfer.destination.as_slice()
+        } {
             self.check_name(volume).await?;
             let is_inside = |source: &MountSource| match source {
                 MountSource::Bind { path, .. } => path_below(path, volume_location(&volume.name))

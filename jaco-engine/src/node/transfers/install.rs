@@ -12,7 +12,7 @@ use jaco_runtime::{
 };
 use jaco_volumes::Mirror;
 
-use super::{NodeTransfers, STOP_POLL_INTERVAL, convert_runtime_error};
+use super::{NodeTransfers, STOP_POLL_INTERVAL, convert_pause_error, convert_runtime_error};
 use crate::{admission::document_of, state::is_host_path};
 
 /// The time in which the agent removes the containers of ended jobs and runs.
@@ -110,6 +110,16 @@ impl NodeTransfers {
     /// Takes the volumes that have moved out of the engine, so that nothing can start on their outdated data.
     pub(super) async fn retire(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
         let (state, previous) = (self.state(), self.open_mirror(&transfer.id).await?);
+        // A node that returns after a recovery may still run the old containers.
+        while !self
+            .files
+            .list_writers(&self.list_locations(&transfer.volumes))
+            .await
+            .map_err(convert_pause_error)?
+            .is_empty()
+        {
+            tokio::time::sleep(STOP_POLL_INTERVAL).await;
+        }
         for volume in &transfer.volumes {
             let Some(record) = state
                 .volume_record(&volume.name, self.membership.id)

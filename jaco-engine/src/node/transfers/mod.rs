@@ -3,15 +3,22 @@
 //! Each open transfer has a task on its source and on its target, which does what the current phase asks of the node, and then
 //! reports it. Any step may be repeated, so a restarted daemon simply continues.
 
+mod backups;
 mod checks;
+mod dumps;
 mod files;
 mod install;
 mod receive;
+mod recovery;
+mod repositories;
+mod schedule;
 mod send;
 mod store;
+mod streams;
 
 use std::{
     collections::BTreeMap,
+    path::PathBuf,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -19,7 +26,7 @@ use std::{
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        Actor, Assignment, Intent, NodeCondition, TransferKind, TransferPhase, VolumeTransfer,
+        Actor, Assignment, DeploymentName, Intent, TransferKind, TransferPhase, VolumeTransfer,
     },
     sync::LockExt as _,
 };
@@ -34,7 +41,7 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use super::containers::api::convert_runtime_error;
+use super::{backups::BackupTargets, containers::api::convert_runtime_error};
 use crate::{
     command::{AdvanceTransfer, Command, Outcome, TransferEvent},
     retry::Backoff,
@@ -66,16 +73,15 @@ pub(crate) struct NodeTransfers {
     runtime: Arc<dyn ContainerRuntime>,
     files: Arc<VolumeFiles>,
     assignments: watch::Receiver<Option<Arc<Assignment>>>,
+    targets: BackupTargets,
+    /// Held while a thread writes to the repository of a deployment. That thread may outlive its transfer for a moment.
+    writers: Mutex<BTreeMap<DeploymentName, Arc<tokio::sync::Mutex<()>>>>,
     progress: Mutex<BTreeMap<String, TransferProgress>>,
 }
 
 /// Returns an error that ends the transfer.
 fn refuse(message: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::TransferFailed, message.to_string())
-}
-
-fn is_source_down(state: &State, transfer: &VolumeTransfer) -> bool {
-    state.node_named(&transfer.from).is_some_and(|node| node.condition == NodeCondition::Down)
 }
 
 fn convert_pause_error(error: PauseError) -> ApiError {
@@ -92,8 +98,20 @@ impl NodeTransfers {
         runtime: Arc<dyn ContainerRuntime>,
         files: Arc<VolumeFiles>,
         assignments: watch::Receiver<Option<Arc<Assignment>>>,
+        data_dir: PathBuf,
     ) -> Self {
-        Self { api, membership, runtime, files, assignments, progress: Mutex::default() }
+        let targets =
+            BackupTargets { api: Arc::clone(&api), membership: Arc::clone(&membership), data_dir };
+        Self {
+            api,
+            membership,
+            runtime,
+            files,
+            assignments,
+            targets,
+            writers: Mutex::default(),
+            progress: Mutex::default(),
+        }
     }
 
     /// Runs until the state machine stops.
@@ -129,6 +147,13 @@ impl NodeTransfers {
 
     fn update_progress<T>(&self, id: &str, update: impl FnOnce(&mut TransferProgress) -> T) -> T {
         update(self.progress.lock_anyway().entry(id.to_owned()).or_default())
+    }
+
+    /// Returns a function that adds bytes to the progress of a transfer, which starts again from zero.
+    fn count_progress(self: &Arc<Self>, transfer: &VolumeTransfer) -> impl Fn(u64) + Send + use<> {
+        let (node, id) = (Arc::clone(self), transfer.id.clone());
+        self.update_progress(&id, |progress| progress.sent_bytes = 0);
+        move |bytes| node.update_progress(&id, |progress| progress.sent_bytes += bytes)
     }
 
     async fn wait_until(&self, holds: impl Fn(&State) -> bool) {
@@ -192,6 +217,7 @@ impl NodeTransfers {
                 stuck.get_or_insert((position, Instant::now())).1.elapsed() > RETRY_TIMEOUT;
             // A half-finished exchange of a volume's data must be finished. Only a move is worth pausing services again.
             let is_final = match (transfer.kind, transfer.phase) {
+                (TransferKind::Failover, TransferPhase::Installing) => false,
                 _ if error.code == ErrorCode::TransferFailed => true,
                 (TransferKind::Move, _) | (_, TransferPhase::Queued | TransferPhase::Ready) => {
                     is_overdue || error.code == ErrorCode::DiskFull
@@ -205,16 +231,19 @@ impl NodeTransfers {
         }
     }
 
-    async fn take_step(&self, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
+    async fn take_step(self: &Arc<Self>, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
         let (is_source, is_target) = (transfer.from == self.api.node, transfer.to == self.api.node);
+        let is_recovery = transfer.kind.is_recovery();
+        let leads = if is_recovery { is_target } else { is_source };
         let event = match transfer.phase {
-            TransferPhase::Queued if is_source => {
+            TransferPhase::Queued if leads => {
                 let describe =
                     |other: &VolumeTransfer| format!("waiting for {} {}", other.kind, other.id);
                 self.wait_while(transfer, |state| {
                     state.find_earlier_transfer(transfer).map(describe)
                 })
                 .await;
+                self.prepare_failover(transfer).await?;
                 TransferEvent::Begin
             }
             TransferPhase::Copying if transfer.kind == TransferKind::Import => {
@@ -229,7 +258,12 @@ impl NodeTransfers {
                 }
                 TransferEvent::Fail("the upload was interrupted".to_owned())
             }
-            TransferPhase::Copying if is_source => self.send(transfer).await?,
+            TransferPhase::Copying if leads && is_recovery => self.extract(transfer).await?,
+            TransferPhase::Copying if leads => self.send(transfer).await?,
+            TransferPhase::Archiving if is_target => self.archive(transfer).await?,
+            TransferPhase::Stopped if is_source && is_recovery => {
+                self.wait_until_stopped(transfer).await.map(|()| TransferEvent::Halted)?
+            }
             // The last pass has failed, or the daemon has restarted.
             TransferPhase::Stopped if is_source => TransferEvent::Resume,
             TransferPhase::Ready if is_target => {
@@ -250,13 +284,21 @@ impl NodeTransfers {
                 self.retire(transfer).await.map(|()| TransferEvent::Retired)?
             }
             // The deployment's other transfers must not wait for a lost node. Only a move does.
-            TransferPhase::Queued | TransferPhase::Copying | TransferPhase::Stopped
-                if transfer.kind != TransferKind::Move =>
+            phase
+                if transfer.kind != TransferKind::Move
+                    && transfer.is_undecided()
+                    && phase != TransferPhase::Installing =>
             {
+                let peer = if is_source { &transfer.to } else { &transfer.from };
                 tokio::select! {
                     biased;
                     () = self.wait_for_next_step(transfer) => return Ok(()),
-                    () = self.wait_until(|state| is_source_down(state, transfer)) => TransferEvent::Fail(format!("{} is down", transfer.from)),
+                    () = self.wait_until(|state| state.is_down(peer)) => {}
+                }
+                if is_recovery && is_target {
+                    TransferEvent::Halted
+                } else {
+                    TransferEvent::Fail(format!("{peer} is down"))
                 }
             }
             _ => {

@@ -1,14 +1,10 @@
 //! Handles the requests for this node's copies.
 
-use std::{
-    io::{self, BufWriter},
-    sync::Arc,
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{Span, TransferKind, TransferPhase, VolumeTransfer, transferred_volume_name},
@@ -16,12 +12,14 @@ use jaco_api::{
 use jaco_volumes::Mirror;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::{
-    io::{ReaderStream, StreamReader},
-    sync::CancellationToken,
-};
+use tokio_util::{io::StreamReader, sync::CancellationToken};
 
-use super::{NodeTransfers, convert_runtime_error, files::BlockingStream, is_source_down, refuse};
+use super::{
+    NodeTransfers, convert_runtime_error,
+    files::BlockingStream,
+    refuse,
+    streams::{join_output, send_bytes, send_json, stream_output},
+};
 use crate::{
     command::TransferEvent,
     rpc::{OwnVolumeData, VolumeChunks, VolumeDataRequest},
@@ -29,16 +27,6 @@ use crate::{
 
 /// The time for which a request waits until this node knows its transfer.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-const ARCHIVE_CHUNK_BYTES: usize = 64 << 10;
-
-/// Returns `output` together with the error of the work that produces it.
-fn join_output(
-    output: VolumeChunks,
-    work: impl Future<Output = Result<(), ApiError>> + Send + 'static,
-) -> VolumeChunks {
-    stream::select(output, stream::once(work).filter_map(|result| async { result.err().map(Err) }))
-        .boxed()
-}
 
 #[async_trait]
 impl OwnVolumeData for NodeTransfers {
@@ -79,8 +67,28 @@ impl OwnVolumeData for NodeTransfers {
                     .map(|()| transfer)?
             }
             VolumeDataRequest::Pack { copy, volume } => return self.pack(&copy, &volume).await,
+            VolumeDataRequest::RunDump(id) => {
+                return self.run_dump(&self.find_transfer(&id).await?).await;
+            }
+            VolumeDataRequest::ReadDump(backup) => return self.read_dump(*backup).await,
+            VolumeDataRequest::ListBackups { deployments, in_bucket } => {
+                return self.list_backups(&deployments, in_bucket).await.map(send_json);
+            }
+            VolumeDataRequest::ListRepository(repository, path) => {
+                return self
+                    .use_store(&repository, move |store| store.list(&path))
+                    .await
+                    .map(send_json);
+            }
+            VolumeDataRequest::ReadRepository(repository, path, range) => {
+                return self
+                    .use_store(&repository, move |store| store.read(&path, range))
+                    .await
+                    .map(send_bytes);
+            }
+            VolumeDataRequest::TestTargets => return self.test_targets().await.map(send_json),
         };
-        Ok(stream::iter([Ok(serde_json::json!(transfer).to_string().into())]).boxed())
+        Ok(send_json(transfer))
     }
 }
 
@@ -138,7 +146,7 @@ impl NodeTransfers {
             biased;
             result = work => return result,
             () = session.cancelled() => {}
-            () = self.wait_until(|state| state.transfer(id).is_none_or(|t| is_over(t) || is_source_down(state, t))) => {}
+            () = self.wait_until(|state| state.transfer(id).is_none_or(|t| is_over(t) || state.is_down(&t.from))) => {}
         }
         let reason = self.state().transfer(id).and_then(|transfer| transfer.reason.clone());
         Err(reason
@@ -152,14 +160,20 @@ impl NodeTransfers {
         responses: mpsc::Sender<Bytes>,
     ) -> Result<(), ApiError> {
         let is_move = transfer.kind == TransferKind::Move;
-        for spec in if is_move { self.list_containers(transfer) } else { Vec::new() } {
-            self.files.fetch_images(&spec, self.api.clock.now()).await.map_err(|error| {
-                if error.is_definitive_for_image() {
-                    refuse(format!("{}: {error}", self.api.node))
-                } else {
-                    convert_runtime_error(error)
-                }
-            })?;
+        let may_take_over =
+            is_move || self.state().copy_policy(&transfer.volumes).failover.is_some();
+        for spec in if may_take_over { self.list_containers(transfer) } else { Vec::new() } {
+            // A standing copy matters more than the image for its failover.
+            let fetched = self.files.fetch_images(&spec, self.api.clock.now()).await;
+            fetched.or_else(|error| if is_move { Err(error) } else { Ok(()) }).map_err(
+                |error| {
+                    if error.is_definitive_for_image() {
+                        refuse(format!("{}: {error}", self.api.node))
+                    } else {
+                        convert_runtime_error(error)
+                    }
+                },
+            )?;
         }
         let mut mirror = self.open_mirror(&transfer.copy).await?;
         while let Some(message) = input.try_next().await? {
@@ -176,11 +190,9 @@ impl NodeTransfers {
         transfer: &mut VolumeTransfer,
         input: VolumeChunks,
     ) -> Result<(), ApiError> {
-        let (node, id, ended) = (Arc::clone(self), transfer.id.clone(), CancellationToken::new());
+        let (count, ended) = (self.count_progress(transfer), CancellationToken::new());
         let _end = ended.clone().drop_guard();
-        let counted = input.inspect_ok(move |chunk| {
-            node.update_progress(&id, |progress| progress.sent_bytes += chunk.len() as u64)
-        });
+        let counted = input.inspect_ok(move |chunk| count(chunk.len() as u64));
         let archive = BlockingStream::new(StreamReader::new(
             counted.map_err(io::Error::other).take_until(ended.cancelled_owned()).boxed(),
         ));
@@ -212,21 +224,8 @@ impl NodeTransfers {
             self.open_store().await?,
             transferred_volume_name(volume),
         );
-        let (writer, reader) = tokio::io::duplex(4 * ARCHIVE_CHUNK_BYTES);
-        let mut archive =
-            BufWriter::with_capacity(ARCHIVE_CHUNK_BYTES, BlockingStream::new(writer));
-        let work = async move {
-            mirror
-                .run(move |mirror| {
-                    jaco_volumes::write_tar(&mirror.root(&root)?, &store, &mut archive)
-                })
-                .await
-        };
-        // An empty chunk shows the client that no node has ended the stream early.
-        let output = join_output(
-            ReaderStream::with_capacity(reader, ARCHIVE_CHUNK_BYTES).map_err(refuse).boxed(),
-            work,
-        );
-        Ok(output.chain(stream::iter([Ok(Bytes::new())])).boxed())
+        Ok(stream_output(mirror, move |mirror, mut archive| {
+            jaco_volumes::write_tar(&mirror.root(&root)?, &store, &mut archive)
+        }))
     }
 }

@@ -98,6 +98,7 @@ impl NodeTransfers {
             )));
         }
         let cache = self.open_store().await?.join(name_cache(&transfer.copy));
+        self.require_recovery_key(transfer)?;
         self.check_writers(transfer).await?;
         let (roots, copy) = self.open_roots(transfer).await?;
         let source = FileWorker::open(&self.api.node, move |cancellation| {

@@ -7,7 +7,6 @@ use std::{
     collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
@@ -22,13 +21,8 @@ use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_volumes::{Mirror, Roots};
 
 use super::{NodeTransfers, convert_runtime_error, files::FileWorker, refuse};
-use crate::{
-    command::{Command, RemoveCopy, StartTransfer},
-    scheduler::transfers::{is_unwanted, list_copied_volumes, plan_standing_copy},
-    state::State,
-};
+use crate::state::State;
 
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The time for which a restored cluster keeps the copies that its backup does not know.
 const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
 
@@ -126,51 +120,8 @@ impl NodeTransfers {
         Ok((roots, None))
     }
 
-    /// Starts the standing copies that are due, and deletes the copies that are no longer wanted.
-    pub(super) async fn keep_copies(self: Arc<Self>) {
-        let (mut states, mut swept) = (self.membership.state.subscribe(), None);
-        loop {
-            let (state, now) = (states.newest(), self.api.clock.now());
-            let Some(own) = state.node(self.membership.id) else { return };
-            let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
-            let is_idle = |id: &String| {
-                state
-                    .transfers()
-                    .all(|t| t.has_ended() || (t.copy != *id && t.source_copy.as_ref() != Some(id)))
-            };
-            let unwanted =
-                held.iter().find(|copy| is_unwanted(&state, copy, now) && is_idle(&copy.id));
-            let removal =
-                unwanted.map(|copy| Command::RemoveCopy(RemoveCopy { id: copy.id.clone() }));
-            let start = plan_standing_copy(&state, own, now)
-                .map(|transfer| Command::StartTransfer(Box::new(StartTransfer(transfer))));
-            for command in [removal, start] {
-                if let Some(command) = command
-                    && let Err(error) = self.submit(command).await
-                {
-                    tracing::debug!(%error, "cannot start or remove a copy");
-                }
-            }
-            // A transfer may have come and gone since the last check.
-            let known = Some((
-                list_needed(&state, &own.name),
-                state.transfers().map(|transfer| transfer.changed_at).max(),
-            ));
-            if swept != known && self.sweep(now).await.unwrap_or_default() {
-                swept.clone_from(&known);
-            }
-            tokio::time::sleep(CHECK_INTERVAL).await;
-            let has_timers = swept != known
-                || !held.is_empty()
-                || list_copied_volumes(&state, own).next().is_some();
-            if !has_timers && states.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
     /// Deletes the directories that the state does not need. Returns false if some are still open.
-    async fn sweep(&self, now: Timestamp) -> Result<bool, ApiError> {
+    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, ApiError> {
         if !self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
             return Ok(true);
         }
@@ -202,7 +153,7 @@ impl NodeTransfers {
 }
 
 /// Lists the directories that a node may keep.
-fn list_needed(state: &State, node: &NodeName) -> BTreeSet<String> {
+pub(super) fn list_needed(state: &State, node: &NodeName) -> BTreeSet<String> {
     let open = state
         .transfers()
         .filter(|transfer| !transfer.has_ended())

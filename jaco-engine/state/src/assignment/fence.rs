@@ -4,12 +4,14 @@ use jaco_model::model::{Assignment, Mode, RestartCondition};
 
 use crate::state::State;
 
-/// Marks the singletons of an assignment to be killed: another node may be about to start them. All other replicas
+/// Marks the singletons of an assignment, and the replicas that fail over, to be killed: another node may be about to start them. All other replicas
 /// keep running.
 pub fn fence(state: &State, assignment: &mut Assignment) {
     for (id, assigned) in &mut assignment.replicas {
-        let service = state.replica(id).and_then(|replica| state.service_of(replica));
-        assigned.fenced = service.is_some_and(|service| service.schedule.singleton);
+        assigned.fenced = state.replica(id).is_some_and(|replica| {
+            state.service_of(replica).is_some_and(|s| s.schedule.singleton)
+                || state.may_fail_over(replica)
+        });
     }
 }
 

@@ -26,7 +26,7 @@ use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
     NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, StartCheck, Subnet,
-    SubnetKey, Volume,
+    SubnetKey, Volume, VolumeRef,
 };
 
 pub(crate) use backends::BackendFinder;
@@ -122,6 +122,11 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     }
     if let Some(transfer) = state.holding_transfer(replica) {
         return vec![format!("the {} of its data", transfer.kind)];
+    }
+    if let Some(VolumeRef { id, .. }) = state.find_awaited_volume(replica) {
+        return vec![format!(
+            "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
+        )];
     }
     let own = state.revision(&replica.id.deployment, replica.revision);
     let in_force = state.revision_in_force(&replica.id.deployment);

@@ -34,6 +34,7 @@
 
 mod addresses;
 mod affected;
+pub mod backups;
 mod blocks;
 pub mod check;
 mod clients;
@@ -42,6 +43,7 @@ pub mod constraint;
 pub mod cron;
 pub mod drain;
 mod eviction;
+pub mod failover;
 pub mod filter;
 mod input;
 pub mod lost;

@@ -12,8 +12,8 @@ use crate::state::{DataGroup, State, unbind_from_paths};
 
 /// The time for which a standing copy waits for its node before another node gets one.
 const NODE_OUTAGE_GRACE: Duration = Duration::from_mins(10);
-/// The longest delay after a standing copy has failed.
-const MAX_RETRY_DELAY: Duration = Duration::from_mins(15);
+/// The longest delay after a standing copy or a backup has failed.
+pub(super) const MAX_RETRY_DELAY: Duration = Duration::from_mins(15);
 
 /// Returns the reason why a group cannot move to a node.
 pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
@@ -52,6 +52,21 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
     is_short.then(|| format!("{} is short of unreserved memory or CPU", node.name))
 }
 
+/// Works like [`refuse_target`] before a transfer has begun, when the node must not have any of the volumes.
+pub fn refuse_new_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
+    let is_there = |v: &&VolumeRef| {
+        state
+            .volume_record(&v.name, node.id)
+            .is_some_and(|there| !there.location().starts_with('/'))
+    };
+    refuse_target(state, group, node).or_else(|| {
+        let (id, node) = (&group.volumes.iter().find(is_there)?.id, &node.name);
+        Some(format!(
+            "{node} has another volume {id}, which `jaco volume remove {id} --node {node}` deletes"
+        ))
+    })
+}
+
 /// Lists the other nodes, the best first: those with a standing copy, and then those with the least data and the fewest replicas.
 pub fn rank_targets<'a>(state: &'a State, volumes: &[VolumeRef], from: NodeId) -> Vec<&'a Node> {
     let mut nodes: Vec<_> =
@@ -83,7 +98,7 @@ fn may_store(group: &DataGroup<'_>, node: &Node) -> bool {
 }
 
 /// Chooses the node for a standing copy. It is the group's own node if no other one may store it.
-fn choose_copy_node<'a>(
+pub(super) fn choose_copy_node<'a>(
     state: &'a State,
     group: &DataGroup<'_>,
     own: &'a Node,
@@ -98,10 +113,15 @@ fn choose_copy_node<'a>(
     nodes.retain(|node| {
         may_store(group, node) && (node.status == NodeStatus::Ready || keeps_copy(node))
     });
-    nodes
-        .into_iter()
-        .min_by_key(|node| (!keeps_copy(node), refuse_target(state, group, node).is_some()))
-        .unwrap_or(own)
+    let fails_over = state.copy_policy(&group.volumes).failover.is_some();
+    let rank = |node: &&Node| {
+        let is_refused = refuse_new_target(state, group, node).is_some();
+        let mut statuses =
+            group.volumes.iter().filter_map(|volume| state.backup_status(&volume.name));
+        let has_backups = statuses.any(|status| status.node.as_ref() == Some(&node.name));
+        (fails_over && is_refused, !keeps_copy(node), !has_backups, is_refused)
+    };
+    nodes.into_iter().min_by_key(rank).unwrap_or(own)
 }
 
 /// Lists the volumes of a node that ask for a standing copy.
@@ -139,9 +159,7 @@ pub fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<V
             && busy.all(|volume| volume.name != *name)
     })?;
     let seed = state.live_volume(name, &own.name)?;
-    let mut group = state.data_group(seed);
-    // A manifest must not pause or stop the writers of a volume that it only borrows.
-    group.volumes.retain(|volume| volume.deployment == seed.volume.deployment);
+    let group = state.owned_group(seed);
     let to = choose_copy_node(state, &group, own, now).name.clone();
     let mut transfer = VolumeTransfer::new(
         &format!("{name} {}", state.index()),
@@ -158,6 +176,6 @@ pub fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<V
 pub fn is_unwanted(state: &State, copy: &VolumeCopy, now: Timestamp) -> bool {
     copy.expires_at.is_some_and(|at| at <= now)
         || (copy.role == CopyRole::Standing
-            && state.copy_policy(&copy.volumes).interval.is_none()
+            && !state.wants_standing_copy(&copy.volumes)
             && !state.is_last_copy(copy))
 }

@@ -38,6 +38,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         volumes_left_at,
         transfers,
         copies,
+        volume_backups,
         data_losses,
         inventoried_nodes,
         owners,
@@ -85,6 +86,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(volumes_left_at, &other.volumes_left_at)
         && is_same(transfers, &other.transfers)
         && is_same(copies, &other.copies)
+        && is_same(volume_backups, &other.volume_backups)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

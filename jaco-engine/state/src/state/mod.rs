@@ -39,7 +39,7 @@ use jaco_model::model::{
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
     OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Revision, Sealed, ServiceName,
     Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
-    VolumeCopy, VolumeTransfer,
+    VolumeBackupStatus, VolumeCopy, VolumeTransfer,
 };
 
 pub use addresses::AddressCount;
@@ -148,6 +148,8 @@ pub struct State {
     pub(crate) transfers: Table<String, VolumeTransfer>,
     /// Copies of volumes, by id.
     pub(crate) copies: Table<String, VolumeCopy>,
+    /// The results of backups, by the names of their volumes.
+    pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
     /// Data that operators have given up, by service.
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.

@@ -95,6 +95,7 @@ fn message(state: &State) -> pb::Snapshot {
         volumes_left_at,
         transfers,
         copies,
+        volume_backups,
         data_losses,
         inventoried_nodes,
         owners,
@@ -150,6 +151,7 @@ fn message(state: &State) -> pb::Snapshot {
         replica_volumes: rows(replica_volumes),
         transfers: write_named(transfers),
         copies: write_named(copies),
+        volume_backups: write_named(volume_backups),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
@@ -245,6 +247,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         })?,
         transfers: read_named("transfer", m.transfers)?,
         copies: read_named("copy", m.copies)?,
+        volume_backups: read_named("backup of a volume", m.volume_backups)?,
         volumes_left_at: table(
             "volume of a replica",
             Vec::from_iter(m.volumes_left_at),

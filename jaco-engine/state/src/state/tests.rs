@@ -86,6 +86,8 @@ fn full() -> State {
         &transfer.to,
         &transfer.volumes,
     );
+    let status = jaco_model::model::VolumeBackupStatus::new(transfer.volumes[0].clone());
+    s.state.volume_backups.put(status.volume.name.clone(), Arc::new(status));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));

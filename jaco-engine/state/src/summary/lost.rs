@@ -61,7 +61,11 @@ fn describe_fate(state: &State, replica: &Replica, node: &Node) -> Option<String
     let name = &node.name;
     let fate = fate(replica, schedule, placement, node, settings, &Readings::default())?;
     Some(match fate {
-        Fate::Waits(Tie::Data) => format!("its data is there, so it waits for {name}"),
+        Fate::Waits(Tie::Data) => {
+            let way_out = super::protection::suggest_recovery(state, replica, node)
+                .map(|text| format!("; {text}"));
+            format!("its data is there, so it waits for {name}{}", way_out.unwrap_or_default())
+        }
         Fate::Waits(Tie::Hosts) => format!("it is pinned to its hosts, so it waits for {name}"),
         Fate::Waits(Tie::Global) => format!("it belongs to {name}, so it waits for it"),
         Fate::Waits(Tie::Once) => {

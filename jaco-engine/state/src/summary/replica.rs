@@ -59,8 +59,13 @@ pub(super) fn shown_state(
     match seen.state {
         ReplicaState::Running => {
             let leaves = why_it_leaves(state, replica).and_then(wait);
-            let began_empty = || state.why_began_empty(replica).and_then(wait);
-            (seen.state, leaves.or_else(began_empty).or_else(|| seen.reason.clone()))
+            let lost_data = || {
+                state
+                    .describe_failover(replica)
+                    .or_else(|| state.why_began_empty(replica))
+                    .and_then(wait)
+            };
+            (seen.state, leaves.or_else(lost_data).or_else(|| seen.reason.clone()))
         }
         ReplicaState::Completed => (seen.state, None),
         ReplicaState::Pending => pending(state, replica),

@@ -47,6 +47,7 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
             !record.spare && copy.role != CopyRole::Temporary && copy.find_volume(name).is_some()
         });
         details.copies = copies.cloned().collect();
+        details.backup = state.backup_status(name).filter(|_| !record.spare).cloned();
         if record.adopted && !record.volume.external {
             details.origin = VolumeOrigin::Adopted;
         }

@@ -21,7 +21,7 @@ async fn import(client: &Client, id: &str, tar: Bytes) -> Result<VolumeTransfer,
     client.import_volume(id, &TransferOptions::default(), stream::iter([Ok(tar)])).await
 }
 
-fn from_copy(id: &str) -> TransferOptions {
+pub(super) fn from_copy(id: &str) -> TransferOptions {
     let mut options = TransferOptions::default();
     options.copy = Some(id.to_owned());
     options
@@ -80,6 +80,16 @@ async fn another_team_reaches_neither_a_volume_nor_its_copies() {
     site.finish(site.laptop.clone_volume("shop/data", "blog/data", &usual).await).await.unwrap();
     let (other, old) = (site.connect("blogger", &["blog"]).await, from_copy(&moved.id));
     let tar = export(&other, "blog/data", &usual).await.unwrap();
+    site.create_recovery_key().await;
+    for id in ["shop/data", "blog/data"] {
+        site.back_up(id).await.unwrap();
+    }
+    let lists = (
+        other.volume_backups(None).await,
+        other.volume_backups(Some("shop/data")).await,
+        other.protection_gaps().await,
+    );
+    assert!(!format!("{lists:?}").contains("shop") && lists.0.unwrap().backups.len() == 1);
     let codes = [
         code(other.move_volume("shop/data", &usual).await),
         code(other.move_volumes_from(&moved.to, &usual).await),
@@ -90,10 +100,16 @@ async fn another_team_reaches_neither_a_volume_nor_its_copies() {
         code(other.clone_volume("shop/data", "blog/data", &usual).await),
         code(other.clone_volume("shop/data", "blog/data", &old).await),
         code(other.clone_volume("blog/data", "shop/data", &usual).await),
+        code(other.back_up_volume("shop/data").await),
+        code(other.restore_volume("shop/data", Some("blog/data"), &usual).await),
+        code(other.restore_volume("blog/data", Some("shop/data"), &usual).await),
+        code(other.read_dump("shop/data", None).await.map(drop)),
+        code(other.promote_volume("shop/data", &usual).await),
+        code(other.test_backup_targets().await),
         code(other.cancel_transfer(&moved.id).await),
         code(other.remove_volume(&moved.id, true).await),
     ];
-    assert_eq!(codes, [ErrorCode::PermissionDenied; 11]);
+    assert_eq!(codes, [ErrorCode::PermissionDenied; 17]);
     assert!(
         !format!("{:?}{:?}", other.transfers().await, other.volume_copies().await).contains("shop")
     );
@@ -221,6 +237,12 @@ fn wrong_options_name_their_cause() {
         ("{data: {copy: 0s}}", "at least 1s"),
         ("{data: {before: {service: web, command: sync}}}", "one of: db"),
         ("{data: {consistency: stop, after: sync}}", "pre_stop"),
+        ("{data: {backup: nightly}}", "nightly"),
+        ("{data: {backup: {keep: 0}}}", "at least one backup"),
+        ("{data: {backup: {keep: {dayly: 7}}}}", "did you mean `daily`"),
+        ("{data: {failover: {after: 1s}}}", "at least 5s"),
+        ("{data: {failover: on, copy: 1h}}", "below its `max_loss`"),
+        ("{data: {failover: on, consistency: live}}", "one instant"),
     ] {
         let project = Project::new("shop", &database(""));
         project.write("jaco.yaml", &format!("deployment: shop\nvolumes: {volumes}"));

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     archive::chunks::{CopyProgress, read_chunks},
-    args::complete,
+    args::{complete, time},
     cli::Format,
     error::Error,
     output::{Output, style},
@@ -38,6 +38,12 @@ pub struct ExportArgs {
     /// Source node, if several nodes have the volume.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     node: Option<NodeName>,
+    /// Write the volume's newest dump instead; see `jaco volume backups`.
+    #[arg(long, conflicts_with_all = ["copy", "node"])]
+    dump: bool,
+    /// Use the newest dump up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
+    #[arg(long, value_name = "TIME", requires = "dump")]
+    at: Option<String>,
     // Replaces the global option, whose long name is taken here.
     /// Output format.
     #[arg(
@@ -76,7 +82,7 @@ fn choose_file<'a>(
 ) -> Result<Option<&'a Path>, Error> {
     match path.filter(|path| *path != "-") {
         None if is_terminal => Err(Error::Usage {
-            message: "a terminal cannot carry a tar archive".to_owned(),
+            message: "a terminal cannot carry an archive or a dump".to_owned(),
             hint: format!("use `{option} FILE` or a pipe"),
         }),
         path => Ok(path),
@@ -113,11 +119,17 @@ pub(super) async fn export(
         (path.map(create).transpose().map_err(fail)?, TransferOptions::default());
     (options.from, options.copy) = (args.node, args.copy);
     let (mut show, mut is_live) = (show_progress(out), false);
-    let exporting = client.export_volume(&args.volume, &options, |transfer| {
-        is_live = transfer.consistency == CopyConsistency::Live;
-        show(transfer);
-    });
-    let mut archive = exporting.await?;
+    let mut archive = if args.dump {
+        client
+            .read_dump(&args.volume, args.at.map(|at| time::point(&at, out.now())).transpose()?)
+            .await?
+    } else {
+        let exporting = client.export_volume(&args.volume, &options, |transfer| {
+            is_live = transfer.consistency == CopyConsistency::Live;
+            show(transfer);
+        });
+        exporting.await?
+    };
     drop(show);
     if is_live {
         out.warn("the archive is not of one instant, because the volume has `consistency: live`");

@@ -1,6 +1,7 @@
 //! Implements `jaco volume …`.
 
 mod archives;
+mod backups;
 mod follow;
 pub(crate) mod transfers;
 
@@ -42,9 +43,27 @@ pub enum Command {
     /// Copy a volume into another volume, and restart the destination's services.
     #[command(after_help = "The command always waits. The previous data stays for a week.")]
     Clone(transfers::CloneArgs),
+    /// Back up a volume now, together with the other volumes of its services.
+    Backup(backups::BackupVolumeArgs),
+    /// List the backups of volumes.
+    Backups {
+        /// Volume ID, such as shop/data (default: all volumes).
+        #[arg(value_name = "VOLUME", add = complete::volumes())]
+        volume: Option<String>,
+    },
+    /// Replace a volume with a backup, and restart its services.
+    #[command(
+        after_help = "Without --as, the other volumes of the same backup are restored too. The previous data stays for a week."
+    )]
+    Restore(backups::RestoreVolumeArgs),
+    /// Start the services of a volume on its standing copy, because its node is down.
+    #[command(
+        after_help = "Writes since the copy are lost. If the node returns, its data is kept as a diverged copy."
+    )]
+    Promote(backups::PromoteArgs),
     /// List standing copies, and the previous data of moved or replaced volumes.
     Copies,
-    /// List running and recent moves, clones, exports and imports.
+    /// List running and recent moves, backups, restores and other transfers.
     Transfers(transfers::TransferWait),
     /// Cancel a transfer. Its services keep their data and their node.
     Cancel {
@@ -125,6 +144,12 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Export(args) => archives::export(args, client, out).await,
         Command::Import(args) => archives::import(args, client, out).await,
         Command::Clone(args) => transfers::run_clone(args, client, out).await,
+        Command::Backup(args) => backups::back_up(args, client, out).await,
+        Command::Backups { volume } => {
+            crate::resources::backups::run(volume.as_deref(), client, out).await
+        }
+        Command::Restore(args) => backups::restore(args, client, out).await,
+        Command::Promote(args) => backups::promote(args, client, out).await,
         Command::Copies => copies::run(client, out).await,
         Command::Transfers(wait) => transfers::list(wait, client, out).await,
         Command::Cancel { transfer } => transfers::cancel(&transfer, client, out).await,

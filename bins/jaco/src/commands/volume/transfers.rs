@@ -12,12 +12,13 @@ use crate::{
     cli::duration,
     error::Error,
     output::{Output, style, table::Table},
+    resources::backups,
 };
 
 /// The `--wait` of transfers, which may take hours.
 #[derive(Debug, Args)]
 pub struct TransferWait {
-    /// Wait until the data has arrived and its services run (24h unless DURATION is given).
+    /// Wait until it is done and its services run (24h unless DURATION is given).
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "24h", value_parser = duration)]
     pub(super) wait: Option<Duration>,
 }
@@ -85,7 +86,17 @@ fn describe_plan(transfer: &VolumeTransfer) -> String {
 fn describe_result(transfer: &VolumeTransfer) -> String {
     let (volumes, sent, to) =
         (VolumeRef::join(&transfer.volumes), style::bytes(transfer.sent_bytes), &transfer.to);
+    if let Some(backup) = transfer.backup.as_ref().filter(|_| transfer.kind.is_backup()) {
+        let [size, added] = [backup.bytes(), backup.added_bytes].map(style::bytes);
+        return format!(
+            "Backed up {} to {} ({size}, {added} added)",
+            backups::join_volumes(backup),
+            backup.location()
+        );
+    }
     match (transfer.kind, &transfer.destination) {
+        (TransferKind::Restore, _) => format!("Restored {volumes} on {to}"),
+        (TransferKind::Failover, _) => format!("Promoted the copy of {volumes} on {to}"),
         (TransferKind::Clone, Some(destination)) => {
             format!("Cloned {volumes} to {} on {to} ({sent} sent)", destination.id)
         }
@@ -104,8 +115,16 @@ pub(super) async fn finish(
     let done = follow(transfer, limit, client, out).await?;
     out.result(&done, |out| out.line(&describe_result(&done)))?;
     out.flush()?;
-    if let Some(copy) =
-        client.volume_copies().await.unwrap_or_default().iter().find(|copy| copy.id == done.id)
+    done.reason
+        .iter()
+        .filter(|_| done.reason != transfer.reason)
+        .for_each(|warning| out.warn(warning));
+    if let Some(copy) = client
+        .volume_copies()
+        .await
+        .unwrap_or_default()
+        .iter()
+        .find(|copy| copy.id == done.id && copy.expires_at.is_some())
     {
         out.say(&format!(
             "The previous data stays on {} for a week; `jaco volume remove {}` deletes it.",
@@ -131,11 +150,22 @@ pub(super) async fn run_move(
     if args.dry_run {
         return print_dry_run(&transfer, out);
     }
-    if args.wait.wait.is_some() {
-        out.say(&line);
-        return finish(&transfer, args.wait.wait, client, out).await;
+    announce(&transfer, &line, &args.wait, client, out).await
+}
+
+/// Prints that a transfer has started, and follows it if the user waits.
+pub(super) async fn announce(
+    transfer: &VolumeTransfer,
+    line: &str,
+    TransferWait { wait }: &TransferWait,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    if wait.is_some() {
+        out.say(line);
+        return finish(transfer, *wait, client, out).await;
     }
-    out.result(&transfer, |out| out.line(&line))?;
+    out.result(transfer, |out| out.line(line))?;
     out.flush().map(|()| out.say("`jaco volume transfers --wait` follows it."))
 }
 

@@ -223,3 +223,61 @@ async fn an_export_replaces_its_file_only_when_it_is_complete() {
         assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 }
+
+#[tokio::test]
+async fn backups_are_taken_listed_and_restored_and_gaps_are_named() {
+    let fake = shop_with_volumes();
+    let refer = |key: &str| {
+        Some(pb::VolumeRef {
+            id: format!("shop/{key}"),
+            name: format!("jaco_shop_{key}"),
+            deployment: "shop".into(),
+        })
+    };
+    fake.edit_transfers(|t| {
+        t.backups = vec![pb::VolumeBackup {
+            id: "5d41402abc4b2a76".into(),
+            taken_at: 1_779_678_002_000,
+            consistency: "pause".into(),
+            volumes: vec![pb::BackedUpVolume {
+                volume: refer("data"),
+                path: "data".into(),
+                bytes: 3 << 29,
+            }],
+            added_bytes: 12 << 20,
+            repository: "/backups/shop".into(),
+            node: Some("node-a".into()),
+            ..Default::default()
+        }];
+        t.gaps = vec![
+            pb::ProtectionGap {
+                volume: refer("data"),
+                problem: Some("its last backup has failed: \u{1b}[2Jdenied".into()),
+            },
+            pb::ProtectionGap { volume: refer("files"), problem: None },
+        ];
+    });
+    let mut transcript = Vec::new();
+    for line in [
+        "volume backup shop/data --wait",
+        "volume backups",
+        "volume restore shop/data --at 2d --node node-b --dry-run",
+        "volume restore shop/data --at never",
+        "backup --test-target",
+    ] {
+        transcript.push(format!(
+            "$ jaco {line}\n{}",
+            jaco(&fake, &Vec::from_iter(line.split(' '))).await
+        ));
+    }
+    insta::assert_snapshot!("backups", transcript.join("\n"));
+    for command in [&["status"][..], &["doctor"], &["volume", "list"]] {
+        let text = jaco(&fake, command).await;
+        assert!(
+            text.contains("No backup or copy: shop/files")
+                && text.contains("denied")
+                && !text.contains('\u{1b}'),
+            "{text}"
+        );
+    }
+}

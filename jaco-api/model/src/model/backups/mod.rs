@@ -116,23 +116,55 @@ pub struct BackupSettings {
     pub keep: u32,
     /// The secret of the cluster that has the access key of the store.
     pub credentials: Option<FileName>,
+    /// True if requests to a store name the bucket in the host name instead of the path.
+    pub is_host_style: bool,
+    /// The schedule of all volumes that have none of their own. It is checked like `schedule`.
+    pub volume_schedule: Option<String>,
+    /// The place for backups of volumes; absent means another node.
+    pub volume_target: Option<BackupTarget>,
 }
 
 impl Default for BackupSettings {
     fn default() -> Self {
-        Self { recipients: Vec::new(), schedule: None, target: None, keep: 14, credentials: None }
+        Self {
+            recipients: Vec::new(),
+            schedule: None,
+            target: None,
+            keep: 14,
+            credentials: None,
+            is_host_style: false,
+            volume_schedule: None,
+            volume_target: None,
+        }
     }
 }
 
 impl BackupSettings {
     /// The keys of these settings.
-    pub const KEYS: &[&str] =
-        &["backup_credentials", "backup_keep", "backup_schedule", "backup_target", "recovery_key"];
+    pub const KEYS: &[&str] = &[
+        "backup_credentials",
+        "backup_keep",
+        "backup_s3_style",
+        "backup_schedule",
+        "backup_target",
+        "recovery_key",
+        "volume_backup_schedule",
+        "volume_backup_target",
+    ];
 
     /// Returns every key with its present value as text.
     #[must_use]
     pub fn entries(&self) -> BTreeMap<&'static str, String> {
-        let Self { recipients, schedule, target, keep, credentials } = self;
+        let Self {
+            recipients,
+            schedule,
+            target,
+            keep,
+            credentials,
+            is_host_style,
+            volume_schedule,
+            volume_target,
+        } = self;
         let recipients: Vec<_> = recipients.iter().map(ToString::to_string).collect();
         BTreeMap::from([
             (
@@ -143,6 +175,12 @@ impl BackupSettings {
             ("backup_schedule", schedule.clone().unwrap_or_default()),
             ("backup_target", target.as_ref().map(ToString::to_string).unwrap_or_default()),
             ("recovery_key", recipients.join(",")),
+            ("backup_s3_style", if *is_host_style { "host" } else { "path" }.to_owned()),
+            ("volume_backup_schedule", volume_schedule.clone().unwrap_or_default()),
+            (
+                "volume_backup_target",
+                volume_target.as_ref().map(ToString::to_string).unwrap_or_default(),
+            ),
         ])
     }
 
@@ -163,6 +201,18 @@ impl BackupSettings {
         let invalid =
             |key, expected| InvalidSetting::Value { key, value: value.to_owned(), expected };
         let given = (!value.is_empty()).then_some(value);
+        let parse_schedule = |key| {
+            let is_plain = value.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
+            (is_plain && value.len() <= MAX_SCHEDULE_BYTES)
+                .then(|| given.map(str::to_owned))
+                .ok_or_else(|| invalid(key, "a cron expression"))
+        };
+        let parse_target = |key| {
+            given
+                .map(str::parse)
+                .transpose()
+                .map_err(|_| invalid(key, InvalidBackupTarget::EXPECTED))
+        };
         match key {
             "backup_credentials" => {
                 let name = given.map(str::parse::<FileName>).transpose();
@@ -173,18 +223,16 @@ impl BackupSettings {
                 let expected = "a number from 1 to 1000";
                 next.keep = number.ok_or_else(|| invalid("backup_keep", expected))?;
             }
-            "backup_schedule" => {
-                let is_plain = value.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic());
-                if !is_plain || value.len() > MAX_SCHEDULE_BYTES {
-                    return Err(invalid("backup_schedule", "a cron expression"));
-                }
-                next.schedule = given.map(str::to_owned);
+            "backup_s3_style" => match &*value.to_ascii_lowercase() {
+                style @ ("host" | "path") => next.is_host_style = style == "host",
+                _ => return Err(invalid("backup_s3_style", "path or host")),
+            },
+            "backup_schedule" => next.schedule = parse_schedule("backup_schedule")?,
+            "backup_target" => next.target = parse_target("backup_target")?,
+            "volume_backup_schedule" => {
+                next.volume_schedule = parse_schedule("volume_backup_schedule")?
             }
-            "backup_target" => {
-                let target = given.map(str::parse::<BackupTarget>).transpose();
-                let expected = InvalidBackupTarget::EXPECTED;
-                next.target = target.map_err(|_| invalid("backup_target", expected))?;
-            }
+            "volume_backup_target" => next.volume_target = parse_target("volume_backup_target")?,
             "recovery_key" => {
                 let texts = value.split(',').map(str::trim).filter(|text| !text.is_empty());
                 let recipients: Result<Vec<BackupRecipient>, _> = texts.map(str::parse).collect();

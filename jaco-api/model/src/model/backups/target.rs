@@ -51,7 +51,7 @@ impl BackupBucket {
     pub fn region(&self) -> &str {
         let labels: Vec<&str> = self.authority.split('.').collect();
         let of_host = match labels[..] {
-            ["s3", region, _, _, ..] => Some(region),
+            ["s3", "dualstack", region, _, _, ..] | ["s3", region, _, _, ..] => Some(region),
             _ => None,
         };
         self.region.as_deref().or(of_host).unwrap_or(DEFAULT_REGION)
@@ -70,6 +70,19 @@ impl BackupBucket {
     #[must_use]
     pub fn url_of(&self, file: &str) -> String {
         format!("{}/{file}", Self { region: None, ..self.clone() })
+    }
+}
+
+impl BackupTarget {
+    /// Returns a directory of the target.
+    #[must_use]
+    pub fn join(&self, name: &str) -> Self {
+        match self {
+            Self::Directory(path) => Self::Directory(format!("{path}/{name}")),
+            Self::Bucket(bucket) => {
+                Self::Bucket(BackupBucket { prefix: bucket.key(name), ..bucket.clone() })
+            }
+        }
     }
 }
 
@@ -213,6 +226,7 @@ mod tests {
     fn the_region_is_in_the_text_or_in_the_name_of_the_host() {
         for (text, region) in [
             ("s3://s3.eu-central-1.amazonaws.com/b", "eu-central-1"),
+            ("s3://s3.dualstack.eu-west-1.amazonaws.com/b", "eu-west-1"),
             ("s3://s3.fr-par.scw.cloud/b", "fr-par"),
             ("s3://s3.amazonaws.com/b", "us-east-1"),
             ("s3://store.example:9000/b", "us-east-1"),

@@ -6,9 +6,10 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{Hook, ServiceSchedule, Span};
+use crate::model::{BackupRetention, Hook, ServiceSchedule, Span};
 
 const POLICY_LABEL: &str = "jaco.io/copy.";
+const DUMP_LABEL: &str = "jaco.dump.";
 
 named_enum! {
     /// The treatment of a volume's writers during the last pass of a copy, from the weakest to the strongest.
@@ -25,7 +26,7 @@ named_enum! {
 }
 
 /// The rules for copies of a volume.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CopyPolicy {
     /// The time between two updates of the standing copy; absent if there is none.
@@ -36,13 +37,72 @@ pub struct CopyPolicy {
     /// The longest pause; absent means [`Self::DEFAULT_MAX_PAUSE`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_pause: Option<Span>,
+    /// The rules for its backups; absent if it follows the cluster's settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupPolicy>,
+    /// Present if its services start on the standing copy when their node is lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failover: Option<FailoverPolicy>,
+}
+
+/// The rules for backups of a volume.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BackupPolicy {
+    /// True if the volume is left out of all backups.
+    #[serde(rename = "off")]
+    pub is_off: bool,
+    /// A cron expression in UTC; absent means the setting `volume_backup_schedule`.
+    pub schedule: Option<String>,
+    /// The backups to keep; absent means [`BackupRetention::DEFAULT`].
+    pub keep: Option<BackupRetention>,
+    /// True if the output of a command is backed up instead of the files.
+    #[serde(rename = "dump")]
+    pub is_dump: bool,
+}
+
+impl BackupPolicy {
+    /// Adds the command that dumps a volume to the labels of a container.
+    pub fn set_dump(volume: &str, hook: &Hook, labels: &mut BTreeMap<String, String>) {
+        labels.insert(format!("{DUMP_LABEL}{volume}"), serde_json::json!(hook).to_string());
+    }
+
+    /// Returns the command that dumps a volume. It is never privileged.
+    #[must_use]
+    pub fn find_dump(volume: &str, labels: &BTreeMap<String, String>) -> Option<Hook> {
+        Some(Hook {
+            privileged: false,
+            ..serde_json::from_str(labels.get(&format!("{DUMP_LABEL}{volume}"))?).ok()?
+        })
+    }
+}
+
+/// The conditions of an automatic failover.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailoverPolicy {
+    /// The time for which the node must have been down.
+    pub after: Span,
+    /// The longest time between the standing copy and the loss of the node.
+    pub max_loss: Span,
+}
+
+impl FailoverPolicy {
+    /// A smaller cluster cannot tell which side of a partition may continue.
+    pub const MIN_NODES: usize = 3;
+}
+
+impl Default for FailoverPolicy {
+    fn default() -> Self {
+        Self { after: Span::secs(120), max_loss: Span::secs(900) }
+    }
 }
 
 impl CopyPolicy {
     /// The default of `max_pause`.
     pub const DEFAULT_MAX_PAUSE: Span = Span::secs(5);
 
-    /// Returns the stricter value of each option.
+    /// Returns the stricter value of each option. The rules for backups belong to single volumes, and are left out.
     #[must_use]
     pub fn combine(self, other: Self) -> Self {
         let shorter = |a: Option<Span>, b: Option<Span>| a.into_iter().chain(b).min();
@@ -50,13 +110,17 @@ impl CopyPolicy {
             interval: shorter(self.interval, other.interval),
             consistency: self.consistency.max(other.consistency),
             max_pause: shorter(self.max_pause, other.max_pause),
+            backup: None,
+            failover: self.failover.into_iter().chain(other.failover).reduce(|a, b| {
+                FailoverPolicy { after: a.after.max(b.after), max_loss: a.max_loss.min(b.max_loss) }
+            }),
         }
     }
 }
 
 impl ServiceSchedule {
     /// Records the policy for one of the service's volumes.
-    pub fn set_copy_policy(&mut self, volume: &str, policy: CopyPolicy) {
+    pub fn set_copy_policy(&mut self, volume: &str, policy: &CopyPolicy) {
         self.service_labels
             .insert(format!("{POLICY_LABEL}{volume}"), serde_json::json!(policy).to_string());
     }

@@ -49,7 +49,9 @@ macro_rules! named_enum {
     };
 }
 
+pub(super) mod backup;
 pub(super) mod copy_policy;
+pub(super) mod retention;
 pub(super) mod transfer;
 
 named_enum! {
@@ -137,6 +139,9 @@ pub struct VolumeDetails {
     /// Its standing and previous copies.
     #[serde(default)]
     pub copies: Vec<transfer::VolumeCopy>,
+    /// The results of its backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<backup::VolumeBackupStatus>,
 }
 
 impl VolumeDetails {
@@ -163,6 +168,7 @@ impl VolumeDetails {
             users: summary.services.iter().map(user).collect(),
             size_bytes: None,
             copies: Vec::new(),
+            backup: None,
             summary,
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{copy_policy::CopyConsistency, volume_location};
+use super::{backup::VolumeBackup, copy_policy::CopyConsistency, volume_location};
 use crate::model::{DeploymentName, Digest, NodeName, Span, Timestamp};
 
 /// Prefix of the engine volumes that have replaced a directory of a host.
@@ -36,6 +36,28 @@ named_enum! {
         Clone = "clone",
         /// Gives a volume the content of a tar archive.
         Import = "import",
+        /// Makes a copy, and writes it into a repository of backups.
+        Backup = "backup",
+        /// Writes the output of a command into a repository of backups.
+        Dump = "dump",
+        /// Gives volumes the content of a backup.
+        Restore = "restore",
+        /// Starts the services of a lost node on their standing copy.
+        Failover = "failover",
+    }
+}
+
+impl TransferKind {
+    /// Returns whether it writes a backup.
+    #[must_use]
+    pub fn is_backup(self) -> bool {
+        matches!(self, Self::Backup | Self::Dump)
+    }
+
+    /// Returns whether it replaces the data of its source node, and works without that node.
+    #[must_use]
+    pub fn is_recovery(self) -> bool {
+        matches!(self, Self::Restore | Self::Failover)
     }
 }
 
@@ -49,6 +71,8 @@ named_enum! {
         Copying = "copying",
         /// The source's services are stopped for the last pass.
         Stopped = "stopped",
+        /// The target writes a backup.
+        Archiving = "archiving",
         /// The copy is complete, and the destination's services are about to stop.
         Ready = "ready",
         /// The copy becomes the volume on the target node. Its services are stopped.
@@ -72,6 +96,8 @@ named_enum! {
         Standing = "standing",
         /// It has the data from before a move, an import or a clone, or of a volume that was given up.
         Previous = "previous",
+        /// It has the data that a node had when its services failed over. Only a person deletes it.
+        Diverged = "diverged",
     }
 }
 
@@ -94,7 +120,7 @@ impl VolumeRef {
     }
 }
 
-/// A move, copy, export, clone or import.
+/// An operation on the data of volumes, such as a move or a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct VolumeTransfer {
@@ -122,7 +148,7 @@ pub struct VolumeTransfer {
     pub services: Vec<String>,
     /// The number of its changes. A node's report applies only to the step that the node has seen.
     pub step: u32,
-    /// The reason why it waits, is retried, or has failed.
+    /// The reason why it waits, is retried, or has failed, or a warning about its result.
     pub reason: Option<String>,
     /// The time of the request.
     pub started_at: Timestamp,
@@ -136,6 +162,12 @@ pub struct VolumeTransfer {
     pub expected_downtime: Span,
     /// The time for which the source's writers were paused or stopped for the last pass.
     pub pause: Span,
+    /// The backup that it has written, or that it restores. The volumes of a restore are in the same order there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<Box<VolumeBackup>>,
+    /// True if a restore may leave out damaged files.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 impl VolumeTransfer {
@@ -170,6 +202,8 @@ impl VolumeTransfer {
             sent_bytes: 0,
             expected_downtime: Span(0),
             pause: Span(0),
+            backup: None,
+            is_partial: false,
         }
     }
 
@@ -177,6 +211,19 @@ impl VolumeTransfer {
     #[must_use]
     pub fn has_ended(&self) -> bool {
         matches!(self.phase, TransferPhase::Done | TransferPhase::Failed)
+    }
+
+    /// Returns whether it has succeeded. A recovery does not wait for its source, which may never return.
+    #[must_use]
+    pub fn has_succeeded(&self) -> bool {
+        self.phase == TransferPhase::Done
+            || (self.phase == TransferPhase::Retiring && self.kind.is_recovery())
+    }
+
+    /// Returns whether it reads or replaces a volume of another transfer.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.all_volumes().any(|a| other.all_volumes().any(|b| a.name == b.name))
     }
 
     /// Returns whether its services may still be stopped or get other data.
@@ -224,6 +271,9 @@ pub struct VolumeCopy {
     pub expires_at: Option<Timestamp>,
     /// The reason why the last attempt has failed.
     pub error: Option<String>,
+    /// True if it was taken while `failover` was set. The node of its volumes then knows that it must fence their services.
+    #[serde(default)]
+    pub fails_over: bool,
 }
 
 impl VolumeCopy {
@@ -240,6 +290,7 @@ impl VolumeCopy {
             attempted_at: Timestamp(0),
             expires_at: None,
             error: None,
+            fails_over: false,
         }
     }
 

@@ -4135,6 +4135,12 @@ pub struct Snapshot {
         ::prost::alloc::string::String,
         VolumeCopy,
     >,
+    /// By the name of the volume.
+    #[prost(btree_map = "string, message", tag = "80")]
+    pub volume_backups: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        VolumeBackupStatus,
+    >,
 }
 /// The definition of a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -9551,7 +9551,7 @@ pub mod registries_server {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartTransfersRequest {
-    /// `move`, `export`, `clone` or `import`.
+    /// `move`, `export`, `clone`, `import`, `backup`, `restore` or `failover`.
     #[prost(string, tag = "1")]
     pub kind: ::prost::alloc::string::String,
     /// The volume's id. A move without one takes all volumes of the node `from`.
@@ -9563,7 +9563,7 @@ pub struct StartTransfersRequest {
     /// The node that gets the data.
     #[prost(string, optional, tag = "4")]
     pub to: ::core::option::Option<::prost::alloc::string::String>,
-    /// The id of the volume that a clone replaces or creates.
+    /// The id of the volume that a clone or a restore replaces or creates.
     #[prost(string, optional, tag = "5")]
     pub destination: ::core::option::Option<::prost::alloc::string::String>,
     /// The copy that a clone reads instead of the volume itself.
@@ -9573,6 +9573,12 @@ pub struct StartTransfersRequest {
     pub dry_run: bool,
     #[prost(string, tag = "8")]
     pub request_id: ::prost::alloc::string::String,
+    /// A restore takes the newest backup up to this time.
+    #[prost(uint64, optional, tag = "9")]
+    pub at: ::core::option::Option<u64>,
+    /// Lets a restore leave out damaged files.
+    #[prost(bool, tag = "10")]
+    pub partial: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartTransfersResponse {
@@ -9591,6 +9597,9 @@ pub struct ListTransfersResponse {
     pub transfers: ::prost::alloc::vec::Vec<VolumeTransfer>,
     #[prost(message, repeated, tag = "2")]
     pub copies: ::prost::alloc::vec::Vec<VolumeCopy>,
+    /// Left out if the request asks for progress.
+    #[prost(message, repeated, tag = "3")]
+    pub gaps: ::prost::alloc::vec::Vec<ProtectionGap>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CancelTransferRequest {
@@ -9634,7 +9643,7 @@ pub struct VolumeTransfer {
     pub id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
-    /// `queued`, `copying`, `stopped`, `ready`, `installing`, `retiring`, `done` or `failed`.
+    /// `queued`, `copying`, `stopped`, `archiving`, `ready`, `installing`, `retiring`, `done` or `failed`.
     #[prost(string, tag = "3")]
     pub phase: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
@@ -9673,12 +9682,17 @@ pub struct VolumeTransfer {
     pub expected_downtime_ms: u64,
     #[prost(uint64, tag = "19")]
     pub pause_ms: u64,
+    /// The backup that it has written, or that it restores.
+    #[prost(message, optional, tag = "20")]
+    pub backup: ::core::option::Option<VolumeBackup>,
+    #[prost(bool, tag = "21")]
+    pub partial: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
-    /// `standing`, `previous` or `temporary`.
+    /// `standing`, `previous`, `diverged` or `temporary`.
     #[prost(string, tag = "2")]
     pub role: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -9696,6 +9710,101 @@ pub struct VolumeCopy {
     pub expires_at: ::core::option::Option<u64>,
     #[prost(string, optional, tag = "9")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if it was taken while `failover` was set.
+    #[prost(bool, tag = "10")]
+    pub fails_over: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListVolumeBackupsRequest {
+    /// The id of a volume; absent for all.
+    #[prost(string, optional, tag = "1")]
+    pub volume: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListVolumeBackupsResponse {
+    /// The oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub backups: ::prost::alloc::vec::Vec<VolumeBackup>,
+    /// The reasons why the list may be incomplete.
+    #[prost(string, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DownloadDumpRequest {
+    #[prost(string, tag = "1")]
+    pub volume: ::prost::alloc::string::String,
+    /// Takes the newest dump up to this time.
+    #[prost(uint64, optional, tag = "2")]
+    pub at: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestTargetsRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestTargetsResponse {
+    /// The targets, which all work.
+    #[prost(string, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct VolumeBackup {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub taken_at: u64,
+    #[prost(bool, tag = "3")]
+    pub dump: bool,
+    #[prost(string, tag = "4")]
+    pub consistency: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "5")]
+    pub volumes: ::prost::alloc::vec::Vec<BackedUpVolume>,
+    #[prost(uint64, tag = "6")]
+    pub added_bytes: u64,
+    #[prost(string, repeated, tag = "7")]
+    pub images: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A path or a URL.
+    #[prost(string, tag = "8")]
+    pub repository: ::prost::alloc::string::String,
+    /// The node that has the path.
+    #[prost(string, optional, tag = "9")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackedUpVolume {
+    #[prost(message, optional, tag = "1")]
+    pub volume: ::core::option::Option<VolumeRef>,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeBackupStatus {
+    #[prost(message, optional, tag = "1")]
+    pub volume: ::core::option::Option<VolumeRef>,
+    #[prost(uint64, optional, tag = "2")]
+    pub taken_at: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "3")]
+    pub bytes: u64,
+    #[prost(string, optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub count: u64,
+    #[prost(uint64, tag = "6")]
+    pub attempted_at: u64,
+    #[prost(string, optional, tag = "7")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "8")]
+    pub warning: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "9")]
+    pub awaited_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProtectionGap {
+    #[prost(message, optional, tag = "1")]
+    pub volume: ::core::option::Option<VolumeRef>,
+    /// Absent if the volume has no protection at all.
+    #[prost(string, optional, tag = "2")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -9903,6 +10012,81 @@ pub mod volume_transfers_client {
                 .insert(GrpcMethod::new("jaco.v1.VolumeTransfers", "Upload"));
             self.inner.client_streaming(req, path, codec).await
         }
+        /// Reads the list of backups from their repositories.
+        pub async fn list_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListVolumeBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListVolumeBackupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.VolumeTransfers/ListBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.VolumeTransfers", "ListBackups"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns a backup that is a dump, followed by an empty chunk.
+        pub async fn download_dump(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DownloadDumpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::VolumeChunk>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.VolumeTransfers/DownloadDump",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.VolumeTransfers", "DownloadDump"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Makes every ready node write, read, list and delete a file at the targets of backups.
+        pub async fn test_targets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TestTargetsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TestTargetsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.VolumeTransfers/TestTargets",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.VolumeTransfers", "TestTargets"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -9960,6 +10144,36 @@ pub mod volume_transfers_server {
             request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
         ) -> std::result::Result<
             tonic::Response<super::UploadVolumeResponse>,
+            tonic::Status,
+        >;
+        /// Reads the list of backups from their repositories.
+        async fn list_backups(
+            &self,
+            request: tonic::Request<super::ListVolumeBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListVolumeBackupsResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the DownloadDump method.
+        type DownloadDumpStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::VolumeChunk, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns a backup that is a dump, followed by an empty chunk.
+        async fn download_dump(
+            &self,
+            request: tonic::Request<super::DownloadDumpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::DownloadDumpStream>,
+            tonic::Status,
+        >;
+        /// Makes every ready node write, read, list and delete a file at the targets of backups.
+        async fn test_targets(
+            &self,
+            request: tonic::Request<super::TestTargetsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TestTargetsResponse>,
             tonic::Status,
         >;
     }
@@ -10265,6 +10479,142 @@ pub mod volume_transfers_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.VolumeTransfers/ListBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBackupsSvc<T: VolumeTransfers>(pub Arc<T>);
+                    impl<
+                        T: VolumeTransfers,
+                    > tonic::server::UnaryService<super::ListVolumeBackupsRequest>
+                    for ListBackupsSvc<T> {
+                        type Response = super::ListVolumeBackupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListVolumeBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as VolumeTransfers>::list_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.VolumeTransfers/DownloadDump" => {
+                    #[allow(non_camel_case_types)]
+                    struct DownloadDumpSvc<T: VolumeTransfers>(pub Arc<T>);
+                    impl<
+                        T: VolumeTransfers,
+                    > tonic::server::ServerStreamingService<super::DownloadDumpRequest>
+                    for DownloadDumpSvc<T> {
+                        type Response = super::VolumeChunk;
+                        type ResponseStream = T::DownloadDumpStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DownloadDumpRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as VolumeTransfers>::download_dump(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DownloadDumpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.VolumeTransfers/TestTargets" => {
+                    #[allow(non_camel_case_types)]
+                    struct TestTargetsSvc<T: VolumeTransfers>(pub Arc<T>);
+                    impl<
+                        T: VolumeTransfers,
+                    > tonic::server::UnaryService<super::TestTargetsRequest>
+                    for TestTargetsSvc<T> {
+                        type Response = super::TestTargetsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TestTargetsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as VolumeTransfers>::test_targets(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TestTargetsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -10400,6 +10750,8 @@ pub struct VolumeSummary {
     /// Its standing and previous copies.
     #[prost(message, repeated, tag = "14")]
     pub copies: ::prost::alloc::vec::Vec<VolumeCopy>,
+    #[prost(message, optional, tag = "15")]
+    pub backup: ::core::option::Option<VolumeBackupStatus>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeUser {

@@ -58,6 +58,17 @@ pub(crate) fn forget_volume(
     node: Option<&Node>,
     inventories: &Inventories,
 ) -> Result<Vec<(NodeId, Command)>, ApiError> {
+    let mut awaited =
+        state.backup_statuses().filter(|s| !s.awaited_by.is_empty()).map(|status| &status.volume);
+    if let Some(volume) = awaited.find(|volume| volume.id == name || volume.name == name) {
+        permit_change(who, &volume.deployment)?;
+        // No node has its data.
+        let (name, node) = (volume.name.clone(), NodeId(0));
+        return Ok(vec![(
+            node,
+            Command::ForgetVolume(ForgetVolume { name, node, is_present: false }),
+        )]);
+    }
     let records = find_changeable(state, who, name, node)?;
     require_identity(state, "forget volumes")?;
     let command = |record: &VolumeRecord| {

@@ -11,6 +11,7 @@ mod inventory;
 mod locate;
 mod mounts;
 mod named;
+mod recovery;
 mod stores;
 pub(super) mod transfers;
 pub(super) mod writers;

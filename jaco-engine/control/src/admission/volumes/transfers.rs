@@ -12,11 +12,11 @@ use super::commands::{find_changeable, find_planned, outdated};
 use crate::{
     admission::{permit_change, permit_unlimited},
     command::{Command, RemoveCopy},
-    scheduler::transfers::{rank_targets, refuse_target},
+    scheduler::transfers::{rank_targets, refuse_new_target},
     state::{DataGroup, State, VolumeRecord, is_host_path},
 };
 
-fn refuse(message: String, hint: impl ToString) -> ApiError {
+pub(super) fn refuse(message: String, hint: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::TransferFailed, message).with("hint", hint.to_string())
 }
 
@@ -138,7 +138,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Refuses to replace a directory of a host with a volume if a container would keep using the directory.
-    fn check_path(&self, volume: &VolumeRef, node: &NodeName) -> Result<(), ApiError> {
+    pub(super) fn check_path(&self, volume: &VolumeRef, node: &NodeName) -> Result<(), ApiError> {
         let Some(own) = self
             .state
             .live_volume(&volume.name, node)
@@ -203,17 +203,9 @@ impl<'a> TransferPlanner<'a> {
             .to
             .map_or_else(|| rank_targets(state, &group.volumes, seed.volume.node), |to| vec![to])
         {
-            let is_there = |v: &&VolumeRef| {
-                state
-                    .volume_record(&v.name, node.id)
-                    .is_some_and(|there| !there.location().starts_with('/'))
-            };
-            let occupied = group.volumes.iter().find(is_there).map(|VolumeRef { id, .. }| {
-                format!("{0} has another volume {id}, which `jaco volume remove {id} --node {0}` deletes", node.name)
-            });
             if node.name == from {
                 reasons.push(format!("it is already on {from}"));
-            } else if let Some(reason) = refuse_target(state, &group, node).or(occupied) {
+            } else if let Some(reason) = refuse_new_target(state, &group, node) {
                 reasons.push(reason);
             } else {
                 let mut transfer = VolumeTransfer::new(
@@ -223,11 +215,7 @@ impl<'a> TransferPlanner<'a> {
                     from.clone(),
                     node.name.clone(),
                 );
-                transfer.services = group
-                    .services
-                    .iter()
-                    .map(|(deployment, service, _)| format!("{deployment}/{service}"))
-                    .collect();
+                transfer.services = group.service_ids();
                 moves.push(transfer);
             }
         }
@@ -239,7 +227,7 @@ impl<'a> TransferPlanner<'a> {
             };
             return Err(refuse(
                 format!("cannot move {ids}: {reasons}"),
-                "choose another node with `--to`, or apply a placement that allows the node",
+                "choose another node, or apply a placement that allows the node",
             ));
         }
         Ok(moves)
@@ -318,7 +306,11 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Names a volume that a manifest declares but no replica has used, or a volume of a deployment that does not exist yet.
-    fn plan_volume(&self, id: &str, nearest: &NodeName) -> Option<(VolumeRef, NodeName)> {
+    pub(super) fn plan_volume(
+        &self,
+        id: &str,
+        nearest: &NodeName,
+    ) -> Option<(VolumeRef, NodeName)> {
         let (deployment, key) = id.split_once('/')?;
         let deployment: DeploymentName = deployment.parse().ok()?;
         let of_others = self

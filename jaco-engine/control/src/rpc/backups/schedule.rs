@@ -8,6 +8,7 @@ use jaco_api::{
     error::ApiError,
     model::Node,
     pb::{self, backup_schedule_server, relay_client::RelayClient},
+    sync::LockExt as _,
 };
 use tonic::{Request, Response, Status};
 
@@ -49,7 +50,9 @@ pub(in crate::rpc) fn of_this_node(api: &Api, membership: &Membership) -> pb::Ba
     let error = membership.board.backups().and_then(|task| task.error);
     pb::BackupStatusResponse {
         last: last_backup(&state),
-        failure: error.map(|error| error.message),
+        failure: error
+            .map(|error| error.message)
+            .or_else(|| next.and(membership.board.retention_failure.lock_anyway().clone())),
         next: next.map(|time| time.0),
     }
 }

@@ -119,8 +119,8 @@ impl cluster_server::Cluster for ClusterService {
         let (membership, state) = self.0.state()?;
         let message = request.into_inner();
         let command = admission::set(&state, &who, message.key.clone(), message.value.clone())?;
-        if message.key == "backup_target" {
-            check_backup_target(&message.value).await?;
+        if message.key.ends_with("backup_target") {
+            check_backup_target(&message.key, &message.value).await?;
         }
         membership.submit(&who, "", command).await?;
         Ok(Response::new(settings(&membership.state.newest())))
@@ -129,7 +129,7 @@ impl cluster_server::Cluster for ClusterService {
 
 /// Checks that a new value of `backup_target` can keep backups if this node becomes the leader. This is not part of
 /// admission, because it reads the mounts of this host.
-async fn check_backup_target(value: &str) -> Result<(), ApiError> {
+async fn check_backup_target(key: &str, value: &str) -> Result<(), ApiError> {
     let Ok(BackupTarget::Directory(path)) = value.parse() else { return Ok(()) };
     let directory = PathBuf::from(&path);
     let find = move || MountTable::from_process().find_restriction(&directory);
@@ -140,7 +140,7 @@ async fn check_backup_target(value: &str) -> Result<(), ApiError> {
     } else {
         "choose a directory such as /var/backups/jaco"
     };
-    let message = format!("`backup_target` {path} {restriction}");
+    let message = format!("`{key}` {path} {restriction}");
     Err(ApiError::new(ErrorCode::ValidationFailed, message).with("hint", hint))
 }
 

@@ -1,6 +1,6 @@
 //! Reaches the data of volumes on any node, through one kind of stream.
 
-use std::{future::ready, sync::Arc};
+use std::{future::ready, ops::Range, sync::Arc};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -10,7 +10,7 @@ use futures::{
 };
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{NodeName, VolumeTransfer},
+    model::{NodeName, VolumeBackup, VolumeTransfer},
     pb::{self, relay_client::RelayClient},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -46,6 +46,23 @@ pub enum VolumeDataRequest {
         /// The volume's name.
         volume: String,
     },
+    /// Runs the dump command of a transfer, and returns its output and an empty chunk.
+    RunDump(String),
+    /// Returns a backup that is a dump, and an empty chunk.
+    ReadDump(Box<VolumeBackup>),
+    /// Lists the backups on the node's disks.
+    ListBackups {
+        /// Patterns of the deployments; empty for all.
+        deployments: Vec<String>,
+        /// True to list the backups in the bucket instead.
+        in_bucket: bool,
+    },
+    /// Lists a directory of a repository: the path of the repository, and the directory.
+    ListRepository(String, String),
+    /// Returns a file of a repository or a range of it, and an empty chunk.
+    ReadRepository(String, String, Option<Range<u64>>),
+    /// Tries the targets of backups, and returns their names.
+    TestTargets,
 }
 
 /// The data of this node's volumes.
@@ -87,13 +104,15 @@ pub async fn open_volume_data(
     Ok(output.map_ok(|chunk| chunk.data).map_err(move |status| relayed(&node.name, status)).boxed())
 }
 
-/// Sends a request whose response is a transfer.
-pub(super) async fn ask(
+/// Sends a request whose response is JSON.
+pub(super) async fn ask_about_volumes<T: DeserializeOwned>(
     api: &Arc<Api>,
     node: &NodeName,
     request: VolumeDataRequest,
-) -> Result<VolumeTransfer, ApiError> {
-    read_json(&mut open_volume_data(api, node, request, stream::empty().boxed()).await?).await
+) -> Result<T, ApiError> {
+    let chunks: Vec<_> =
+        open_volume_data(api, node, request, stream::empty().boxed()).await?.try_collect().await?;
+    parse_json(&chunks.concat())
 }
 
 async fn open_own(
@@ -112,7 +131,7 @@ pub(in crate::rpc) async fn answer(
     messages: Streaming<pb::VolumeChunk>,
 ) -> Result<Response<Answers<pb::VolumeChunk>>, ApiError> {
     let mut input = read_chunks(messages);
-    let request = read_json(&mut input).await?;
+    let request = parse_json(&input.try_next().await?.unwrap_or_default())?;
     Ok(respond(api, open_own(api, request, input).await?))
 }
 
@@ -120,8 +139,8 @@ pub(super) fn read_chunks(messages: Streaming<pb::VolumeChunk>) -> VolumeChunks 
     messages.map_ok(|chunk| chunk.data).err_into().boxed()
 }
 
-async fn read_json<T: DeserializeOwned>(chunks: &mut VolumeChunks) -> Result<T, ApiError> {
-    serde_json::from_slice(&chunks.try_next().await?.unwrap_or_default()).map_err(|error| {
+fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(json).map_err(|error| {
         ApiError::new(
             ErrorCode::VersionMismatch,
             format!("cannot read a message about volumes: {error}"),

@@ -1,7 +1,9 @@
 //! `jaco.v1.Resources`.
 
+mod backups;
 pub(super) mod data;
 pub(super) mod inventories;
+mod planning;
 pub(super) mod transfers;
 
 use std::sync::Arc;

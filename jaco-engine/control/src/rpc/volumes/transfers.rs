@@ -4,17 +4,15 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
 use jaco_api::{
-    convert::parse,
     error::{ApiError, ErrorCode},
-    model::{
-        AuditKind, CopyRole, Principal, TransferKind, TransferPhase, VolumeCopy, VolumeTransfer,
-    },
+    model::{AuditKind, CopyRole, Principal, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer},
     pb::{self, volume_transfers_server::VolumeTransfers},
 };
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    data::{self, VolumeDataRequest, ask, open_volume_data},
+    backups,
+    data::{self, VolumeDataRequest, ask_about_volumes, open_volume_data},
     find_optional,
 };
 use crate::{
@@ -23,10 +21,11 @@ use crate::{
     },
     command::{AdvanceTransfer, Command, RecordAudit, RemoveCopy, StartTransfer, TransferEvent},
     rpc::{
-        Api,
+        Api, Membership,
         transport::{gate::caller, stream::Answers},
     },
-    state::{State, VolumeRecord},
+    state::State,
+    summary,
 };
 
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -37,6 +36,7 @@ pub(crate) struct TransferService(pub(crate) Arc<Api>);
 #[tonic::async_trait]
 impl VolumeTransfers for TransferService {
     type DownloadStream = Answers<pb::VolumeChunk>;
+    type DownloadDumpStream = Answers<pb::VolumeChunk>;
 
     async fn start(
         &self,
@@ -70,9 +70,11 @@ impl VolumeTransfers for TransferService {
                 .await?;
         }
         let state = membership.state.newest();
-        let transfers = transfers
-            .into_iter()
-            .map(|planned| state.transfer(&planned.id).cloned().unwrap_or(planned).into());
+        let transfers = transfers.into_iter().map(|planned| {
+            let mut started = state.transfer(&planned.id).unwrap_or(&planned).clone();
+            started.reason = started.reason.or(planned.reason);
+            started.into()
+        });
         Ok(Response::new(pb::StartTransfersResponse { transfers: transfers.collect() }))
     }
 
@@ -84,15 +86,30 @@ impl VolumeTransfers for TransferService {
         let mut transfers: Vec<_> = state
             .transfers()
             .filter(|t| t.all_volumes().all(|v| visible.includes(&v.deployment)))
+            .filter(|t| {
+                t.backup
+                    .iter()
+                    .flat_map(|b| &b.volumes)
+                    .all(|v| visible.includes(&v.volume.deployment))
+            })
             .cloned()
             .collect();
         transfers.sort_by_key(|transfer| transfer.started_at);
-        let running = transfers.iter_mut().filter(|t| request.get_ref().progress && !t.has_ended());
+        let running = transfers
+            .iter_mut()
+            .filter(|t| request.get_ref().progress && !t.has_ended() && !t.has_succeeded());
         join_all(running.map(|transfer| self.add_progress(transfer)).collect::<Vec<_>>()).await;
         let mut copies = state.copies().cloned().collect();
         hide_copies(&mut copies, &visible);
+        let gaps =
+            if request.get_ref().progress { Vec::new() } else { summary::protection_gaps(&state) };
         Ok(Response::new(pb::ListTransfersResponse {
             transfers: transfers.into_iter().map(Into::into).collect(),
+            gaps: gaps
+                .into_iter()
+                .filter(|gap| visible.includes(&gap.volume.deployment))
+                .map(Into::into)
+                .collect(),
             copies: copies.into_iter().map(Into::into).collect(),
         }))
     }
@@ -124,16 +141,7 @@ impl VolumeTransfers for TransferService {
         let (who, request, (membership, state)) =
             (caller(&request)?, request.into_inner(), self.0.state()?);
         let (copy, volume) = find_copied(&state, &who, &request.copy, &request.volume)?;
-        let facts = [
-            ("action", "download_volume"),
-            ("deployment", volume.deployment.as_str()),
-            ("volume", &volume.id),
-            ("copy", &copy.id),
-        ];
-        let payload = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        membership
-            .submit(&who, "", Command::RecordAudit(RecordAudit { kind: AuditKind::Exec, payload }))
-            .await?;
+        audit_download(&membership, &who, volume, ("copy", &copy.id)).await?;
         let pack = VolumeDataRequest::Pack { copy: copy.id.clone(), volume: volume.name.clone() };
         let archive = open_volume_data(&self.0, &copy.node, pack, stream::empty().boxed()).await?;
         if copy.role == CopyRole::Temporary {
@@ -164,6 +172,74 @@ impl VolumeTransfers for TransferService {
         .await?;
         Ok(Response::new(pb::UploadVolumeResponse {}))
     }
+
+    async fn list_backups(
+        &self,
+        request: Request<pb::ListVolumeBackupsRequest>,
+    ) -> Result<Response<pb::ListVolumeBackupsResponse>, Status> {
+        let found = backups::list(
+            &self.0,
+            &self.0.state()?.1,
+            &caller(&request)?,
+            request.get_ref().volume.as_deref(),
+        )
+        .await?;
+        Ok(Response::new(pb::ListVolumeBackupsResponse {
+            backups: found.backups.into_iter().map(Into::into).collect(),
+            problems: found.problems,
+        }))
+    }
+
+    async fn download_dump(
+        &self,
+        request: Request<pb::DownloadDumpRequest>,
+    ) -> Result<Response<Self::DownloadDumpStream>, Status> {
+        let (who, request, (membership, state)) =
+            (caller(&request)?, request.into_inner(), self.0.state()?);
+        let (_, dump) =
+            backups::choose(&self.0, &state, &who, &request.volume, request.at, true).await?;
+        for stored in &dump.volumes {
+            audit_download(&membership, &who, &stored.volume, ("backup", &dump.id)).await?;
+        }
+        let node = dump.node.clone().unwrap_or_else(|| self.0.node.clone());
+        let output = open_volume_data(
+            &self.0,
+            &node,
+            VolumeDataRequest::ReadDump(Box::new(dump)),
+            stream::empty().boxed(),
+        )
+        .await?;
+        Ok(data::respond(&self.0, output))
+    }
+
+    async fn test_targets(
+        &self,
+        request: Request<pb::TestTargetsRequest>,
+    ) -> Result<Response<pb::TestTargetsResponse>, Status> {
+        permit_unlimited(&caller(&request)?)?;
+        Ok(Response::new(pb::TestTargetsResponse {
+            targets: backups::test_targets(&self.0, &self.0.state()?.1).await?,
+        }))
+    }
+}
+
+async fn audit_download(
+    membership: &Membership,
+    who: &Principal,
+    volume: &VolumeRef,
+    source: (&str, &str),
+) -> Result<(), ApiError> {
+    let facts = [
+        ("action", "download_volume"),
+        ("deployment", volume.deployment.as_str()),
+        ("volume", &volume.id),
+        source,
+    ];
+    let payload = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    membership
+        .submit(who, "", Command::RecordAudit(RecordAudit { kind: AuditKind::Exec, payload }))
+        .await
+        .map(drop)
 }
 
 /// Leaves out the volumes that the caller may not see.
@@ -196,122 +272,24 @@ fn find_transfer<'a>(
 
 impl TransferService {
     async fn add_progress(&self, transfer: &mut VolumeTransfer) {
-        let node = if transfer.phase == TransferPhase::Installing {
+        let node = if transfer.kind.is_recovery()
+            || matches!(transfer.phase, TransferPhase::Archiving | TransferPhase::Installing)
+        {
             &transfer.to
         } else {
             transfer.interrupted_volumes().0
         };
         if let Ok(Ok(reported)) = tokio::time::timeout(
             PROGRESS_TIMEOUT,
-            ask(&self.0, node, VolumeDataRequest::Progress(transfer.id.clone())),
+            ask_about_volumes::<VolumeTransfer>(
+                &self.0,
+                node,
+                VolumeDataRequest::Progress(transfer.id.clone()),
+            ),
         )
         .await
         {
             (transfer.sent_bytes, transfer.reason) = (reported.sent_bytes, reported.reason);
         }
-    }
-
-    async fn plan(
-        &self,
-        planner: &TransferPlanner<'_>,
-        request: &pb::StartTransfersRequest,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
-        planner.require_feature()?;
-        let planned = match (
-            parse("kind", &request.kind)?,
-            &request.volume,
-            &request.destination,
-            planner.from,
-        ) {
-            (TransferKind::Move, Some(id), None, from) => {
-                return Ok(vec![self.plan_move(planner, planner.find(id, from)?).await?]);
-            }
-            (TransferKind::Move, None, None, Some(from)) => {
-                return self
-                    .plan_evacuation(planner, planner.state.local_volumes_on(from.id).collect())
-                    .await;
-            }
-            (TransferKind::Export, Some(id), None, _) => planner.plan_export(id, None)?,
-            (TransferKind::Import, Some(id), None, _) => planner.plan_import(id, &self.0.node)?,
-            (TransferKind::Clone, Some(id), Some(destination), _) => {
-                planner.plan_clone(id, request.copy.as_deref(), destination)?
-            }
-            _ => {
-                return Err(ApiError::new(
-                    ErrorCode::ValidationFailed,
-                    "the volumes of the request do not fit its kind",
-                ));
-            }
-        };
-        Ok(vec![self.check_nodes(vec![planned]).await?])
-    }
-
-    /// Plans a move for each group of a node. Volumes that no service needs elsewhere stay if they cannot move.
-    async fn plan_evacuation(
-        &self,
-        planner: &TransferPlanner<'_>,
-        mut records: Vec<&VolumeRecord>,
-    ) -> Result<Vec<VolumeTransfer>, ApiError> {
-        permit_unlimited(planner.who)?;
-        let mut moves = Vec::new();
-        while let Some(record) = records.pop() {
-            match self.plan_move(planner, record).await {
-                Ok(transfer) => {
-                    records.retain(|other| {
-                        transfer.volumes.iter().all(|volume| volume.name != other.volume.name)
-                    });
-                    moves.push(transfer);
-                }
-                Err(_) if planner.state.dependants_of_volume(record).next().is_none() => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(moves)
-    }
-
-    /// Plans a move. Repeating the request returns the move that is running.
-    async fn plan_move(
-        &self,
-        planner: &TransferPlanner<'_>,
-        record: &VolumeRecord,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let volume = planner.state.volume_ref(record);
-        let is_same = |t: &&VolumeTransfer| {
-            t.kind == TransferKind::Move
-                && t.is_undecided()
-                && t.volumes.contains(&volume)
-                && planner.to.is_none_or(|to| to.name == t.to)
-        };
-        let running = planner.state.transfers().find(is_same);
-        match running {
-            Some(running) => permit_volumes(planner.state, planner.who, &running.volumes)
-                .map(|()| running.clone()),
-            None => self.check_nodes(planner.plan_moves(record)?).await,
-        }
-    }
-
-    /// Measures the source, and returns the first of the alternatives whose target accepts it.
-    async fn check_nodes(
-        &self,
-        alternatives: Vec<VolumeTransfer>,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let first = alternatives.first().expect("a plan has a target");
-        let mut measured =
-            ask(&self.0, &first.from, VolumeDataRequest::Measure(Box::new(first.clone()))).await?;
-        let mut errors = Vec::new();
-        for alternative in alternatives {
-            measured.to = alternative.to;
-            match ask(
-                &self.0,
-                &measured.to,
-                VolumeDataRequest::CheckTarget(Box::new(measured.clone())),
-            )
-            .await
-            {
-                Ok(accepted) => return Ok(accepted),
-                Err(error) => errors.push(error),
-            }
-        }
-        Err(errors.swap_remove(0))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{path::Path, time::Duration};
 
-use axum::body::Body;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{
     Request, StatusCode, Uri,
@@ -71,19 +70,19 @@ impl LoginCheck<'_> {
             None => return Err(RegistryError::UnknownChallenge(self.client.host.clone())),
         };
         let request = Request::get(&url).header(AUTHORIZATION, authorization);
-        self.accept(self.client.send(request, Body::empty()).await?).map(|_| true)
+        self.accept(self.client.send(request, String::new()).await?).map(|_| true)
     }
 
     /// Asks the registry for its version, and returns the URL for that.
     async fn reach(&self, allows_plain: bool) -> Result<(String, RegistryAnswer), RegistryError> {
         let url = |scheme: &str| format!("{scheme}://{}/v2/", self.client.host);
         let (with_tls, plain) = (url("https"), url("http"));
-        let error = match self.client.send(Request::get(&with_tls), Body::empty()).await {
+        let error = match self.client.send(Request::get(&with_tls), String::new()).await {
             Ok(answer) => return Ok((with_tls, answer)),
             Err(error) if !allows_plain => return Err(error),
             Err(error) => error,
         };
-        match self.client.send(Request::get(&plain), Body::empty()).await {
+        match self.client.send(Request::get(&plain), String::new()).await {
             // A server that only knows TLS refuses the request.
             Ok(answer) if answer.status != StatusCode::BAD_REQUEST => Ok((plain, answer)),
             _ => Err(error),
@@ -116,12 +115,12 @@ impl LoginCheck<'_> {
             let form = format!("{grant}&refresh_token={}{service}", encode(password));
             let request = Request::post(realm);
             let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-            self.client.send(request, Body::from(form)).await?
+            self.client.send(request, form).await?
         } else {
             let separator = if realm.contains('?') { '&' } else { '?' };
             let url = format!("{realm}{separator}account={}{service}", encode(username));
             let request = Request::get(url).header(AUTHORIZATION, self.basic());
-            self.client.send(request, Body::empty()).await?
+            self.client.send(request, String::new()).await?
         };
         let answer = self.accept(answer)?;
         let content: Value = serde_json::from_slice(&answer.body).unwrap_or_default();

@@ -1,22 +1,17 @@
-//! Sends requests to registries and to the servers of their tokens. Redirects are not followed.
+//! Sends requests to registries and to the servers of their tokens.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{fs, path::Path};
 
-use axum::body::{Body, to_bytes};
-use http::{HeaderMap, StatusCode, Uri, header::USER_AGENT, request};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
+use http::{HeaderMap, StatusCode, Uri, request};
+use jaco_https::{
+    HttpsError, configure_client, load_system_roots, read_body,
+    reqwest::{Client, redirect::Policy},
 };
-use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs::default_provider};
 use rustls_pki_types::{CertificateDer, pem::PemObject as _};
 use serde_json::Value;
 
 use super::error::RegistryError;
 
-/// Maximum time to connect.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum length of an answer.
 const MAX_ANSWER_BYTES: usize = 256 << 10;
 /// Maximum number of characters that are quoted of an answer.
@@ -24,7 +19,9 @@ const MAX_QUOTED_CHARS: usize = 300;
 
 /// A client for one registry.
 pub(super) struct RegistryClient {
-    http: Client<HttpsConnector<HttpConnector>, Body>,
+    http: Client,
+    /// Follows no redirects, because the body of a form contains credentials.
+    for_forms: Client,
     /// The host of the registry, with its port if that is not the usual one.
     pub(super) host: String,
 }
@@ -41,44 +38,39 @@ impl RegistryClient {
     /// Creates a client that trusts the CAs of the system, and those that the container engine trusts for this host.
     /// `certificates` is the engine's directory for them.
     pub(super) fn new(host: &str, certificates: &Path) -> Result<Self, RegistryError> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        roots.add_parsable_certificates(read_certificates(&certificates.join(host)));
-        let unreachable = |source: rustls::Error| RegistryError::Unreachable {
+        let roots = [load_system_roots(), read_certificates(&certificates.join(host))].concat();
+        let build = || {
+            let for_forms = configure_client(roots.clone())?.redirect(Policy::none()).build()?;
+            Ok(Self { http: configure_client(roots)?.build()?, for_forms, host: host.to_owned() })
+        };
+        build().map_err(|source: HttpsError| RegistryError::Unreachable {
             server: host.to_owned(),
             registry: host.to_owned(),
             source: source.into(),
-        };
-        let tls = ClientConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(unreachable)?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_connect_timeout(Some(CONNECT_TIMEOUT));
-        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
-        let http = Client::builder(TokioExecutor::new())
-            .build(connector.enable_http1().wrap_connector(tcp));
-        Ok(Self { http, host: host.to_owned() })
+        })
     }
 
     /// Sends a request and reads the whole answer.
     pub(super) async fn send(
         &self,
         request: request::Builder,
-        body: Body,
+        form: String,
     ) -> Result<RegistryAnswer, RegistryError> {
         // Tokens often come from another server than the registry.
         let server = request.uri_ref().and_then(Uri::authority).map(ToString::to_string);
         let server = server.unwrap_or_else(|| self.host.clone());
-        let request = request.header(USER_AGENT, "jaco").body(body);
-        let request = request.map_err(|error| self.unreachable(&server, error))?;
-        let answer = self.http.request(request).await;
-        let (head, body) = answer.map_err(|error| self.unreachable(&server, error))?.into_parts();
-        let body = to_bytes(Body::new(body), MAX_ANSWER_BYTES).await;
-        let body = body.map_err(|error| self.unreachable(&server, error))?.to_vec();
-        Ok(RegistryAnswer { status: head.status, headers: head.headers, body })
+        let client = if form.is_empty() { &self.http } else { &self.for_forms };
+        let request = request.body(form).map_err(|error| self.unreachable(&server, error))?;
+        let exchange = async {
+            let response = client.execute(request.try_into()?).await?;
+            let (status, headers) = (response.status(), response.headers().clone());
+            Ok(RegistryAnswer {
+                status,
+                headers,
+                body: read_body(response, MAX_ANSWER_BYTES).await?,
+            })
+        };
+        exchange.await.map_err(|error: HttpsError| self.unreachable(&server, error))
     }
 
     fn unreachable(

@@ -38,6 +38,9 @@ pub(in crate::command) fn record_loss(
 
 /// Forgets the losses of the services that get a volume with data.
 pub(in crate::command) fn forget_loss(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+    tx.stop_awaiting_restore(|volume| {
+        record.confirmed && !record.spare && volume.name == record.volume.name
+    });
     let users = tx.view().dependants_of_volume(record).filter(|_| record.confirmed);
     let users: Vec<_> =
         users.map(|(deployment, service, _)| (deployment.clone(), service.clone())).collect();

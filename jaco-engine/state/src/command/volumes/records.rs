@@ -10,7 +10,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditKind, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId, Replica,
-        ReplicaState, TransferKind, VolumeTransfer, volume_location,
+        ReplicaState, TransferKind, VolumeRef, VolumeTransfer, volume_location,
     },
     pb,
 };
@@ -60,7 +60,7 @@ pub struct AdoptVolumes {
     pub volumes: Vec<VolumeRecord>,
 }
 
-/// Removes the row of a volume and leaves its data alone.
+/// Removes the row of a volume and leaves its data alone. If services wait for its restore, they start empty instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForgetVolume {
     /// Its name on the node.
@@ -167,6 +167,25 @@ impl AdoptVolumes {
 
 impl ForgetVolume {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        if let Some(VolumeRef { id, deployment, .. }) = tx
+            .view()
+            .backup_status(&self.name)
+            .filter(|s| !s.awaited_by.is_empty())
+            .map(|s| s.volume.clone())
+        {
+            tx.stop_awaiting_restore(|volume| volume.name == self.name);
+            let facts = [
+                ("deployment", deployment.as_str()),
+                ("key", "volume"),
+                ("action", "forget"),
+                ("volume", &id),
+            ];
+            tx.audit(
+                AuditKind::SettingsChanged,
+                payload(facts.map(|(key, value)| (key, value.to_owned()))),
+            );
+            return Ok(Outcome::Done);
+        }
         let Some(record) = tx.view().volume_record(&self.name, self.node).cloned() else {
             return Ok(Outcome::Done);
         };

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{DeploymentName, NodeId, ServiceName, Timestamp, Volume, VolumeCopy, VolumeTransfer},
+    model::{
+        DeploymentName, NodeId, ServiceName, Timestamp, Volume, VolumeBackupStatus, VolumeCopy,
+        VolumeTransfer,
+    },
     pb,
 };
 
@@ -97,6 +100,16 @@ impl Row for VolumeCopy {
         self.clone().into()
     }
     fn read(m: pb::VolumeCopy) -> Result<Self, InvalidMessage> {
+        m.try_into()
+    }
+}
+
+impl Row for VolumeBackupStatus {
+    type Message = pb::VolumeBackupStatus;
+    fn write(&self) -> pb::VolumeBackupStatus {
+        self.clone().into()
+    }
+    fn read(m: pb::VolumeBackupStatus) -> Result<Self, InvalidMessage> {
         m.try_into()
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    CopyRole, DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume, VolumeCopy,
-    VolumeTransfer,
+    CopyRole, DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume,
+    VolumeBackupStatus, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::Transaction;
@@ -31,6 +31,9 @@ impl Transaction<'_> {
         let Some(old) = self.state.volumes.remove(&(name.to_owned(), node)) else { return };
         self.changed.insert(old.volume.deployment.clone());
         self.forget_anonymous_volume(name, node);
+        if old.volume.removing && !old.spare {
+            self.state.volume_backups.remove(&old.volume.name);
+        }
         self.update_copies(|copy| {
             if old.spare || copy.role == CopyRole::Temporary || copy.find_volume(name).is_none() {
                 return true;
@@ -43,6 +46,32 @@ impl Transaction<'_> {
             (copy.role, copy.expires_at, copy.error) = (CopyRole::Previous, None, None);
             copy.taken_at.is_some()
         });
+    }
+
+    /// Changes the status of a volume's backups, and creates it if necessary.
+    pub(crate) fn update_backup_status(
+        &mut self,
+        volume: &VolumeRef,
+        update: impl FnOnce(&mut VolumeBackupStatus),
+    ) {
+        let mut status = self
+            .state
+            .backup_status(&volume.name)
+            .cloned()
+            .unwrap_or_else(|| VolumeBackupStatus::new(volume.clone()));
+        status.volume.clone_from(volume);
+        update(&mut status);
+        self.changed.insert(volume.deployment.clone());
+        self.state.volume_backups.put(volume.name.clone(), Arc::new(status));
+    }
+
+    /// Lets the services start that wait for a restore of the selected volumes.
+    pub(crate) fn stop_awaiting_restore(&mut self, selects: impl Fn(&VolumeRef) -> bool) {
+        let awaited =
+            self.state.backup_statuses().filter(|s| !s.awaited_by.is_empty() && selects(&s.volume));
+        for volume in awaited.map(|status| status.volume.clone()).collect::<Vec<_>>() {
+            self.update_backup_status(&volume, |status| status.awaited_by.clear());
+        }
     }
 
     pub(crate) fn put_transfer(&mut self, transfer: VolumeTransfer) {
@@ -125,6 +154,7 @@ impl Transaction<'_> {
 
     /// Forgets the data that the services of a deployment have lost.
     pub(super) fn forget_data_losses(&mut self, name: &DeploymentName) {
+        self.stop_awaiting_restore(|volume| volume.deployment == *name);
         let keys = self.state.data_losses.iter().map(|(key, _)| key);
         let own: Vec<_> = keys.filter(|(deployment, _)| deployment == name).cloned().collect();
         for key in own {

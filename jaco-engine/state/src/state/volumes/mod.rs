@@ -1,5 +1,7 @@
 //! Reads the rows of volumes: the names that people know, their kinds and their users.
 
+mod backups;
+mod failover;
 pub(super) mod of_replicas;
 pub(super) mod transfers;
 

@@ -8,7 +8,7 @@ use jaco_model::model::{
 };
 
 use super::{ServiceInForce, VolumeRecord};
-use crate::state::State;
+use crate::state::{State, is_cut_off};
 
 /// The volumes of a node that shared mounts and sidecars tie together, with their services.
 #[derive(Debug)]
@@ -19,7 +19,23 @@ pub struct DataGroup<'a> {
     pub services: Vec<ServiceInForce<'a>>,
 }
 
+impl DataGroup<'_> {
+    /// Lists the services as `deployment/service`.
+    #[must_use]
+    pub fn service_ids(&self) -> Vec<String> {
+        self.services
+            .iter()
+            .map(|(deployment, service, _)| format!("{deployment}/{service}"))
+            .collect()
+    }
+}
+
 impl State {
+    /// Returns whether a node is a member that is down.
+    pub fn is_down(&self, node: &NodeName) -> bool {
+        self.node_named(node).is_some_and(|node| is_cut_off(self, node.id))
+    }
+
     /// Lists the running and recent transfers.
     pub fn transfers(&self) -> impl Iterator<Item = &VolumeTransfer> {
         self.transfers.iter().map(|(_, transfer)| &**transfer)
@@ -55,7 +71,7 @@ impl State {
             node.is_some_and(|node| node.name != copy.node && !node.condition.holds_replicas())
         };
         match copy.role {
-            CopyRole::Previous => copy.expires_at.is_none(),
+            CopyRole::Previous | CopyRole::Diverged => copy.expires_at.is_none(),
             CopyRole::Standing => {
                 copy.taken_at.is_some() && copy.volumes.iter().any(is_unreachable)
             }
@@ -125,15 +141,26 @@ impl State {
         }
     }
 
-    /// Returns the strictest policy of these volumes. Only their owners decide.
+    /// Finds the group of a volume, without the volumes of other deployments. A manifest must not pause or stop the writers of a
+    /// volume that it only borrows.
+    pub(crate) fn owned_group<'a>(&'a self, seed: &'a VolumeRecord) -> DataGroup<'a> {
+        let mut group = self.data_group(seed);
+        group.volumes.retain(|volume| volume.deployment == seed.volume.deployment);
+        group
+    }
+
+    /// Returns the policy of a volume. Only its owner decides.
+    pub(super) fn own_policy(&self, volume: &VolumeRef) -> CopyPolicy {
+        let services = self
+            .revision_in_force(&volume.deployment)
+            .into_iter()
+            .flat_map(|r| r.services.values());
+        let mut policies = services.flat_map(|service| service.schedule.copy_policies());
+        policies.find(|(name, _)| *name == volume.name).unwrap_or_default().1
+    }
+
+    /// Returns the strictest policy of these volumes.
     pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
-        let find = |volume: &VolumeRef| {
-            let services = self.revision_in_force(&volume.deployment)?.services.values();
-            services
-                .flat_map(|service| service.schedule.copy_policies())
-                .find(|(name, _)| *name == volume.name)
-                .map(|(_, policy)| policy)
-        };
         // An anonymous volume cannot have options, so it follows the others.
         let is_anonymous = |volume: &VolumeRef| {
             self.anonymous_volumes_of(&volume.deployment).any(|row| row.name == volume.name)
@@ -141,22 +168,26 @@ impl State {
         volumes
             .iter()
             .filter(|volume| !is_anonymous(volume))
-            .map(|volume| find(volume).unwrap_or_default())
+            .map(|volume| self.own_policy(volume))
             .reduce(CopyPolicy::combine)
             .unwrap_or_default()
     }
 
-    /// Returns whether a replica stops for a transfer: it, its main replica or one of their sidecars mounts a volume of it.
+    /// Returns whether a replica stops for a transfer.
     fn is_interrupted(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
         let (node, volumes) = transfer.interrupted_volumes();
+        self.node_name(replica.node) == *node && self.is_tied_to(replica, volumes)
+    }
+
+    /// Returns whether a replica, its main replica or one of their sidecars mounts one of these volumes.
+    pub(super) fn is_tied_to(&self, replica: &Replica, volumes: &[VolumeRef]) -> bool {
         let mounts = |replica: &Replica| {
             volumes.iter().any(|volume| self.mounts_volume(replica, &volume.name))
         };
         let main = self.main_replica_of(replica).map_or(replica, |main| main);
-        self.node_name(replica.node) == *node
-            && (mounts(replica)
-                || mounts(main)
-                || self.sidecars_of(&main.id).iter().any(|sidecar| mounts(sidecar)))
+        mounts(replica)
+            || mounts(main)
+            || self.sidecars_of(&main.id).iter().any(|sidecar| mounts(sidecar))
     }
 
     /// Lists the replicas that stop for a transfer, including completed jobs. Ended runs and tasks are left out.
@@ -186,12 +217,18 @@ impl State {
         })
     }
 
-    /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout.
+    /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. A recovery
+    /// waits only for running jobs, because everything else may be waiting for the data.
     pub fn find_stop_obstacle(&self, transfer: &VolumeTransfer) -> Option<String> {
         self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
             |replica| {
                 let is_job = replica.tick.is_some()
                     || self.service_of(replica).is_some_and(|s| s.schedule.mode == Mode::Job);
+                let is_running_job =
+                    is_job && replica.is_running() && !is_cut_off(self, replica.node);
+                if transfer.kind.is_recovery() && !is_running_job {
+                    return None;
+                }
                 if is_job && !replica.has_ended() {
                     return Some(format!("waiting for {} to end", replica.id));
                 }
@@ -207,6 +244,10 @@ impl State {
     /// Returns a transfer for which a queued one must wait. A deployment has one transfer at a time, and a node one outgoing move.
     pub fn find_earlier_transfer(&self, transfer: &VolumeTransfer) -> Option<&VolumeTransfer> {
         let conflicts = |other: &&VolumeTransfer| {
+            // A failover cannot wait for the backup of another volume.
+            if transfer.kind == TransferKind::Failover {
+                return transfer.overlaps(other);
+            }
             let are_moves = [transfer, other].iter().all(|t| t.kind == TransferKind::Move);
             (are_moves && other.from == transfer.from)
                 || other

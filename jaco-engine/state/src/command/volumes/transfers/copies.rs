@@ -52,7 +52,8 @@ impl RemoveCopy {
 
 /// Chooses the copy that a transfer writes.
 pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
-    let updates = matches!(transfer.kind, TransferKind::Move | TransferKind::Copy);
+    let updates =
+        matches!(transfer.kind, TransferKind::Move | TransferKind::Copy | TransferKind::Backup);
     if let Some(standing) = tx
         .view()
         .standing_copies(&transfer.volumes)
@@ -60,23 +61,26 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
     {
         return transfer.copy.clone_from(&standing.id);
     }
-    let role =
-        if transfer.kind == TransferKind::Copy { CopyRole::Standing } else { CopyRole::Temporary };
+    let stays = transfer.kind == TransferKind::Copy
+        || (transfer.kind == TransferKind::Backup
+            && tx.view().wants_standing_copy(&transfer.volumes));
+    let role = if stays { CopyRole::Standing } else { CopyRole::Temporary };
     tx.put_copy(VolumeCopy::new(&transfer.copy, role, &transfer.to, &transfer.volumes));
 }
 
 /// Records a verified copy. A standing copy supersedes the others of its volumes.
 pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age: Span) {
-    let now = tx.at();
+    let (now, own) = (tx.at(), tx.view().copy(&transfer.copy));
+    let is_standing = own.is_some_and(|copy| copy.role == CopyRole::Standing);
+    let fails_over = own.is_some_and(|copy| tx.view().failover_policy(copy).is_some());
     tx.update_copies(|copy| {
         if copy.id != transfer.copy {
             let overlaps =
                 transfer.volumes.iter().any(|volume| copy.find_volume(&volume.name).is_some());
-            return !(overlaps
-                && transfer.kind == TransferKind::Copy
-                && copy.role == CopyRole::Standing);
+            return !(overlaps && is_standing && copy.role == CopyRole::Standing);
         }
         (copy.attempted_at, copy.consistency, copy.error) = (now, transfer.consistency, None);
+        copy.fails_over = fails_over;
         copy.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
         copy.expires_at =
             (transfer.kind == TransferKind::Export).then(|| now.after(EXPORT_LIFETIME));
@@ -106,6 +110,9 @@ pub(super) fn keep_previous(
     let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, volumes);
     (copy.taken_at, copy.attempted_at, copy.expires_at) =
         (Some(transfer.changed_at), tx.at(), Some(tx.at().after(PREVIOUS_LIFETIME)));
+    if transfer.kind == TransferKind::Failover {
+        (copy.role, copy.expires_at) = (CopyRole::Diverged, None);
+    }
     if !volumes.is_empty() {
         tx.put_copy(copy);
     }

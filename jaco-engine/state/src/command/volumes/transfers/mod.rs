@@ -1,12 +1,17 @@
 //! Starts and advances transfers of volumes. `docs/design/volume-transfers.md` has the phases.
 
+mod backups;
 mod codec;
 pub(in crate::command) mod copies;
+mod recovery;
 mod switch;
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AuditKind, NodeName, Span, TransferKind, TransferPhase, VolumeRef, VolumeTransfer},
+    model::{
+        AuditKind, NodeName, Span, TransferKind, TransferPhase, VolumeBackup, VolumeRef,
+        VolumeTransfer,
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +57,17 @@ pub enum TransferEvent {
         /// The bytes that were sent.
         bytes: u64,
     },
+    /// The target has written a backup, and read it back.
+    Archived {
+        /// The backup.
+        backup: Box<VolumeBackup>,
+        /// A problem with older backups.
+        warning: Option<String>,
+    },
+    /// The target has filled the copy from a backup. Contains a warning about the files that it has left out.
+    Extracted(Option<String>),
+    /// The services whose data a restore replaces have stopped, or their node is down.
+    Halted,
     /// The target has put the copy in place. This is the switch.
     Installed,
     /// The source has set its data aside.
@@ -62,16 +78,14 @@ pub enum TransferEvent {
 
 impl StartTransfer {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let (state, mut transfer) = (tx.view(), self.0.clone());
-        if state.transfer(&transfer.id).is_some() {
+        let mut transfer = self.0.clone();
+        if tx.view().transfer(&transfer.id).is_some() {
             return Ok(Outcome::Done);
         }
-        switch::check_source(state, &transfer)?;
-        let shares = |other: &&VolumeTransfer| {
-            other.is_undecided()
-                && other.all_volumes().any(|a| transfer.all_volumes().any(|b| a.name == b.name))
-        };
-        let others: Vec<_> = state.transfers().filter(shares).collect();
+        switch::check_source(tx.view(), &transfer)?;
+        recovery::end_stranded_transfers(tx, &transfer);
+        let others: Vec<_> =
+            tx.view().transfers().filter(|t| t.is_undecided() && t.overlaps(&transfer)).collect();
         if let Some(other) = others
             .iter()
             .find(|other| other.kind == TransferKind::Move || others.len() >= MAX_LISTED_TRANSFERS)
@@ -108,8 +122,16 @@ impl AdvanceTransfer {
         let phase = match (transfer.phase, &self.event) {
             (Queued, Event::Begin) if tx.view().find_earlier_transfer(&transfer).is_none() => {
                 switch::check_source(tx.view(), &transfer)?;
-                copies::provide(tx, &mut transfer);
-                Copying
+                match transfer.kind {
+                    TransferKind::Dump => Archiving,
+                    TransferKind::Failover => {
+                        recovery::begin_failover(tx, &mut transfer).map(|()| Installing)?
+                    }
+                    _ => {
+                        copies::provide(tx, &mut transfer);
+                        Copying
+                    }
+                }
             }
             (Copying, Event::Stop) => {
                 if is_move {
@@ -129,17 +151,36 @@ impl AdvanceTransfer {
                     None if is_move => {
                         switch::check_target(tx.view(), &transfer).map(|_| Installing)?
                     }
+                    None if transfer.kind == TransferKind::Backup => Archiving,
                     None => Done,
                 }
+            }
+            (Archiving, Event::Archived { backup, warning }) => {
+                (transfer.backup, transfer.reason) = (Some(backup.clone()), warning.clone());
+                backups::record_success(tx, &transfer, backup);
+                Done
+            }
+            (Copying, Event::Extracted(warning)) => {
+                (transfer.reason, transfer.sent_bytes) = (warning.clone(), transfer.total_bytes);
+                Ready
+            }
+            (Ready, Event::Stop) if transfer.kind == TransferKind::Restore => {
+                recovery::stop_replicas(tx, &transfer).map(|()| Stopped)?
+            }
+            (Stopped, Event::Halted) => Installing,
+            (Installing, Event::Installed) if transfer.kind.is_recovery() => {
+                recovery::switch(tx, &transfer)?
             }
             (Ready, Event::Stop) => switch::check_destination(tx.view(), &transfer)
                 .and_then(|()| switch::stop_replicas(tx, &transfer))
                 .map(|()| Installing)?,
             (Installing, Event::Installed) if is_move => {
-                switch::move_group(tx, &transfer).map(|()| Retiring)?
+                let to = switch::check_target(tx.view(), &transfer)?;
+                switch::move_group(tx, &transfer, to).map(|()| Retiring)?
             }
             (Installing, Event::Installed) => {
-                switch::record_destination(tx, &transfer).map(|()| Done)?
+                switch::record_filled(tx, &transfer, transfer.destination.as_slice())
+                    .map(|()| Done)?
             }
             (Retiring, Event::Retired) => switch::retire(tx, &transfer).map(|()| Done)?,
             // Only the node knows whether it has begun to exchange the data of a volume.
@@ -169,6 +210,7 @@ fn reject(message: String) -> Rejection {
 fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
     transfer.reason = Some(reason.to_owned());
     copies::abandon(tx, &transfer);
+    backups::record_failure(tx, &transfer);
     if (transfer.kind, transfer.phase) == (TransferKind::Move, TransferPhase::Installing) {
         switch::record_leftovers(tx, &transfer);
     }
@@ -177,6 +219,10 @@ fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
 
 fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: TransferPhase) {
     (transfer.phase, transfer.changed_at, transfer.step) = (phase, tx.at(), transfer.step + 1);
+    // The source of a recovery may never return.
+    if transfer.has_succeeded() && !transfer.has_ended() {
+        audit(tx, &transfer, "switched");
+    }
     if transfer.has_ended() {
         // The row of a standing copy has the result.
         if transfer.kind == TransferKind::Copy {
@@ -205,14 +251,22 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
         .view()
         .transfers()
         .filter(|t| !t.has_ended() && (t.to == *node || t.interrupted_volumes().0 == node));
-    for transfer in open.cloned().collect::<Vec<_>>() {
-        if transfer.is_undecided() {
+    for mut transfer in open.cloned().collect::<Vec<_>>() {
+        let is_taking_over = transfer.kind.is_recovery()
+            && transfer.phase == TransferPhase::Installing
+            && transfer.to != *node;
+        if is_taking_over {
+            // Its copy is becoming the volume, and may be all that is left.
+            transfer.from = transfer.to.clone();
+            tx.put_transfer(transfer);
+        } else if transfer.is_undecided() {
             fail(tx, transfer, &format!("{node} was removed"));
         } else if transfer.from == *node {
             enter(tx, transfer, TransferPhase::Done);
         }
     }
     tx.update_copies(|copy| copy.node != *node);
+    backups::forget_node(tx, node);
 }
 
 /// Audits a transfer for each volume that it concerns. The updates of standing copies would flood the log.
@@ -232,6 +286,9 @@ fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
             ("to", transfer.to.to_string()),
             ("result", result.to_owned()),
         ]);
+        facts.extend(
+            transfer.backup.as_ref().map(|backup| ("backup".to_owned(), backup.id.clone())),
+        );
         facts.extend(transfer.reason.clone().map(|reason| ("reason".to_owned(), reason)));
         tx.audit(AuditKind::SettingsChanged, facts);
     }

@@ -17,7 +17,7 @@ use crate::{
     state::{ReplicaVolume, State, Transaction, VolumeRecord, is_host_path, unbind_from_paths},
 };
 
-fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Rejection> {
+pub(super) fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Rejection> {
     state.node_named(name).map(|node| node.id).ok_or_else(|| reject(format!("{name} was removed")))
 }
 
@@ -28,6 +28,7 @@ pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(
         Some(copy) => state.copy(copy).is_some(),
         None => {
             transfer.kind == TransferKind::Import
+                || (transfer.kind == TransferKind::Restore && state.volume(&volume.name).is_none())
                 || state.live_volume(&volume.name, &transfer.from).is_some()
         }
     };
@@ -53,23 +54,30 @@ pub(super) fn check_target(state: &State, transfer: &VolumeTransfer) -> Result<N
     }
 }
 
+fn is_elsewhere(state: &State, volume: &VolumeRef, node: &NodeName) -> bool {
+    state.volume(&volume.name).is_some() && state.live_volume(&volume.name, node).is_none()
+}
+
 /// Checks that the volume which a transfer replaces has not appeared elsewhere.
 pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    let is_elsewhere = |v: &&VolumeRef| {
-        state.volume(&v.name).is_some() && state.live_volume(&v.name, &transfer.to).is_none()
-    };
-    transfer.destination.iter().find(is_elsewhere).map_or(Ok(()), |volume| {
-        Err(reject(format!("{} is no longer on {}", volume.id, transfer.to)))
-    })
+    transfer
+        .destination
+        .iter()
+        .find(|volume| is_elsewhere(state, volume, &transfer.to))
+        .map_or(Ok(()), |volume| {
+            Err(reject(format!("{} is no longer on {}", volume.id, transfer.to)))
+        })
+}
+
+pub(super) fn check_obstacle(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    state.find_stop_obstacle(transfer).map_or(Ok(()), |obstacle| Err(Rejection::conflict(obstacle)))
 }
 
 pub(super) fn stop_replicas(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
 ) -> Result<(), Rejection> {
-    if let Some(obstacle) = tx.view().find_stop_obstacle(transfer) {
-        return Err(Rejection::conflict(obstacle));
-    }
+    check_obstacle(tx.view(), transfer)?;
     let mut replicas = tx.view().interrupted_replicas(transfer);
     replicas.retain(|replica| replica.intent == Intent::Run && !tx.view().stays_ended(replica));
     replicas.sort_by_key(|replica| replica.beside.is_some());
@@ -105,9 +113,9 @@ fn relocate(record: &VolumeRecord, node: NodeId) -> VolumeRecord {
 pub(super) fn move_group(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
+    to: NodeId,
 ) -> Result<(), Rejection> {
-    let (to, replicas) =
-        (check_target(tx.view(), transfer)?, tx.view().interrupted_replicas(transfer));
+    let replicas = tx.view().interrupted_replicas(transfer);
     forget_ended_runs(tx, transfer)?;
     for VolumeRef { name, deployment, .. } in &transfer.volumes {
         let Some(old) = tx.view().live_volume(name, &transfer.from) else { continue };
@@ -168,31 +176,51 @@ fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Res
     Ok(())
 }
 
-/// Records the volume that an import or a clone has filled.
-pub(super) fn record_destination(
-    tx: &mut Transaction<'_>,
-    transfer: &VolumeTransfer,
-) -> Result<(), Rejection> {
-    let (node, Some(VolumeRef { id, name, deployment })) =
-        (find_node(tx.view(), &transfer.to)?, &transfer.destination)
-    else {
+/// Removes a replica if it is an open run or a task.
+pub(super) fn remove_run(tx: &mut Transaction<'_>, replica: &Replica) -> Result<(), Rejection> {
+    let (id, state, Some(tick)) = (&replica.id, tx.view().clone(), replica.tick) else {
         return Ok(());
     };
-    let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
-    if old.as_ref().is_some_and(|old| !old.location().starts_with('/')) {
-        copies::keep_previous(tx, transfer, &transfer.to, transfer.destination.as_slice());
+    if state.task(id).is_none()
+        && replica.intent == Intent::Run
+        && state.deployment(&id.deployment).is_some_and(|row| state.is_kept_run(row, replica))
+    {
+        return cron::give_up(tx, &id.deployment, &id.service, tick, "its data was replaced");
     }
-    let key = id.split_once('/').unwrap_or_default().1.to_owned();
-    let mut record = relocate(
-        &old.unwrap_or_else(|| VolumeRecord {
-            key,
-            ..VolumeRecord::new(name, node, deployment, false)
-        }),
-        node,
-    );
-    record.spare = check_destination(tx.view(), transfer).is_err();
-    data_loss::forget_loss(tx, &record);
-    tx.put_volume_record(record);
+    placing::remove(tx, replica);
+    Ok(())
+}
+
+/// Records the volumes that a transfer has filled on its target.
+pub(super) fn record_filled(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+    volumes: &[VolumeRef],
+) -> Result<(), Rejection> {
+    let (node, mut replaced) = (find_node(tx.view(), &transfer.to)?, Vec::new());
+    for volume @ VolumeRef { id, name, deployment } in volumes {
+        let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
+        if old.as_ref().is_some_and(|old| !old.location().starts_with('/'))
+            && !tx.view().is_awaited_volume(name)
+        {
+            replaced.push(volume.clone());
+        }
+        let key = id.split_once('/').unwrap_or_default().1.to_owned();
+        let mut record = relocate(
+            &old.unwrap_or_else(|| VolumeRecord {
+                key,
+                ..VolumeRecord::new(name, node, deployment, false)
+            }),
+            node,
+        );
+        record.spare = is_elsewhere(tx.view(), volume, &transfer.to);
+        data_loss::forget_loss(tx, &record);
+        tx.put_volume_record(record);
+    }
+    // A recovery that changes the node leaves the previous data on its source.
+    if transfer.interrupted_volumes().0 == &transfer.to {
+        copies::keep_previous(tx, transfer, &transfer.to, &replaced);
+    }
     consume_copy(tx, transfer);
     Ok(())
 }

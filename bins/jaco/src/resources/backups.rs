@@ -1,0 +1,91 @@
+//! Shows the backups of volumes, and the volumes that lack protection.
+
+use jaco_api::model::{
+    CopyConsistency, DeploymentName, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus,
+    VolumeRef,
+};
+use jaco_client::Client;
+
+use crate::{
+    error::Error,
+    output::{Output, style, table::Table},
+};
+
+/// The length of restic's short ids.
+const ID_CHARS: usize = 8;
+
+pub(crate) fn join_volumes(backup: &VolumeBackup) -> String {
+    Vec::from_iter(backup.volumes.iter().map(|stored| &*stored.volume.id)).join(", ")
+}
+
+pub(crate) async fn run(
+    volume: Option<&str>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let list = client.volume_backups(volume).await?;
+    out.result(&list.backups, |out| {
+        let mut table =
+            Table::new(&["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY"])
+                .with_optional(&["REPOSITORY", "ADDED"]);
+        for backup in &list.backups {
+            let kind = match backup.consistency {
+                _ if backup.is_dump => "dump",
+                CopyConsistency::Live => "files (not consistent)",
+                _ => "files",
+            };
+            let ([size, added], id) = (
+                [backup.bytes(), backup.added_bytes].map(style::bytes),
+                backup.id.chars().take(ID_CHARS).collect(),
+            );
+            table.row(
+                [
+                    id,
+                    backup.taken_at.to_string(),
+                    join_volumes(backup),
+                    kind.to_owned(),
+                    size,
+                    added,
+                    backup.location(),
+                ]
+                .map(Into::into),
+            );
+        }
+        let table = table.render(out);
+        out.text(&table)
+    })?;
+    out.flush()?;
+    list.problems
+        .iter()
+        .for_each(|problem| out.warn(&format!("the list may be incomplete: {problem}")));
+    Ok(())
+}
+
+/// Describes the newest backup of a volume in a few words.
+pub(super) fn summarize(status: &VolumeBackupStatus, now: Timestamp) -> String {
+    let newest = status.taken_at.map_or("none".to_owned(), |at| {
+        format!("{} ({})", style::age(now, at), style::bytes(status.bytes))
+    });
+    format!("backup: {newest}{}", if status.error.is_some() { " (failing)" } else { "" })
+}
+
+/// Names the volumes of some deployments that the loss of a node would hurt. Nodes before 0.1.2 report none.
+pub(crate) async fn warn_of_gaps(
+    is_shown: impl Fn(&DeploymentName) -> bool,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    out.flush()?;
+    let mut bare = Vec::new();
+    for ProtectionGap { volume, problem } in client.protection_gaps().await.unwrap_or_default() {
+        match problem {
+            _ if !is_shown(&volume.deployment) => {}
+            Some(problem) => out.warn(&format!("{}: {problem}", volume.id)),
+            None => bare.push(volume),
+        }
+    }
+    if !bare.is_empty() {
+        out.say(&format!("No backup or copy: {}. Set `backup` in jaco.yaml, or the setting `volume_backup_schedule`.", VolumeRef::join(&bare)));
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! Decodes `backup` and `failover` of a volume.
+
+use jaco_model::model::{BackupPolicy, BackupRetention, CopyConsistency, FailoverPolicy, Span};
+
+use super::{CopyDraft, MIN_INTERVAL, decode_hook};
+use crate::{
+    cron,
+    fields::{Schema, Supported, accepted},
+    report::ProblemList,
+    values,
+    yaml::{Value, YamlNode},
+};
+
+const MAX_KEPT: u32 = 1000;
+/// A node that is cut off must have stopped its services by then.
+const MIN_FAILOVER_DELAY: Span = Span::secs(5);
+
+static BACKUP: Schema<CopyDraft> = Schema {
+    what: "the backup of a volume",
+    at: &["volumes.*.backup"],
+    extensions: false,
+    attributes: &[
+        accepted(
+            "schedule",
+            "Cron expression in UTC; default: the setting `volume_backup_schedule`.",
+            |d, n, r| d.backup().schedule = cron::expression(n, r),
+        ),
+        accepted(
+            "keep",
+            "Number of backups to keep, or a mapping; default `{last: 7, daily: 7, weekly: 4}`.",
+            |d, n, r| d.backup().keep = decode_retention(n, r),
+        ),
+        accepted(
+            "dump",
+            "Command whose standard output is backed up instead of the files, or `{command, service, user}`.",
+            |d, n, r| {
+                d.backup().is_dump = true;
+                d.hooks.push(decode_hook(None, n, r));
+            },
+        ),
+    ],
+};
+
+static KEEP: Schema<BackupRetention> = Schema {
+    what: "the retention of backups",
+    at: &["volumes.*.backup.keep"],
+    extensions: false,
+    attributes: &[
+        accepted("last", "Number of newest backups to keep.", |d, n, r| {
+            d.last = decode_count(n, r)
+        }),
+        accepted("hourly", "Number of hours whose newest backup is kept.", |d, n, r| {
+            d.hourly = decode_count(n, r)
+        }),
+        accepted("daily", "Number of days whose newest backup is kept.", |d, n, r| {
+            d.daily = decode_count(n, r)
+        }),
+        accepted("weekly", "Number of weeks whose newest backup is kept.", |d, n, r| {
+            d.weekly = decode_count(n, r)
+        }),
+        accepted("monthly", "Number of months whose newest backup is kept.", |d, n, r| {
+            d.monthly = decode_count(n, r)
+        }),
+        accepted("yearly", "Number of years whose newest backup is kept.", |d, n, r| {
+            d.yearly = decode_count(n, r)
+        }),
+    ],
+};
+
+static FAILOVER: Schema<FailoverPolicy> = Schema {
+    what: "the failover of a volume",
+    at: &["volumes.*.failover"],
+    extensions: false,
+    attributes: &[
+        accepted(
+            "after",
+            "Time for which the node must have been down; default `2m`.",
+            |d, n, r| {
+                d.after = values::duration(n, r).unwrap_or(d.after);
+                if d.after < MIN_FAILOVER_DELAY {
+                    r.error(n.mark, format!("`after` must be at least {MIN_FAILOVER_DELAY}"));
+                }
+            },
+        ),
+        accepted(
+            "max_loss",
+            "Longest period of writes that may be lost; default `15m`. An older copy waits for `jaco volume promote`.",
+            |d, n, r| d.max_loss = values::duration(n, r).unwrap_or(d.max_loss),
+        ),
+    ],
+};
+
+pub(super) fn describe() -> impl Iterator<Item = Supported> {
+    BACKUP.describe().chain(KEEP.describe()).chain(FAILOVER.describe())
+}
+
+impl CopyDraft {
+    fn backup(&mut self) -> &mut BackupPolicy {
+        self.policy.backup.get_or_insert_default()
+    }
+}
+
+fn decode_count(node: &YamlNode, report: &mut ProblemList<'_>) -> u32 {
+    values::count(node, MAX_KEPT, report).unwrap_or(1)
+}
+
+fn decode_retention(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<BackupRetention> {
+    let mut keep = BackupRetention::default();
+    if let Value::Map(_) = node.value {
+        KEEP.decode(node, &mut keep, report);
+    } else {
+        keep.last = decode_count(node, report);
+    }
+    if keep == BackupRetention::default() {
+        report.error(node.mark, "`keep` must keep at least one backup");
+    }
+    Some(keep)
+}
+
+pub(super) fn decode_backup(draft: &mut CopyDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
+    if let Value::Map(_) = node.value {
+        BACKUP.decode(node, draft, report);
+    } else if node.as_text().is_some_and(|text| matches!(&*text.to_lowercase(), "off" | "false")) {
+        draft.backup().is_off = true;
+    } else {
+        draft.backup().schedule = cron::expression(node, report);
+    }
+}
+
+pub(super) fn decode_failover(
+    draft: &mut CopyDraft,
+    node: &YamlNode,
+    report: &mut ProblemList<'_>,
+) {
+    if let Value::Map(_) = node.value {
+        FAILOVER.decode(node, draft.policy.failover.insert(FailoverPolicy::default()), report);
+    } else if values::boolean(node, report) == Some(true) {
+        draft.policy.failover = Some(FailoverPolicy::default());
+    }
+}
+
+/// Checks that a failover has a usable copy. If the volume `lacks_copy`, it gets three copies within `max_loss`.
+pub(super) fn check_failover(
+    CopyDraft { policy, mark, .. }: &mut CopyDraft,
+    lacks_copy: bool,
+    report: &mut ProblemList<'_>,
+) {
+    let Some(FailoverPolicy { max_loss, .. }) = policy.failover else { return };
+    if lacks_copy {
+        policy.interval = Some(Span(max_loss.0 / 3).max(MIN_INTERVAL));
+    }
+    if policy.interval.is_none_or(|interval| interval >= max_loss) {
+        report.error(
+            *mark,
+            format!("`failover` needs a `copy` interval below its `max_loss` of {max_loss}"),
+        );
+    }
+    if policy.consistency == CopyConsistency::Live {
+        report.error(
+            *mark,
+            "`failover` needs a copy of one instant, so `consistency` cannot be `live`",
+        );
+    }
+}

@@ -1,0 +1,123 @@
+//! Backups of volumes.
+
+use serde::{Deserialize, Serialize};
+
+use super::{copy_policy::CopyConsistency, transfer::VolumeRef};
+use crate::model::{NodeName, Timestamp};
+
+/// A backup of one instant of some volumes, or a dump. It is a snapshot in a repository of restic's format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VolumeBackup {
+    /// The id of the snapshot.
+    pub id: String,
+    /// The instant that it shows.
+    pub taken_at: Timestamp,
+    /// True if it has the output of a command instead of files.
+    pub is_dump: bool,
+    /// The treatment of the writers when it was taken.
+    pub consistency: CopyConsistency,
+    /// Its volumes.
+    pub volumes: Vec<BackedUpVolume>,
+    /// The bytes by which it has enlarged the repository.
+    pub added_bytes: u64,
+    /// The images that wrote to the volumes, each with the platform of its node.
+    pub images: Vec<String>,
+    /// The path or the URL of its repository.
+    pub repository: String,
+    /// The node that has this path.
+    pub node: Option<NodeName>,
+}
+
+/// A volume in a backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackedUpVolume {
+    /// The volume, as it was called then.
+    #[serde(flatten)]
+    pub volume: VolumeRef,
+    /// The name of its directory or its dump in the snapshot.
+    pub path: String,
+    /// The size of its files.
+    pub bytes: u64,
+}
+
+impl VolumeBackup {
+    /// Finds a volume by its id or its name.
+    #[must_use]
+    pub fn find_volume(&self, name: &str) -> Option<&BackedUpVolume> {
+        self.volumes.iter().find(|own| own.volume.id == name || own.volume.name == name)
+    }
+
+    /// Returns the size of all its files.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.volumes.iter().map(|volume| volume.bytes).sum()
+    }
+
+    /// Returns its repository, after the name of its node if it has one.
+    #[must_use]
+    pub fn location(&self) -> String {
+        self.node.as_ref().map(|node| format!("{node}:")).unwrap_or_default() + &self.repository
+    }
+}
+
+/// The backups that the repositories have.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VolumeBackupList {
+    /// The backups, the oldest first.
+    pub backups: Vec<VolumeBackup>,
+    /// The reasons why the list may be incomplete, such as a node that is down.
+    pub problems: Vec<String>,
+}
+
+/// The results of a volume's backups. It outlives a volume that is given up.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VolumeBackupStatus {
+    /// The volume.
+    pub volume: VolumeRef,
+    /// The instant of the newest good backup.
+    pub taken_at: Option<Timestamp>,
+    /// The volume's size in that backup.
+    pub bytes: u64,
+    /// The node that stores that backup; absent for a bucket.
+    pub node: Option<NodeName>,
+    /// The number of good backups so far.
+    pub count: u64,
+    /// The end of the last attempt.
+    pub attempted_at: Timestamp,
+    /// The reason why the last attempt has failed.
+    pub error: Option<String>,
+    /// A problem with older backups that the newest good one has found.
+    pub warning: Option<String>,
+    /// The services that wait for a restore, because the volume was given up, as `deployment/service`.
+    pub awaited_by: Vec<String>,
+}
+
+impl VolumeBackupStatus {
+    /// Creates the status of a volume without backups.
+    #[must_use]
+    pub fn new(volume: VolumeRef) -> Self {
+        Self {
+            volume,
+            taken_at: None,
+            bytes: 0,
+            node: None,
+            count: 0,
+            attempted_at: Timestamp(0),
+            error: None,
+            warning: None,
+            awaited_by: Vec::new(),
+        }
+    }
+}
+
+/// A way in which the loss of a node would cost more data or time than its owner may expect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProtectionGap {
+    /// The volume.
+    pub volume: VolumeRef,
+    /// The problem with its backups or its failover; absent if it has neither a backup nor a standing copy.
+    pub problem: Option<String>,
+}

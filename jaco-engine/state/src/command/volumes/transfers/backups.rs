@@ -1,0 +1,62 @@
+//! Records the results of backups, and holds back the services whose lost data has one.
+
+use jaco_model::model::{CopyRole, NodeName, Timestamp, VolumeBackup, VolumeTransfer};
+
+use crate::state::Transaction;
+
+pub(super) fn record_success(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+    backup: &VolumeBackup,
+) {
+    let now = tx.at();
+    for stored in &backup.volumes {
+        tx.update_backup_status(&stored.volume, |status| {
+            (status.taken_at, status.bytes, status.node) =
+                (Some(backup.taken_at), stored.bytes, backup.node.clone());
+            (status.attempted_at, status.error, status.warning) =
+                (now, None, transfer.reason.clone());
+            status.count += 1;
+        });
+    }
+    tx.update_copies(|copy| copy.id != transfer.copy || copy.role != CopyRole::Temporary);
+}
+
+pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+    let now = tx.at();
+    for volume in
+        tx.view().archived_volumes(transfer).into_iter().filter(|_| transfer.kind.is_backup())
+    {
+        tx.update_backup_status(volume, |status| {
+            (status.attempted_at, status.error) = (now, transfer.reason.clone())
+        });
+    }
+}
+
+/// Handles a node that leaves: the backups on it are due again, and the services of its volumes wait for theirs.
+pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
+    let state = tx.view().clone();
+    for status in state.backup_statuses().filter(|status| status.node.as_ref() == Some(node)) {
+        tx.update_backup_status(&status.volume, |status| {
+            (status.taken_at, status.node, status.attempted_at) = (None, None, Timestamp(0));
+            status.warning = Some(format!("its last backup has left the cluster with {node}"));
+        });
+    }
+    for record in
+        state.node_named(node).into_iter().flat_map(|node| state.local_volumes_on(node.id))
+    {
+        // A restored cluster does not know the backups that are newer than its own.
+        let has_backup =
+            state.backup_status(&record.volume.name).is_some_and(|status| status.count > 0)
+                || (state.is_former_member(record.volume.node)
+                    && state.backup_policy(&state.volume_ref(record)).schedule.is_some());
+        if has_backup {
+            let services = state
+                .dependants_of_volume(record)
+                .map(|(deployment, service, _)| format!("{deployment}/{service}"));
+            tx.update_backup_status(&state.volume_ref(record), |status| {
+                status.awaited_by = services.collect()
+            });
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Plans backups of volumes, and decides when they are due.
+
+use jaco_model::model::{
+    CronSchedule, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeRef, VolumeTransfer,
+};
+
+use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
+use crate::state::{State, VolumeRecord};
+
+/// Plans the backup of a volume on its node. Unless it is a dump, it includes the volume's group, so that all is of one instant.
+pub fn plan_backup(
+    state: &State,
+    record: &VolumeRecord,
+    own: &Node,
+    seed: &str,
+    now: Timestamp,
+) -> VolumeTransfer {
+    let (volume, mut group) = (state.volume_ref(record), state.owned_group(record));
+    let kind = if state.backup_policy(&volume).is_dump {
+        TransferKind::Dump
+    } else {
+        TransferKind::Backup
+    };
+    if kind == TransferKind::Dump {
+        group.volumes = vec![volume];
+    } else if state.copy_policy(&group.volumes).interval.is_none() {
+        group.volumes.retain(|volume| state.has_file_backups(volume));
+    }
+    let to = choose_copy_node(state, &group, own, now).name.clone();
+    let mut transfer = VolumeTransfer::new(seed, kind, group.volumes, own.name.clone(), to);
+    transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
+    transfer
+}
+
+/// Returns the scheduled backup that a node must start next, and its time.
+pub fn find_next_backup<'a>(
+    state: &'a State,
+    own: &Node,
+    now: Timestamp,
+) -> Option<(Timestamp, &'a VolumeRecord)> {
+    let records = state
+        .volume_records()
+        .filter(|r| r.volume.node == own.id && r.confirmed && !r.volume.removing);
+    let scheduled = records.filter_map(|record| {
+        let at = find_next_time(state, &state.volume_ref(record), own, now)?;
+        state.dependants_of_volume(record).next().map(|_| (at, &**record))
+    });
+    scheduled.min_by_key(|(at, _)| *at)
+}
+
+fn find_next_time(
+    state: &State,
+    volume: &VolumeRef,
+    own: &Node,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    let table = Timetable::of(&CronSchedule::new(state.backup_policy(volume).schedule?))?;
+    // A backup queues behind the update of a standing copy, which might otherwise always come first.
+    let mut open = state.transfers().filter(|t| t.is_undecided() && t.kind != TransferKind::Copy);
+    if state.is_awaited_volume(&volume.name)
+        || open.any(|t| t.all_volumes().any(|v| v.name == volume.name))
+    {
+        return None;
+    }
+    let Some(status) = state.backup_status(&volume.name) else {
+        // The first backup shows immediately whether they work.
+        let mut users = state.replicas_on(own.id).filter(|r| state.mounts_volume(r, &volume.name));
+        let is_starting = users.any(|r| {
+            !state.is_current(r) && r.tick.is_none()
+                || matches!(
+                    r.observed.state,
+                    ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
+                )
+        });
+        let applied_at = state.revision_in_force(&volume.deployment)?.at;
+        return Some(if is_starting { applied_at.after(MAX_RETRY_DELAY) } else { now });
+    };
+    // A clock that was ahead must not suspend the backups, and a restored cluster catches up on none.
+    let is_plausible = status.attempted_at.since(now) < MAX_RETRY_DELAY;
+    let last = if is_plausible { status.attempted_at } else { Timestamp(0) }
+        .max(Timestamp(state.incarnation() * 1000));
+    let retry = status.error.as_ref().map(|_| last.after(MAX_RETRY_DELAY));
+    table.next_after(last).into_iter().chain(retry).min()
+}

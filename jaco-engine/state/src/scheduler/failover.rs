@@ -1,0 +1,105 @@
+//! Decides whether services can start on a standing copy, and whether they do so by themselves.
+
+use std::time::Duration;
+
+use jaco_model::model::{
+    CopyConsistency, FailoverPolicy, Node, Span, Timestamp, TransferKind, TransferPhase,
+    VolumeCopy, VolumeTransfer,
+};
+
+use super::transfers::refuse_new_target;
+use crate::state::State;
+
+/// The time after which an automatic failover is tried again.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// Returns the node that has the volumes of a copy.
+pub fn find_source<'a>(state: &'a State, copy: &VolumeCopy) -> Option<&'a Node> {
+    state.node(state.volume(&copy.volumes.first()?.name)?.node).map(|node| &**node)
+}
+
+/// Returns the longest period of writes that a copy lacks, once its `source` is down.
+pub(crate) fn measure_loss(copy: &VolumeCopy, source: &Node) -> Span {
+    Span::secs(source.condition_since.since(copy.taken_at.unwrap_or_default()).as_secs() + 1)
+}
+
+/// Plans the failover to a standing copy. The node of its volumes need not be down.
+///
+/// # Errors
+/// The reason why the services could not start on the copy.
+pub fn plan_failover(
+    state: &State,
+    copy: &VolumeCopy,
+    seed: &str,
+) -> Result<VolumeTransfer, String> {
+    let nodes = find_source(state, copy).zip(state.node_named(&copy.node));
+    let (from, to) =
+        nodes.filter(|(from, to)| from.id != to.id).ok_or("no other node has a copy")?;
+    let taken_at = copy.taken_at.ok_or("its copy is incomplete")?;
+    if copy.consistency == CopyConsistency::Live {
+        return Err("its copy is not of one instant".to_owned());
+    }
+    let group =
+        state.live_volume(&copy.volumes[0].name, &from.name).map(|record| state.data_group(record));
+    let group = group.filter(|group| {
+        group.volumes.iter().map(|v| &v.name).eq(copy.volumes.iter().map(|v| &v.name))
+    });
+    let group = group.ok_or("its services also use volumes that are not in its copy")?;
+    if let Some(path) = group
+        .services
+        .iter()
+        .flat_map(|(.., s)| s.schedule.written_data())
+        .find(|data| data.starts_with('/'))
+    {
+        return Err(format!("its services also write to {path}"));
+    }
+    refuse_new_target(state, &group, to).map_or(Ok(()), Err)?;
+    let mut transfer = VolumeTransfer::new(
+        seed,
+        TransferKind::Failover,
+        group.volumes.clone(),
+        from.name.clone(),
+        to.name.clone(),
+    );
+    (transfer.copy, transfer.services) = (copy.id.clone(), group.service_ids());
+    transfer.reason = Some(format!(
+        "its data is from {taken_at}: up to {} of writes on {} are lost",
+        measure_loss(copy, from),
+        from.name
+    ));
+    Ok(transfer)
+}
+
+/// Returns the policy under which the services of a lost node start on a copy without an operator.
+pub fn find_automatic_policy(
+    state: &State,
+    copy: &VolumeCopy,
+    source: &Node,
+) -> Option<FailoverPolicy> {
+    // A node that has not joined a restored cluster may still serve the original one.
+    let is_fenced =
+        copy.fails_over && state.is_down(&source.name) && !state.is_former_member(source.id);
+    is_fenced
+        .then(|| state.failover_policy(copy))?
+        .filter(|policy| measure_loss(copy, source) <= policy.max_loss)
+}
+
+/// Returns the failover that the node of a copy must start now. `measure_outage` returns for how long it has seen a node down.
+pub fn plan_automatic_failover(
+    state: &State,
+    copy: &VolumeCopy,
+    now: Timestamp,
+    measure_outage: impl FnOnce(&Node) -> Duration,
+) -> Option<VolumeTransfer> {
+    let source = find_source(state, copy)?;
+    let policy = find_automatic_policy(state, copy, source)?;
+    let transfer = plan_failover(state, copy, &format!("{} {}", copy.id, state.index())).ok()?;
+    let is_recent = |t: &VolumeTransfer| {
+        t.is_undecided()
+            || (t.phase == TransferPhase::Failed && now.since(t.changed_at) < RETRY_DELAY)
+    };
+    let is_tried = state.transfers().any(|t| {
+        t.kind.is_recovery() && t.to != source.name && t.overlaps(&transfer) && is_recent(t)
+    });
+    (measure_outage(source) >= policy.after.to_std() && !is_tried).then_some(transfer)
+}

@@ -1,0 +1,82 @@
+//! Reads the rules and the results of volume backups.
+
+use std::collections::BTreeSet;
+
+use jaco_model::model::{
+    BackupPolicy, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
+};
+
+use crate::state::State;
+
+impl State {
+    /// Lists the results of the backups of all volumes.
+    pub fn backup_statuses(&self) -> impl Iterator<Item = &VolumeBackupStatus> {
+        self.volume_backups.iter().map(|(_, status)| &**status)
+    }
+
+    /// Returns the results of a volume's backups.
+    pub fn backup_status(&self, name: &str) -> Option<&VolumeBackupStatus> {
+        self.volume_backups.find(name).map(|status| &**status)
+    }
+
+    /// Returns the rules for a volume's backups, with the cluster's schedule as the default.
+    pub fn backup_policy(&self, volume: &VolumeRef) -> BackupPolicy {
+        let mut policy = self.own_policy(volume).backup.unwrap_or_default();
+        if policy.schedule.is_none() && !policy.is_off {
+            policy.schedule.clone_from(&self.backup_settings().volume_schedule);
+        }
+        policy
+    }
+
+    /// Returns whether the backups of a volume's group include its files.
+    pub(crate) fn has_file_backups(&self, volume: &VolumeRef) -> bool {
+        let policy = self.backup_policy(volume);
+        !policy.is_off && !policy.is_dump
+    }
+
+    /// Lists the volumes of a transfer that go into its backup. Its copy may have more.
+    pub fn archived_volumes<'a>(&self, transfer: &'a VolumeTransfer) -> Vec<&'a VolumeRef> {
+        transfer
+            .volumes
+            .iter()
+            .filter(|volume| transfer.kind == TransferKind::Dump || self.has_file_backups(volume))
+            .collect()
+    }
+
+    /// Returns whether the copy of these volumes stays. Scheduled backups keep theirs, so that only changes are sent.
+    pub(crate) fn wants_standing_copy(&self, volumes: &[VolumeRef]) -> bool {
+        self.copy_policy(volumes).interval.is_some()
+            || volumes
+                .iter()
+                .any(|v| self.has_file_backups(v) && self.backup_policy(v).schedule.is_some())
+    }
+
+    /// Returns whether services wait for a restore of a volume.
+    pub fn is_awaited_volume(&self, name: &str) -> bool {
+        self.backup_status(name).is_some_and(|status| !status.awaited_by.is_empty())
+    }
+
+    /// Returns a volume whose restore a replica waits for.
+    pub fn find_awaited_volume(&self, replica: &Replica) -> Option<&VolumeRef> {
+        let is_own = |id: &String| {
+            id.split_once('/')
+                == Some((replica.id.deployment.as_str(), replica.id.service.as_str()))
+        };
+        self.backup_statuses()
+            .find(|status| status.awaited_by.iter().any(is_own))
+            .map(|status| &status.volume)
+    }
+
+    /// Lists the images with which the owners of volumes write to them, each with the platform of a node.
+    pub fn list_writing_images(&self, volumes: &[VolumeRef], node: &NodeName) -> Vec<String> {
+        let platform = self.node_named(node).map_or("", |node| &node.facts.platform);
+        let writers = self.services_in_force().filter(|(deployment, _, service)| {
+            volumes.iter().any(|v| {
+                v.deployment == **deployment && service.schedule.written_data().contains(&&*v.name)
+            })
+        });
+        Vec::from_iter(BTreeSet::from_iter(
+            writers.map(|(.., service)| format!("{} ({platform})", service.schedule.image)),
+        ))
+    }
+}

@@ -1,0 +1,243 @@
+//! Volumes are backed up, dumped and restored.
+
+use futures::TryStreamExt as _;
+use jaco_api::model::{VolumeBackup, VolumeTransfer};
+use jaco_client::TransferOptions;
+
+use super::{copies::from_copy, moves::NODES, *};
+
+impl Site {
+    pub(super) async fn create_recovery_key(&self) {
+        let recipient = jaco_backup::RecoveryKey::generate().recipient().to_string();
+        for node in &self.nodes {
+            node.client().set_setting("recovery_key", &recipient).await.unwrap();
+        }
+    }
+
+    /// Starts a cluster whose last node runs `shop/db`, with the rows `first`.
+    async fn with_shop(nodes: usize, compose: &str) -> (Self, Project) {
+        let (site, shop) = (Self::start(&NODES[..nodes]).await, Project::new("shop", compose));
+        site.create_recovery_key().await;
+        shop.write("jaco.yaml", &placed_on(NODES[nodes - 1])).deploy(&site.laptop).await;
+        shop.write("jaco.yaml", "deployment: shop").deploy(&site.laptop).await;
+        site.write("shop/db", "/db", "first");
+        (site, shop)
+    }
+
+    async fn configure(&self, shop: &Project, options: &str) {
+        shop.write("jaco.yaml", &format!("deployment: shop\nvolumes: {{data: {{{options}}}}}"))
+            .deploy(&self.laptop)
+            .await;
+    }
+
+    pub(super) async fn back_up(&self, id: &str) -> Result<VolumeBackup, Error> {
+        Ok(*self.finish(self.laptop.back_up_volume(id).await).await?.backup.unwrap())
+    }
+
+    async fn restore(&self, options: &TransferOptions) -> Result<VolumeTransfer, Error> {
+        self.finish(self.laptop.restore_volume("shop/data", None, options).await).await
+    }
+
+    async fn list_backups(&self) -> Vec<VolumeBackup> {
+        self.laptop.volume_backups(None).await.unwrap().backups
+    }
+}
+
+#[track_caller]
+fn assert_mentions(value: impl std::fmt::Debug, text: &str) {
+    assert!(format!("{value:?}").contains(text), "{value:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_replaces_every_file_and_can_be_undone() {
+    for nodes in [1, 2] {
+        let (site, _shop) = Site::with_shop(nodes, &database("")).await;
+        let (before, mut options) = (site.container("shop/db"), TransferOptions::default());
+        assert_mentions(site.restore(&options).await, "has no backup");
+        assert_mentions(site.laptop.protection_gaps().await, "shop/data");
+        let first = site.back_up("shop/data").await.unwrap();
+        site.write("shop/db", "/db", "second");
+        let second = site.back_up("shop/data").await.unwrap();
+        assert_eq!(
+            (&first.node, site.list_backups().await),
+            (&Some(node("a")), vec![first.clone(), second])
+        );
+        assert_eq!(site.laptop.protection_gaps().await.unwrap(), []);
+
+        site.finish(site.laptop.restore_volume("shop/data", Some("drill/data"), &options).await)
+            .await
+            .unwrap();
+        Project::new("drill", &database("")).deploy(&site.laptop).await;
+        assert_eq!(
+            (site.read("drill/db", "/db"), site.container("shop/db")),
+            ("second".to_owned(), before)
+        );
+
+        fs::write(site.files("shop/db", "/db").join("redo"), "").unwrap();
+        options.at = Some(jaco_api::model::Timestamp(first.taken_at.0 | 1));
+        let restored = site.restore(&options).await.unwrap();
+        assert!(
+            site.read("shop/db", "/db") == "first"
+                && !site.files("shop/db", "/db").join("redo").exists()
+        );
+        site.finish(
+            site.laptop.clone_volume("shop/data", "shop/data", &from_copy(&restored.id)).await,
+        )
+        .await
+        .unwrap();
+        assert!(site.files("shop/db", "/db").join("redo").exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_volume_is_restored_on_another_node_and_after_its_deletion() {
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    site.back_up("shop/data").await.unwrap();
+    site.restore(&TransferOptions::with_target(node("a"))).await.unwrap();
+    assert_eq!((site.container("shop/db").0, &*site.read("shop/db", "/db")), (0, "first"));
+    site.delete("shop", true).await;
+    site.restore(&TransferOptions::default()).await.unwrap();
+    shop.deploy(&site.laptop).await;
+    assert_eq!(site.read("shop/db", "/db"), "first");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_volume_is_restored_when_its_node_is_down_or_removed() {
+    for is_removed in [false, true] {
+        let (mut site, shop) = Site::with_shop(
+            2,
+            &database("").replace("'data:/db'", "'data:/db', /anonymous, './relative:/relative'"),
+        )
+        .await;
+        let targets = ["/db", "/anonymous", "/relative"];
+        targets.iter().for_each(|target| site.write("shop/db", target, target));
+        assert_eq!(site.back_up("shop/data").await.unwrap().volumes.len(), 3);
+        site.nodes.pop().unwrap().node.shutdown().await.unwrap();
+        if is_removed {
+            site.local().remove_node(&node("b"), true).await.unwrap();
+        }
+        site.reason("jaco volume restore shop/").await;
+        assert!(site.nodes[0].runtime.containers().is_empty());
+        site.restore(&TransferOptions::default()).await.unwrap();
+        shop.deploy(&site.laptop).await;
+        assert_eq!(targets.map(|target| site.read("shop/db", target)), targets);
+        site.back_up("shop/data").await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_service_with_a_backup_starts_empty_only_on_request() {
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    site.configure(&shop, "backup: {keep: 1}").await;
+    let full = site.back_up("shop/data").await.unwrap();
+    site.local().remove_node(&node("b"), true).await.unwrap();
+    site.reason("jaco volume forget shop/data").await;
+    site.laptop.forget_volume("shop/data", None).await.unwrap();
+    site.reason("began empty").await;
+    site.back_up("shop/data").await.unwrap();
+    let empty = site.back_up("shop/data").await.unwrap();
+    assert_eq!(site.list_backups().await, [full, empty]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_setting_schedules_all_volumes_but_those_that_opt_out() {
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    site.configure(&shop, "backup: off").await;
+    Project::new("blog", &database("")).deploy(&site.laptop).await;
+    site.local().set_setting("volume_backup_schedule", "* * * * * *").await.unwrap();
+    site.volume("blog/data", |volume| {
+        volume.backup.as_ref().is_some_and(|status| status.count > 2)
+    })
+    .await;
+    assert!(
+        site.list_backups().await.iter().all(|backup| backup.find_volume("shop/data").is_none())
+    );
+    assert!(
+        site.nodes[0]
+            .node
+            .metrics()
+            .await
+            .contains("volume_backup_timestamp_seconds{volume=\"blog/data\"} 1")
+    );
+    site.local().set_setting("volume_backup_schedule", "").await.unwrap();
+    site.volume("blog/data", |volume| volume.copies.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_or_empty_dump_is_no_backup_and_prunes_nothing() {
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    site.configure(&shop, "backup: {keep: 1, dump: echo rows}").await;
+    let good = [site.back_up("shop/data").await.unwrap()];
+    for (options, cause) in [
+        (
+            "backup: {keep: 1, dump: [sh, -c, 'echo half; echo denied >&2; exit 3']}",
+            "code 3: denied",
+        ),
+        ("backup: {keep: 1, dump: [sh, -c, exit 0]}", "the dump is empty"),
+        ("backup: {keep: 1, dump: pg_dumb}", "pg_dumb"),
+        ("backup: {keep: 1}, after: [sh, -c, exit 4]", "code 4"),
+    ] {
+        site.configure(&shop, options).await;
+        assert_mentions(site.back_up("shop/data").await, cause);
+        assert_mentions(site.laptop.protection_gaps().await, cause);
+        assert_eq!(site.list_backups().await, good);
+    }
+    assert!(
+        site.nodes[0].node.metrics().await.contains("volume_backup_failed{volume=\"shop/data\"} 1")
+    );
+    let dump: Vec<_> =
+        site.laptop.read_dump("shop/data", None).await.unwrap().try_collect().await.unwrap();
+    assert_eq!(dump.concat(), b"rows\n");
+    assert_mentions(site.restore(&TransferOptions::default()).await, "--dump");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    site.configure(&shop, "backup: {keep: 1}").await;
+    fs::write(site.files("shop/db", "/db").join("table"), rand::random::<[u8; 9000]>()).unwrap();
+    let (backup, before) = (site.back_up("shop/data").await.unwrap(), site.container("shop/db"));
+    let list = |path| fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
+    let pack = list(PathBuf::from(backup.repository + "/data"))
+        .flat_map(list)
+        .max_by_key(|pack| pack.metadata().unwrap().len())
+        .unwrap();
+    let (mut bytes, mut options) = (fs::read(&pack).unwrap(), TransferOptions::default());
+    bytes[5000] ^= 1;
+    fs::write(pack, bytes).unwrap();
+
+    assert_mentions(site.restore(&options).await, "damaged files: ./table");
+    assert_eq!(site.container("shop/db"), before);
+    options.partial = true;
+    assert_mentions(site.restore(&options).await.unwrap().reason, "left out: ./table");
+    assert_eq!(site.read("shop/db", "/db"), "first");
+
+    site.write("shop/db", "/db", &"row".repeat(3000));
+    site.back_up("shop/data").await.unwrap();
+    assert_mentions(site.laptop.protection_gaps().await, "older backups may be incomplete");
+    assert_eq!(site.list_backups().await.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_preconditions_are_named_before_anything_is_paused() {
+    let (site, shop) = Site::with_shop(1, &database("")).await;
+    assert_mentions(
+        site.laptop.promote_volume("shop/data", &TransferOptions::default()).await,
+        "not down",
+    );
+    assert_mentions(
+        shop.write("jaco.yaml", "deployment: shop\nvolumes: {data: {failover: on}}")
+            .refusal(&site.laptop)
+            .await,
+        "three nodes",
+    );
+    site.local().test_backup_targets().await.unwrap();
+    site.local()
+        .set_setting("volume_backup_target", "s3+http://127.0.0.1:9/backups")
+        .await
+        .unwrap();
+    assert_mentions(site.local().test_backup_targets().await, "backup_credentials");
+    assert_mentions(site.laptop.back_up_volume("shop/data").await, "backup_credentials");
+    site.local().set_setting("recovery_key", "").await.unwrap();
+    assert_eq!(code(site.laptop.back_up_volume("shop/data").await), ErrorCode::RecoveryKeyMissing);
+}

@@ -1,0 +1,23 @@
+//! Encrypted, deduplicated backups in version 2 of restic's repository format.
+//!
+//! A [`Repository`] lists and restores snapshots, and a [`RepositoryWriter`] adds and prunes them. Their methods block. Files are written
+//! in the order packs, index, snapshot, and deleted in reverse, so an interruption never damages an existing snapshot.
+
+mod blob_table;
+mod crypto;
+mod index;
+mod lock;
+mod pack;
+mod prune;
+mod reader;
+mod repository;
+mod restore;
+mod store;
+mod tree;
+mod upkeep;
+mod writer;
+
+pub use repository::{BackupSnapshot, Repository};
+pub use restore::DamagedFiles;
+pub use store::{BackupStore, DirectoryStore};
+pub use writer::RepositoryWriter;

@@ -1,0 +1,187 @@
+//! Reads and writes the small files of a repository: its configuration, keys, indexes, locks and snapshots.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::Range,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{
+    BackupStore,
+    crypto::{ContentId, RepositoryKey},
+};
+use crate::{
+    error::{CopyError, Result},
+    worker::Cancellation,
+};
+
+/// The first byte of a file that is compressed.
+const COMPRESSED: u8 = 2;
+/// restic requires an irreducible polynomial, although it only uses it for its own backups.
+const CHUNKER_POLYNOMIAL: &str = "3da3358b4dc173";
+
+/// One backup of a repository.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BackupSnapshot {
+    /// The id by which restic knows it.
+    #[serde(skip)]
+    pub id: String,
+    /// The caller's description; null if restic has made the snapshot.
+    #[serde(rename = "jaco", default)]
+    pub description: Value,
+    pub(super) tree: ContentId,
+}
+
+/// A repository in restic's format.
+#[derive(Debug, Clone)]
+pub struct Repository {
+    pub(super) store: Arc<dyn BackupStore>,
+    pub(super) key: RepositoryKey,
+    pub(super) scratch: PathBuf,
+    pub(super) cancellation: Cancellation,
+}
+
+impl Repository {
+    /// Refers to a repository, which need not exist yet. Its key derives from a random `secret`. Temporary files go to `scratch`.
+    #[must_use]
+    pub fn new(store: Arc<dyn BackupStore>, secret: &[u8; 32], scratch: &Path) -> Self {
+        Self {
+            store,
+            key: RepositoryKey::from_secret(secret),
+            scratch: scratch.to_owned(),
+            cancellation: Cancellation::default(),
+        }
+    }
+
+    /// Lets another thread cancel the work.
+    #[must_use]
+    pub fn with_cancellation(self, cancellation: Cancellation) -> Self {
+        Self { cancellation, ..self }
+    }
+
+    /// Lists the snapshots. One that cannot be read does not hide the others.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn snapshots(&self) -> Result<Vec<Result<BackupSnapshot>>> {
+        let read = |id: ContentId| match self.snapshot(&id.to_string()) {
+            found @ (Ok(_) | Err(CopyError::Damaged(_))) => Ok(found),
+            Err(error) => Err(error),
+        };
+        self.list("snapshots")?.into_keys().map(read).collect()
+    }
+
+    /// Reads a snapshot by its full id.
+    ///
+    /// # Errors
+    /// [`CopyError::Damaged`], or the error of the store.
+    pub fn snapshot(&self, id: &str) -> Result<BackupSnapshot> {
+        Ok(BackupSnapshot { id: id.to_owned(), ..self.read_json(&format!("snapshots/{id}"))? })
+    }
+
+    /// Lets restic open the repository with these passwords, by their names. Passwords must be random, and earlier ones stay valid.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn add_passwords(&self, mut passwords: BTreeMap<String, String>) -> Result<()> {
+        for id in self.list("keys")?.into_keys() {
+            let path = format!("keys/{id}");
+            let bytes = self.read(&path, None)?;
+            match serde_json::from_slice::<Value>(&bytes)
+                .ok()
+                .filter(|_| ContentId::of(&bytes) == id)
+            {
+                Some(key) => passwords.retain(|name, _| key["username"] != *name),
+                None => self.set_aside(&path, &bytes)?,
+            }
+        }
+        passwords.iter().try_for_each(|(name, password)| {
+            self.write_by_id("keys", self.key.to_key_file(name, password).to_string().as_bytes())
+                .map(drop)
+        })
+    }
+
+    /// Creates the repository, or checks that it belongs to the key.
+    pub(super) fn create(&self) -> Result<()> {
+        match self.store.read("config", None) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let id = ContentId::of(&self.key.seal(&[]));
+                let config =
+                    json!({"version": 2, "id": id, "chunker_polynomial": CHUNKER_POLYNOMIAL});
+                self.write_checked("config", &self.key.seal(config.to_string().as_bytes()))
+            }
+            config => self
+                .key
+                .open(&config?)
+                .map(drop)
+                .ok_or_else(|| CopyError::Damaged("config".to_owned())),
+        }
+    }
+
+    pub(super) fn list(&self, directory: &str) -> Result<BTreeMap<ContentId, u64>> {
+        let files = self.store.list(directory)?.into_iter();
+        Ok(files.filter_map(|(name, size)| Some((ContentId::parse(&name)?, size))).collect())
+    }
+
+    pub(super) fn read(&self, path: &str, range: Option<Range<u64>>) -> Result<Vec<u8>> {
+        self.cancellation.check()?;
+        self.store.read(path, range).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => CopyError::Damaged(path.to_owned()),
+            _ => error.into(),
+        })
+    }
+
+    pub(super) fn read_json<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let plain = self.key.open(&self.read(path, None)?).and_then(|plain| match &plain[..] {
+            [COMPRESSED, rest @ ..] => zstd::decode_all(rest).ok(),
+            _ => Some(plain),
+        });
+        plain
+            .and_then(|json| serde_json::from_slice(&json).ok())
+            .ok_or_else(|| CopyError::Damaged(path.to_owned()))
+    }
+
+    pub(super) fn write_json(&self, directory: &str, value: &impl Serialize) -> Result<ContentId> {
+        let json = serde_json::to_vec(value).map_err(io::Error::from)?;
+        let plain = [vec![COMPRESSED], zstd::bulk::compress(&json, 0)?].concat();
+        self.write_by_id(directory, &self.key.seal(&plain))
+    }
+
+    fn write_by_id(&self, directory: &str, bytes: &[u8]) -> Result<ContentId> {
+        let id = ContentId::of(bytes);
+        self.write_checked(&format!("{directory}/{id}"), bytes).map(|()| id)
+    }
+
+    /// Writes a file and reads it back.
+    ///
+    /// # Errors
+    /// [`CopyError::NotStored`], or the error of the store.
+    pub fn write_checked(&self, path: &str, bytes: &[u8]) -> Result<()> {
+        self.cancellation.check()?;
+        self.store.write(path, bytes)?;
+        if tolerate_damage(self.read(path, None))?.is_some_and(|stored| stored == bytes) {
+            return Ok(());
+        }
+        let _ = self.store.remove(path);
+        Err(CopyError::NotStored(path.to_owned()))
+    }
+
+    /// Moves a damaged file out of restic's sight. A person may still get something out of it.
+    pub(super) fn set_aside(&self, path: &str, bytes: &[u8]) -> Result<()> {
+        self.write_checked(&format!("damaged/{path}"), bytes)?;
+        Ok(self.store.remove(path)?)
+    }
+}
+
+/// Returns `None` for damage, which another attempt would meet again.
+pub(super) fn tolerate_damage<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(CopyError::Damaged(_)) => Ok(None),
+        other => other.map(Some),
+    }
+}

@@ -1,0 +1,125 @@
+//! The places in which a repository keeps its files.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Debug,
+    fs::{self, File},
+    io::{self, Read as _, Seek as _, SeekFrom, Write as _},
+    ops::Range,
+    os::unix::fs::DirBuilderExt as _,
+    path::{Path, PathBuf},
+};
+
+use rustix::fs::{Advice, fadvise};
+
+use crate::space::require_space;
+
+/// Smaller files may use the reserve of a disk, so that a full repository can still be locked and checked.
+const SMALL_FILE_BYTES: usize = 4096;
+
+/// The files of one repository. Paths are relative to it, and every method must have a time limit.
+pub trait BackupStore: Debug + Send + Sync {
+    /// Returns the names and sizes of the files at any depth below a directory, which need not exist.
+    ///
+    /// # Errors
+    /// Fails if the list may be incomplete.
+    fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>>;
+    /// Reads a file, or as much of a range as it has.
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::NotFound`] if, and only if, the file does not exist.
+    fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>>;
+    /// Writes a file atomically and durably.
+    ///
+    /// # Errors
+    /// The error of the store.
+    fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()>;
+    /// Deletes a file, which need not exist.
+    ///
+    /// # Errors
+    /// The error of the store.
+    fn remove(&self, path: &str) -> io::Result<()>;
+}
+
+/// A repository in a directory of this host.
+#[derive(Debug, Clone)]
+pub struct DirectoryStore(pub PathBuf);
+
+fn ignore_absence<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+fn sync_parent(path: &Path) -> io::Result<()> {
+    File::open(path.parent().unwrap_or(path))?.sync_all()
+}
+
+fn create_parent(path: &Path) -> io::Result<()> {
+    let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) else { return Ok(()) };
+    create_parent(parent)?;
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+    sync_parent(parent)
+}
+
+impl DirectoryStore {
+    /// Runs an operation, and adds the file to its error.
+    fn at<T>(&self, path: &str, operation: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+        let path = self.0.join(path);
+        operation(&path)
+            .map_err(|error| io::Error::new(error.kind(), format!("{}: {error}", path.display())))
+    }
+}
+
+impl BackupStore for DirectoryStore {
+    fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
+        let mut files = BTreeMap::new();
+        for entry in
+            ignore_absence(self.at(directory, |path| fs::read_dir(path)))?.into_iter().flatten()
+        {
+            let entry = entry?;
+            let name = entry.file_name().display().to_string();
+            match ignore_absence(entry.metadata())? {
+                Some(status) if status.is_dir() => {
+                    files.extend(self.list(&format!("{directory}/{name}"))?)
+                }
+                status => files.extend(status.map(|status| (name, status.len()))),
+            }
+        }
+        Ok(files)
+    }
+
+    fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        self.at(path, |path| {
+            let (mut file, Range { start, end }) =
+                (File::open(path)?, range.unwrap_or(0..u64::MAX));
+            let length = end.min(file.metadata()?.len()).saturating_sub(start);
+            let mut bytes = Vec::new();
+            bytes.try_reserve_exact(length as usize)?;
+            file.seek(SeekFrom::Start(start))?;
+            file.take(length).read_to_end(&mut bytes).map(|_| bytes)
+        })
+    }
+
+    fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        let drafts = self.0.join(super::upkeep::DRAFTS);
+        self.at(path, |path| {
+            create_parent(path).and_then(|()| fs::create_dir_all(&drafts))?;
+            if bytes.len() > SMALL_FILE_BYTES {
+                require_space(&self.0, bytes.len() as u64)?;
+            }
+            let mut draft = tempfile::NamedTempFile::new_in(drafts)?;
+            draft.write_all(bytes).and_then(|()| draft.as_file().sync_all())?;
+            // Reading the file back must reach the disk.
+            let _ = fadvise(draft.persist(path)?, 0, None, Advice::DontNeed);
+            sync_parent(path)
+        })
+    }
+
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.at(path, |path| {
+            ignore_absence(fs::remove_file(path).and_then(|()| sync_parent(path))).map(drop)
+        })
+    }
+}

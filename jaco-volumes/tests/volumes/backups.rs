@@ -1,0 +1,234 @@
+//! Tests backups and their failures. `restic` judges the repositories where it is installed.
+
+use std::{
+    io::{self, Read as _},
+    ops::Range,
+    sync::{
+        Arc,
+        atomic::{AtomicI32, Ordering::Relaxed},
+    },
+    time::SystemTime,
+};
+
+use jaco_volumes::backup::{
+    BackupSnapshot, BackupStore, DamagedFiles, DirectoryStore, Repository, RepositoryWriter,
+};
+
+use super::*;
+
+const RESTIC: &str = "RESTIC_PASSWORD=secret restic -r ../repository --no-cache --no-lock";
+
+/// A store that stops after a number of changes, as if its writer had been killed, or that then only pretends to write.
+#[derive(Debug)]
+struct FailingStore {
+    inner: DirectoryStore,
+    changes_left: AtomicI32,
+    pretends: bool,
+}
+
+impl FailingStore {
+    fn change(&self, change: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        match self.changes_left.fetch_sub(1, Relaxed) {
+            1.. => change(),
+            _ if self.pretends => Ok(()),
+            _ => Err(io::ErrorKind::StorageFull.into()),
+        }
+    }
+}
+
+impl BackupStore for FailingStore {
+    fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
+        self.inner.list(directory)
+    }
+    fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
+        self.inner.read(path, range)
+    }
+    fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        self.change(|| self.inner.write(path, bytes))
+    }
+    fn remove(&self, path: &str) -> io::Result<()> {
+        self.change(|| self.inner.remove(path))
+    }
+}
+
+impl CopyFixture {
+    fn failing_repository(&self, changes: i32, pretends: bool) -> Repository {
+        let store = FailingStore {
+            inner: DirectoryStore(self.path("repository")),
+            changes_left: changes.into(),
+            pretends,
+        };
+        Repository::new(Arc::new(store), &[7; 32], self.0.path())
+    }
+
+    fn repository(&self) -> Repository {
+        self.failing_repository(i32::MAX, false)
+    }
+
+    fn try_backup(
+        &self,
+        repository: Repository,
+    ) -> Result<(RepositoryWriter, BackupSnapshot), CopyError> {
+        repository.add_passwords([("test".to_owned(), "secret".to_owned())].into())?;
+        let mut writer = RepositoryWriter::lock(repository, "node1", 0)?;
+        writer.store_trees([("data".to_owned(), self.path("volume"))].into(), drop)?;
+        writer.commit(SystemTime::now(), "test".into()).map(|snapshot| (writer, snapshot))
+    }
+
+    fn back_up(&self) -> BackupSnapshot {
+        self.try_backup(self.repository()).unwrap().1
+    }
+
+    fn restore(&self, snapshot: &BackupSnapshot) -> DamagedFiles {
+        let roots = [("data".to_owned(), "v".to_owned())].into();
+        self.repository().restore(snapshot, &roots, &mut self.open_mirror(), drop).unwrap()
+    }
+
+    /// Runs restic, and then a script, if restic is installed.
+    fn run_restic(&self, script: &str) {
+        self.run(&format!("command -v restic || exit 0; {RESTIC} {script}"));
+    }
+
+    fn assert_whole(&self, snapshot: &BackupSnapshot) {
+        assert_eq!(self.restore(snapshot).count, 0);
+        self.assert_same("mirror/data/v");
+        self.run_restic("check --read-data");
+        self.run_restic(&format!("restore {} -t ../restic; rsync -anHAXci --delete ./ ../restic/data/ --exclude '*2' | grep . >&2 && exit 1; rm -r ../restic", snapshot.id));
+    }
+}
+
+#[test]
+fn every_kind_of_file_is_restored_with_and_without_restic() {
+    let fixture = CopyFixture::new();
+    fixture.assert_whole(&fixture.back_up());
+    fixture.fill_with_every_kind();
+    fixture.run(r#"mkdir many; cd many; seq 3000 | xargs touch 'a"b\x41' é; touch -d '1960-01-01 00:00:00.5' 1"#);
+    fixture.assert_whole(&fixture.back_up());
+    assert!(fs::metadata(fixture.path("mirror/data/v/sparse")).unwrap().blocks() < 100);
+    fixture.run("! grep -rq sticky ../repository");
+}
+
+#[test]
+fn a_second_backup_stores_what_has_changed_whatever_the_times_say() {
+    let fixture = CopyFixture::new();
+    fixture.run("head -c 20M /dev/urandom > table; touch -d 2020-01-01 table; echo old > log");
+    fixture.restore(&fixture.back_up());
+    fixture.run("echo new | dd of=table bs=1M seek=9 conv=notrunc; touch -d 2020-01-01 table; rm log; (echo; cat table) > shifted");
+    let (writer, snapshot) = fixture.try_backup(fixture.repository()).unwrap();
+    assert!(writer.added_bytes() < 2 << 20, "{}", writer.added_bytes());
+    fixture.assert_whole(&snapshot);
+}
+
+#[test]
+fn an_interruption_at_any_step_leaves_every_snapshot_whole() {
+    for changes in 0.. {
+        let fixture = CopyFixture::in_memory();
+        fixture.run("head -c 300K /dev/urandom > old; head -c 100K /dev/urandom > kept");
+        let forgotten = [fixture.back_up().id];
+        fixture.run("rm old; echo new > new");
+        let result = fixture
+            .try_backup(fixture.failing_repository(changes, false))
+            .and_then(|(mut writer, _)| writer.prune(&forgotten));
+        let snapshots = fixture.repository().snapshots().unwrap();
+        assert!(
+            snapshots.into_iter().map(|s| fixture.restore(&s.unwrap()).count).max() == Some(0),
+            "{changes}"
+        );
+        let (mut writer, next) = fixture.try_backup(fixture.repository()).unwrap();
+        writer.prune(&forgotten).unwrap();
+        fixture.assert_whole(&next);
+        fixture.run("[ $(cat ../repository/data/*/* | wc -c) -lt 120000 ]");
+        match result {
+            Ok(()) => return assert!(changes > 10),
+            Err(error) => assert!(error.is_disk_full(), "{error}"),
+        }
+    }
+}
+
+#[test]
+fn a_store_that_loses_what_it_accepts_fails_the_backup() {
+    for changes in 0..6 {
+        let fixture = CopyFixture::in_memory();
+        let error = fixture.try_backup(fixture.failing_repository(changes, true)).unwrap_err();
+        assert!(matches!(error, CopyError::NotStored(_)), "{error}");
+    }
+}
+
+#[test]
+fn damage_is_named_and_the_next_backup_does_not_rely_on_it() {
+    for damage in [
+        "echo flipped | dd of=$pack bs=1K seek=50 conv=notrunc",
+        "truncate -s 60K $pack",
+        "rm $pack",
+    ] {
+        let fixture = CopyFixture::in_memory();
+        fixture.run("head -c 200K /dev/urandom > table; ln table twin");
+        fixture.back_up();
+        fixture.run("echo whole > other");
+        let snapshot = fixture.back_up();
+        fixture.run(&format!("pack=$(ls -S ../repository/data/*/* | head -1); {damage}"));
+        assert_eq!(fixture.restore(&snapshot).to_string(), "./table, ./twin");
+        assert_eq!(fixture.run("cat ../mirror/data/v/*"), b"whole\n");
+        let (writer, _) = fixture.try_backup(fixture.repository()).unwrap();
+        assert_eq!(writer.damaged_packs().len(), 1);
+        fixture.assert_whole(&snapshot);
+    }
+}
+
+#[test]
+fn damaged_indexes_and_keys_are_rebuilt_and_a_damaged_snapshot_prevents_pruning() {
+    let fixture = CopyFixture::in_memory();
+    fixture.run("echo rows > table");
+    let first = fixture.back_up();
+    fixture.run("truncate -s 50 ../repository/index/* ../repository/keys/*");
+    assert_eq!(fixture.restore(&first).count, 0);
+    let (mut writer, second) = fixture.try_backup(fixture.repository()).unwrap();
+    fixture.assert_whole(&first);
+    fixture.run(&format!("echo >> ../repository/snapshots/{}", second.id));
+    assert!(
+        writer.prune(std::slice::from_ref(&first.id)).unwrap_err().to_string().contains(&second.id)
+    );
+    assert_eq!(fixture.restore(&fixture.repository().snapshot(&first.id).unwrap()).count, 0);
+}
+
+#[test]
+fn a_repository_has_one_writer_and_one_key() {
+    let fixture = CopyFixture::in_memory();
+    let (writer, _) = fixture.try_backup(fixture.repository()).unwrap();
+    let lock = || RepositoryWriter::lock(fixture.repository(), "node2", 0);
+    assert!(matches!(lock(), Err(CopyError::Locked(holder)) if holder == "node1"));
+    fixture.run_restic("--no-lock=false prune 2>&1 | grep 'already locked'");
+    drop(writer);
+    lock().unwrap();
+    let other = Repository::new(
+        Arc::new(DirectoryStore(fixture.path("repository"))),
+        &[8; 32],
+        fixture.0.path(),
+    );
+    assert!(matches!(RepositoryWriter::lock(other, "node1", 0), Err(CopyError::Damaged(_))));
+}
+
+#[test]
+fn an_unreadable_file_or_stream_leaves_no_snapshot() {
+    let fixture = CopyFixture::in_memory();
+    fixture.run("mkdir -p $(yes d | head -300 | tr '\\n' /)");
+    assert!(matches!(fixture.try_backup(fixture.repository()), Err(CopyError::File { .. })));
+    let mut writer = RepositoryWriter::lock(fixture.repository(), "node1", 0).unwrap();
+    writer.store_stream("dump", b"half".chain(fs::File::open("/").unwrap()), drop).unwrap_err();
+    assert!(matches!(writer.commit(SystemTime::now(), "".into()), Err(CopyError::Incomplete)));
+    assert!(fixture.repository().snapshots().unwrap().is_empty());
+}
+
+#[test]
+fn a_stream_is_returned_as_it_was_stored() {
+    let fixture = CopyFixture::in_memory();
+    let ((mut writer, _), dump) = (
+        fixture.try_backup(fixture.repository()).unwrap(),
+        fixture.run("seq 1000000 | tee ../dump"),
+    );
+    assert_eq!(writer.store_stream("dump", &dump[..], drop).unwrap(), dump.len() as u64);
+    let (snapshot, mut read) = (writer.commit(SystemTime::now(), "".into()).unwrap(), Vec::new());
+    fixture.repository().read_stream(&snapshot, &mut read).unwrap();
+    assert!(read == dump);
+    fixture.run_restic("dump latest /dump | cmp - ../dump");
+}
