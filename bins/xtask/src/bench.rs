@@ -41,6 +41,8 @@ enum Comparison {
     Failover,
     /// Copies and moves of a volume, beside rsync.
     Volumes,
+    /// Backups and restores of a volume, beside restic.
+    Backups,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
     Ingress,
     /// Compares DNS answers per second: JACO and dnsmasq.
@@ -51,9 +53,11 @@ enum Comparison {
 
 impl Bench {
     pub(crate) fn run(&self) -> Result<()> {
-        use Comparison::{Code, Failover, Images, Ingress, Mesh, Names, Replicas, Volumes};
+        use Comparison::{
+            Backups, Code, Failover, Images, Ingress, Mesh, Names, Replicas, Volumes,
+        };
         let Self { rounds, seconds, .. } = *self;
-        let all = vec![Images, Replicas, Failover, Volumes, Ingress, Names, Mesh];
+        let all = vec![Images, Replicas, Failover, Volumes, Backups, Ingress, Names, Mesh];
         for comparison in self.only.clone().map_or(all, |only| vec![only]) {
             let (name, results) = match comparison {
                 Code { arguments } => {
@@ -74,6 +78,7 @@ impl Bench {
                 Replicas => ("replicas", comparisons::replicas(rounds)?),
                 Failover => ("failover", comparisons::failover(rounds)?),
                 Volumes => ("volumes", comparisons::volumes(rounds)?),
+                Backups => ("backups", comparisons::backups(rounds)?),
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),
             };

@@ -3,6 +3,7 @@
 
 #![deny(missing_docs)]
 
+mod backups;
 mod contender;
 mod engines;
 mod host_loss;
@@ -17,6 +18,7 @@ mod swarm;
 mod tunnel;
 mod volumes;
 
+pub use backups::compare_backups;
 pub use contender::Contender;
 pub use engines::{start_with_compose, start_with_engines};
 pub use host_loss::lose_host;

@@ -21,7 +21,7 @@ use crate::{
 const PAGE_BYTES: u64 = 8192;
 const TABLE_PAGES: u64 = (2 << 30) / PAGE_BYTES;
 /// After the first copy, the service keeps touching its table, so that every pass must read all of it.
-const COMPOSE: &str = "services:
+pub(crate) const COMPOSE: &str = "services:
   db:
     image: busybox:rig
     pull_policy: never
@@ -66,7 +66,7 @@ pub fn compare_volumes(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
 }
 
 /// Returns the anonymous memory of a process in MiB.
-fn read_memory(pid: i32) -> f64 {
+pub(crate) fn read_memory(pid: i32) -> f64 {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     status
         .lines()
@@ -89,7 +89,7 @@ fn fill(volume: &Path, files: u32) -> io::Result<()> {
     })
 }
 
-fn change_pages(volume: &Path, first: u64) -> Result<()> {
+pub(crate) fn change_pages(volume: &Path, first: u64) -> Result<()> {
     let table =
         File::options().write(true).open(volume.join("table")).map_err(failed("open", volume))?;
     (first..TABLE_PAGES)

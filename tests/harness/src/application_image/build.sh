@@ -12,7 +12,7 @@ work=$PWD
 # All packages are unpacked here. Each layer gets only the files that it names, and the libraries that these load.
 unpacked=$work/unpacked
 packages=(busybox bash libc-bin util-linux tzdata postgresql redis-server nginx
-  python3 python3-flask gunicorn python3-psycopg2 python3-redis python3-pymysql mariadb-server-core)
+  python3 python3-flask gunicorn python3-psycopg2 python3-redis python3-pymysql mariadb-server-core mariadb-client sqlite3)
 # These dependencies are large, and no image needs them.
 unneeded='llvm|libz3|perl|^(locales|libc-l10n|dpkg|tar|debconf|passwd|adduser|openssl|iproute2|libjs-.*|libpam-modules.*)$'
 # The images have the same architecture as this machine, and therefore the same dynamic loader.
@@ -142,7 +142,7 @@ build_postgres() {
 
 build_mariadb() {
   begin_layer mariadb
-  copy_files usr/sbin/mariadbd 'usr/share/@(mysql|mariadb)/english'
+  copy_files usr/sbin/mariadbd usr/bin/{mariadb,mariadb-dump,sqlite3} 'usr/share/@(mysql|mariadb)/@(english|*_system_tables*.sql)'
   pack_image mariadb-server-core
 }
 

@@ -12,4 +12,5 @@ mod minority;
 mod moves;
 mod removed;
 mod support;
+mod volume_recovery;
 mod voters;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::support::Sim;
 
-const HOSTS: usize = 3;
+pub(super) const HOSTS: usize = 3;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum MoveFault {
@@ -56,7 +56,8 @@ impl Counter<'_> {
     }
 }
 
-async fn start(streams: &Streams, volumes: &Path) -> Sim {
+/// Starts a cluster with a service whose volume has these options.
+pub(super) async fn start(streams: &Streams, volumes: &Path, options: &str) -> Sim {
     let sim = Sim::with(HOSTS, |mut cluster| {
         for at in 0..HOSTS {
             cluster.add_host();
@@ -75,7 +76,11 @@ async fn start(streams: &Streams, volumes: &Path) -> Sim {
     let compose =
         "services: {db: {image: 'app:1', volumes: ['data:/db']}}\nvolumes: {data: {}}".to_owned();
     sim.client(0)
-        .apply(Apply { jaco: "deployment: shop".to_owned(), compose, ..Apply::default() })
+        .apply(Apply {
+            jaco: format!("deployment: shop\nvolumes: {{data: {{{options}}}}}"),
+            compose,
+            ..Apply::default()
+        })
         .await
         .unwrap();
     sim.until("the service", |sim| {
@@ -88,7 +93,7 @@ async fn start(streams: &Streams, volumes: &Path) -> Sim {
 async fn disturb_move(fault: MoveFault, step: u32, outage: Duration) {
     let (streams, volumes) = (Streams::default(), scratch());
     let (mut sim, mut counter) =
-        (start(&streams, volumes.path()).await, Counter(volumes.path(), 0));
+        (start(&streams, volumes.path(), "").await, Counter(volumes.path(), 0));
     let source = counter.write(&sim).unwrap();
     let (target, leader) = ((source + 1) % HOSTS, sim.leader().unwrap());
     let id = sim

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Returns the number of transfers if the balances agree with them, and -1 otherwise.
-const INVARIANT: &str = "select case when (select sum(balance) from accounts) = 0 and \
+pub(super) const INVARIANT: &str = "select case when (select sum(balance) from accounts) = 0 and \
     (select sum(balance * id) from accounts) = sum(payee - payer) then count(*) else -1 end as verdict from ledger";
 /// The small buffer pool keeps InnoDB writing pages.
 const MARIADB: &str = "mariadbd --user=root --datadir=/data --socket=/tmp/socket --skip-grant-tables --innodb-log-file-size=4M \

@@ -3,12 +3,17 @@
 //! Forming a cluster takes longer than most of these tests, so a scenario consists of several *checks*. Each check has its
 //! own deployment, and a failed check does not stop the others.
 
+mod backup_faults;
 mod banks;
 mod checks;
+mod disaster;
+mod dumps;
+mod failover;
 mod files;
 mod hazards;
 mod hosts;
 mod journey;
+mod manual;
 mod move_faults;
 mod nested;
 mod paths;
@@ -25,8 +30,12 @@ mod writers;
 
 use jaco_e2e::{Fleet, Outcome};
 
+pub(crate) use backup_faults::backups_and_restores_survive_crashes_and_full_disks;
 pub(crate) use banks::databases_are_moved_and_copied_under_load;
 use checks::{checks, run_concurrently, run_in_order};
+pub(crate) use disaster::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts;
+pub(crate) use dumps::the_dump_recipes_work_both_ways;
+pub(crate) use failover::postgres_fails_over_under_load;
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;

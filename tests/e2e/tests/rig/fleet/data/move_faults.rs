@@ -1,6 +1,10 @@
 //! Injects faults into each phase of a move. The engines are on small XFS disks, which also have reflinks.
 
-use std::{fs, path::PathBuf, time::Duration};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use jaco_e2e::{Fleet, Outcome, observe, times};
 use jaco_harness::{
@@ -21,7 +25,8 @@ const PHASES: [&str; 4] = ["copying", "stopped", "installing", "retiring"];
 const FAULTS: [&str; 6] =
     ["kill source", "kill target", "kill leader", "cut source", "cut target", "fill target"];
 
-struct MoveRig(Cluster);
+/// A cluster with the service, and its recovery key.
+pub(super) struct MoveRig(pub(super) Cluster, pub(super) String);
 
 pub(crate) fn a_move_survives_a_fault_in_every_phase(fleet: &mut Fleet) -> Outcome {
     let mut rig = MoveRig::start(fleet)?;
@@ -62,11 +67,14 @@ pub(crate) fn a_move_survives_a_fault_in_every_phase(fleet: &mut Fleet) -> Outco
 }
 
 impl MoveRig {
-    fn start(fleet: &Fleet) -> Outcome<Self> {
-        let mut rig = Self(Cluster::on(
-            Rig::up(&RigOptions { hosts: 3, ..RigOptions::default() })?,
-            fleet.cluster().binaries().clone(),
-        ));
+    pub(super) fn start(fleet: &Fleet) -> Outcome<Self> {
+        let mut rig = Self(
+            Cluster::on(
+                Rig::up(&RigOptions { hosts: 3, ..RigOptions::default() })?,
+                fleet.cluster().binaries().clone(),
+            ),
+            String::new(),
+        );
         for n in 0..3 {
             let (disk, host) = (rig.disk(n).display().to_string(), rig.0.rig_mut().host_mut(n));
             host.stop_engine()?;
@@ -85,7 +93,7 @@ impl MoveRig {
         cluster.rig().load_image(&busybox_image(&directory)?, "busybox:rig", &["ENV PATH=/bin"])?;
         cluster.prepare(&NodeOptions::default())?;
         cluster.start()?;
-        cluster.form()?;
+        rig.1 = crate::restores::text(&cluster.form()?, "recovery_key");
         cluster.cli(0).run(&[
             "apply",
             &Stack::write(directory.join("shop"), "deployment: shop", COMPOSE)?.manifest(),
@@ -94,7 +102,7 @@ impl MoveRig {
         Ok(rig)
     }
 
-    fn disk(&self, host: usize) -> PathBuf {
+    pub(super) fn disk(&self, host: usize) -> PathBuf {
         self.0.rig().host(host).directory().join("docker")
     }
 
@@ -115,7 +123,7 @@ impl MoveRig {
         Ok(running)
     }
 
-    fn locate(&self) -> Outcome<(usize, Container)> {
+    pub(super) fn locate(&self) -> Outcome<(usize, Container)> {
         let runs = |replicas: &Value| replicas[0]["state"] == "running";
         self.0.wait_everywhere(
             &[0, 1, 2],
@@ -128,7 +136,7 @@ impl MoveRig {
         Ok(only)
     }
 
-    fn wait_for_phase(&self, witness: usize, phases: &[&str]) -> Outcome<Value> {
+    pub(super) fn wait_for_phase(&self, witness: usize, phases: &[&str]) -> Outcome<Value> {
         Ok(self.0.until(Timeout::LONG, &phases.join(" or "), || {
             let all = self
                 .0
@@ -175,14 +183,7 @@ impl MoveRig {
         match action {
             "kill" => self.0.node_mut(victim).kill()?,
             "cut" => self.0.rig().host(victim).cut()?,
-            _ => drop(run(
-                "sh",
-                &[
-                    "-c",
-                    "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 9000))K $0; cat /dev/zero >>$0",
-                    &ballast.display().to_string(),
-                ],
-            )),
+            _ => fill_disk(&ballast),
         }
         (0..3).for_each(|n| self.0.rig_mut().host_mut(n).hang_engine(false));
         observe(Duration::from_secs(if action == "cut" { 7 } else { 2 }), || Ok(()))?;
@@ -195,4 +196,16 @@ impl MoveRig {
         self.0.wait_ready(Timeout::LONG)?;
         Ok((seen["phase"].take(), transfer))
     }
+}
+
+/// Creates a file that takes all free space.
+pub(super) fn fill_disk(ballast: &Path) {
+    drop(run(
+        "sh",
+        &[
+            "-c",
+            "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 9000))K $0; cat /dev/zero >>$0",
+            &ballast.display().to_string(),
+        ],
+    ));
 }

@@ -1,0 +1,50 @@
+//! Runs the commands of `docs/operations/volume-backups.md` as they are written.
+
+use std::{path::Path, process::Command};
+
+use jaco_e2e::Outcome;
+use jaco_harness::{Cli, Run as _};
+
+const PAGE: &str = include_str!("../../../../../../docs/operations/volume-backups.md");
+
+/// Returns the first code block in a language after a heading.
+pub(super) fn find_block(heading: &str, language: &str) -> &'static str {
+    let section = PAGE.split_once(&format!("# {heading}\n")).unwrap().1;
+    section.split_once(&format!("```{language}\n")).unwrap().1.split_once("\n```").unwrap().0
+}
+
+/// Runs a script in which `jaco` is this client.
+pub(super) fn run_script(cli: &Cli, directory: &Path, script: &str) -> Outcome<String> {
+    let (jaco, mut bash) = (cli.command(&[]), Command::new("bash"));
+    bash.args([
+        "-eo",
+        "pipefail",
+        "-c",
+        &format!("flags=(\"$@\"); jaco() {{ \"$0\" \"${{flags[@]}}\" \"$@\"; }}\n{script}"),
+    ]);
+    bash.arg(jaco.get_program())
+        .args(jaco.get_args())
+        .envs(jaco.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    Ok(bash.current_dir(directory).text()?)
+}
+
+/// Lets restic check a repository and restore all its snapshots. Then runs a script beside `restored`, which has the newest one of `path`.
+pub(super) fn check_with_restic(
+    directory: &Path,
+    repository: &str,
+    key: &str,
+    path: &str,
+    script: &str,
+) -> Outcome<String> {
+    let manual = find_block("Restore without JACO", "sh")
+        .replace("/data", path)
+        .replace("./shop", repository);
+    let all = "restic check --read-data; for id in $(restic list -q snapshots); do restic restore $id -t each --verify; rm -r each; done";
+    let mut bash = Command::new("bash");
+    bash.args(["-ec", &format!("rm -rf restored; {{ {manual}\n{all}; }} >&2; {script}")]);
+    Ok(bash
+        .env("JACO_RECOVERY_KEY", key)
+        .env("RESTIC_CACHE_DIR", directory.join("cache"))
+        .current_dir(directory)
+        .text()?)
+}
