@@ -7,7 +7,7 @@ use jaco_model::model::{
     VolumeCopy, VolumeTransfer,
 };
 
-use super::transfers::refuse_new_target;
+use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
 use crate::state::State;
 
 /// The time after which an automatic failover is tried again.
@@ -18,9 +18,16 @@ pub fn find_source<'a>(state: &'a State, copy: &VolumeCopy) -> Option<&'a Node> 
     state.node(state.volume(&copy.volumes.first()?.name)?.node).map(|node| &**node)
 }
 
-/// Returns the longest period of writes that a copy lacks, once its `source` is down.
+/// Returns the longest period of writes that a copy lacks, once its `source` is down and has stopped its containers.
 pub(crate) fn measure_loss(copy: &VolumeCopy, source: &Node) -> Span {
-    Span::secs(source.condition_since.since(copy.taken_at.unwrap_or_default()).as_secs() + 1)
+    Span::secs(
+        source
+            .condition_since
+            .after(FENCE_MARGIN)
+            .since(copy.taken_at.unwrap_or_default())
+            .as_secs()
+            + 1,
+    )
 }
 
 /// Plans the failover to a standing copy. The node of its volumes need not be down.

@@ -44,7 +44,9 @@ async fn a_complete_backup_gets_its_name() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cluster.tar.gz");
     let (file, bytes) = (path.to_str().unwrap(), archive.len());
-    let written = format!("Wrote {bytes} bytes to {file}\n");
+    let written = format!(
+        "Wrote {bytes} bytes to {file}\n[stderr]\nThe data of volumes is not in this file; `jaco volume backup` saves it.\n"
+    );
     assert_eq!(jaco(&fake, &["backup", "--output", file]).await, written);
     assert_eq!(fs::read(&path).unwrap(), archive);
     // `--output` of the command is the file; the global option is `-o` after it, and either one before it.
