@@ -46,5 +46,7 @@ pub(super) fn check_with_restic(
         .env("JACO_RECOVERY_KEY", key)
         .env("RESTIC_CACHE_DIR", directory.join("cache"))
         .current_dir(directory)
-        .text()?)
+        .text()?
+        .trim()
+        .to_owned())
 }
