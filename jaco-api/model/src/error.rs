@@ -203,7 +203,7 @@ codes! {
     /// The change would put data at risk. The error lists the hazards, a safe alternative, and the option that accepts them.
     ConfirmationRequired = "confirmation_required", FailedPrecondition, "`jaco diff` shows the hazards; `jaco apply --allow <hazard>` accepts one";
     /// A volume that contained data no longer exists on its node. The replica waits instead of starting with an empty volume.
-    VolumeMissing = "volume_missing", FailedPrecondition, "put the volume back, run `jaco volume adopt` if another node has it, or `jaco volume forget` to start empty";
+    VolumeMissing = "volume_missing", FailedPrecondition, "put the volume back or `jaco volume restore` it, run `jaco volume adopt` if another node has it, or `jaco volume forget` to start empty";
     /// A move, copy, export, clone or import of a volume cannot be done. The volume keeps its data and its node.
     TransferFailed = "transfer_failed", FailedPrecondition, "";
     /// The registry rejected the credentials.

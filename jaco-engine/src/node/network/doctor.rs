@@ -11,7 +11,10 @@ use jaco_net::{
     Firewall, MeshDevice,
     doctor::{CHECK_TIMEOUT, DesiredNetwork, Handles, check_container_query, examine_with_timeout},
 };
-use jaco_runtime::ContainerRuntime;
+use jaco_runtime::{
+    ContainerRuntime,
+    container::{Labels, label},
+};
 use tokio::{sync::watch, time::Instant};
 
 use super::mesh::Mesh;
@@ -116,12 +119,25 @@ impl NodeDoctor {
             return vec![without(Check::Rules, "a firewall"), without(Check::Mesh, "a mesh")];
         }
         let managed_network = self.managed_network.borrow().clone();
-        let Some(wanted) = managed_network.and_then(|network| network.expected()) else {
+        let Some(mut wanted) = managed_network.and_then(|network| network.expected()) else {
             let cause = "the node does not have the current state of its cluster yet";
             let fix = "try again when `jaco node list` shows it as ready; `jaco node inspect` \
                        shows what it waits for";
             return vec![Finding::failed(Check::Node, "", cause, fix)];
         };
+        // A network is created with its first container, so it has no bridge while all its replicas wait.
+        if !wanted.bridges.is_empty()
+            && let Ok(Ok(networks)) =
+                tokio::time::timeout(ENGINE_TIMEOUT, self.runtime.networks(&Labels::new())).await
+        {
+            let created: Vec<_> = networks
+                .iter()
+                .filter_map(|network| network.labels.get(label::SUBNET)?.parse().ok())
+                .collect();
+            wanted
+                .bridges
+                .retain(|_, bridge| bridge.blocks.keys().any(|block| created.contains(block)));
+        }
         let handles =
             Handles { firewall: Some(Arc::clone(&self.firewall)), mesh: self.mesh.clone() };
         examine_with_timeout(&wanted, &handles, rules_timeout).await
