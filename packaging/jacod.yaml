@@ -25,6 +25,12 @@
 # Most disk space for the logs of a container.
 #container_log_limit: 30m
 
+# Disk space for the logs of removed containers.
+#log_archive_size: 100m
+
+# Serves the web dashboard over HTTPS. Off by default.
+#dashboard_addr: 0.0.0.0:7443
+
 # Metrics and health checks: plain HTTP without a password.
 #metrics_addr: 127.0.0.1:9100
 

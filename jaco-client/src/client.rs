@@ -119,6 +119,20 @@ impl Client {
         Self::from_endpoint(ServerEndpoint::Ready(channel))
     }
 
+    /// Works like [`Self::from_channel`], and sends a token with each call.
+    ///
+    /// # Errors
+    /// [`Error::TokenMalformed`].
+    pub fn from_channel_with_token(channel: Channel, token: &str) -> Result<Self, Error> {
+        Self::assemble(
+            vec![ServerEndpoint::Ready(channel)],
+            Some(&token.into()),
+            None,
+            Duration::from_secs(10),
+            Arc::new(|_| ()),
+        )
+    }
+
     /// Returns a client for the node that runs in this process. Only `jaco-engine` needs it.
     #[doc(hidden)]
     #[must_use]

@@ -200,6 +200,15 @@ pub enum Command {
     Logs(commands::logs::LogsArgs),
     /// Show CPU, memory and network usage of nodes and replicas.
     Top(commands::top::TopArgs),
+    /// Open the web dashboard.
+    Dashboard(commands::dashboard::DashboardArgs),
+    /// List what is wrong, with causes and next steps.
+    Problems,
+    /// Explain where something runs, what it waits for, and what happens next.
+    Explain(commands::explain::ExplainArgs),
+    /// Send problems to chat, e-mail or a webhook.
+    #[command(subcommand)]
+    Notify(commands::notify::Command),
     /// Diagnose and repair container networking on the nodes.
     Doctor(commands::doctor::DoctorArgs),
     /// Run a one-off task in a new container of a service.

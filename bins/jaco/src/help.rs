@@ -10,10 +10,11 @@ use clap::{
 use crate::cli::Cli;
 
 /// The commands of each group. Commands that are not listed join the last group.
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Deploy", &["up", "down", "apply", "diff", "validate", "pull", "rollback", "delete"]),
     ("Control services", &["scale", "restart", "stop", "start", "wait"]),
     ("Observe", &["ls", "ps", "status", "logs", "events", "history", "stats", "top", "get"]),
+    ("Troubleshoot", &["dashboard", "problems", "explain", "notify"]),
     ("Work in containers", &["run", "exec", "cp", "port-forward"]),
     ("Manage resources", &["volume", "image", "secret", "config", "registry", "cert"]),
     (

@@ -20,7 +20,7 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::model::{AddressPools, InvalidAddresses, NodeName};
+use jaco_api::model::{AddressPools, Domain, InvalidAddresses, NodeName};
 use serde::Deserialize;
 use serde_saphyr::{Location, Spanned};
 
@@ -82,6 +82,12 @@ pub(crate) struct Config {
     pub(crate) repair: Repair,
     /// Address for metrics and health checks. `None` turns them off.
     pub(crate) metrics_addr: Option<SocketAddr>,
+    /// Address of the dashboard; absent if it is off.
+    pub(crate) dashboard_addr: Option<SocketAddr>,
+    /// A name of the dashboard, besides the node's name and IP addresses.
+    pub(crate) dashboard_domain: Option<Domain>,
+    /// Disk space for the logs of removed containers; absent for the node's default.
+    pub(crate) log_archive_size: Option<u64>,
     /// Address pools for a cluster that is created on this node. `None` means the default pools.
     pub(crate) address_pools: Option<AddressPools>,
     /// Log level.
@@ -118,6 +124,9 @@ impl Default for Config {
             trusted_proxies: Vec::new(),
             repair: Repair::Auto,
             metrics_addr: None,
+            dashboard_addr: None,
+            dashboard_domain: None,
+            log_archive_size: None,
             address_pools: None,
             log_level: DaemonLogLevel::Info,
             log_format: LogFormat::Auto,
@@ -258,6 +267,9 @@ schema! {
     repair: Repair,
     ipam_pool: Spanned<String>,
     metrics_addr: Spanned<String>,
+    dashboard_addr: Spanned<String>,
+    dashboard_domain: Spanned<String>,
+    log_archive_size: Spanned<String>,
     log_level: DaemonLogLevel,
     log_format: LogFormat,
     access_log: bool,
@@ -347,6 +359,20 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
             })
             .transpose()?,
         metrics_addr: socket_address("metrics_addr", &read.metrics_addr, value)?,
+        dashboard_addr: socket_address("dashboard_addr", &read.dashboard_addr, value)?,
+        dashboard_domain: (read.dashboard_domain.as_ref())
+            .map(|v| {
+                v.value
+                    .to_lowercase()
+                    .parse::<Domain>()
+                    .map_err(|e| value("dashboard_domain", v, e.to_string()))
+            })
+            .transpose()?,
+        log_archive_size: (read.log_archive_size.as_ref())
+            .map(|v| {
+                values::parse_archive_size(&v.value).map_err(|p| value("log_archive_size", v, p))
+            })
+            .transpose()?,
         log_level: read.log_level.unwrap_or(defaults.log_level),
         log_format: read.log_format.unwrap_or(defaults.log_format),
         access_log: read.access_log.unwrap_or(defaults.access_log),

@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf, time::Duration};
 
+use jaco_dashboard::Dashboard;
 use jaco_engine::node::{
     Mesh, MountTable, Naming, Node, NodeConfig, NodeError, Readiness, StopTimeout,
 };
@@ -12,6 +13,7 @@ use jaco_net::{
 };
 use jaco_runtime::DockerRuntime;
 use tokio::{
+    net::TcpListener,
     signal::unix::{Signal, SignalKind, signal},
     time::MissedTickBehavior,
 };
@@ -58,6 +60,8 @@ pub(crate) enum DaemonError {
     Start(#[from] NodeError),
     #[error(transparent)]
     Stop(#[from] StopTimeout),
+    #[error("the dashboard cannot be served (`dashboard_addr` in jacod.yaml)")]
+    Dashboard(#[source] io::Error),
     #[error("the node has stopped unexpectedly")]
     Ended,
 }
@@ -95,6 +99,13 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let (acme, cache) = (ingress::acme(&config)?, ingress::cache(&config)?);
     let (mesh, repair) = (mesh(&config).await?, config.repair);
     let detects_address = detects_address(&config);
+    let dashboard = match config.dashboard_addr {
+        Some(address) => Some((
+            TcpListener::bind(address).await.map_err(DaemonError::Dashboard)?,
+            config.dashboard_domain.clone(),
+        )),
+        None => None,
+    };
     let mut builder = Node::builder(node_config(config)?)
         .runtime(engine)
         .firewall(NftFirewall::new())
@@ -118,6 +129,17 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         builder = builder.unrepaired();
     }
     let mut node = builder.start().await?;
+    if let Some((listener, domain)) = dashboard {
+        let (web, names) = (
+            node.web_access(),
+            domain.iter().map(ToString::to_string).chain([node.name().to_string()]).collect(),
+        );
+        let incoming = web.accept_tls(listener).map_err(DaemonError::Dashboard)?;
+        tokio::spawn(
+            Dashboard::with_login(names, move |token, visitor| web.connect(token, visitor))
+                .serve(incoming),
+        );
+    }
     let mut readiness = node.readiness();
     let mut address_checks = tokio::time::interval(ADDRESS_CHECK_INTERVAL);
     address_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -229,6 +251,7 @@ fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
     node.unix_socket = Some(config.unix_socket);
     node.socket_group = Some(config.socket_group);
     node.metrics_addr = config.metrics_addr;
+    node.log_archive_bytes = config.log_archive_size.unwrap_or(node.log_archive_bytes);
     node.address_pools = config.address_pools;
     Ok(node)
 }

@@ -78,6 +78,9 @@ fn keys_that_need_a_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         trusted_proxies,
         repair,
         metrics_addr,
+        dashboard_addr,
+        dashboard_domain,
+        log_archive_size,
         address_pools,
         log_level: _,
         access_log: _,
@@ -109,6 +112,9 @@ fn keys_that_need_a_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("repair", *repair != old.repair),
         ("ipam_pool", *address_pools != old.address_pools),
         ("metrics_addr", *metrics_addr != old.metrics_addr),
+        ("dashboard_addr", *dashboard_addr != old.dashboard_addr),
+        ("dashboard_domain", *dashboard_domain != old.dashboard_domain),
+        ("log_archive_size", *log_archive_size != old.log_archive_size),
         ("log_format", *log_format != old.log_format),
     ];
     keys.into_iter().filter_map(|(key, differs)| differs.then_some(key)).collect()

@@ -43,6 +43,8 @@ enum Comparison {
     Volumes,
     /// Backups and restores of a volume, beside restic.
     Backups,
+    /// Measures the dashboard and the recording of usage.
+    Monitoring,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
     Ingress,
     /// Compares DNS answers per second: JACO and dnsmasq.
@@ -54,10 +56,11 @@ enum Comparison {
 impl Bench {
     pub(crate) fn run(&self) -> Result<()> {
         use Comparison::{
-            Backups, Code, Failover, Images, Ingress, Mesh, Names, Replicas, Volumes,
+            Backups, Code, Failover, Images, Ingress, Mesh, Monitoring, Names, Replicas, Volumes,
         };
         let Self { rounds, seconds, .. } = *self;
-        let all = vec![Images, Replicas, Failover, Volumes, Backups, Ingress, Names, Mesh];
+        let all =
+            vec![Images, Replicas, Failover, Volumes, Backups, Monitoring, Ingress, Names, Mesh];
         for comparison in self.only.clone().map_or(all, |only| vec![only]) {
             let (name, results) = match comparison {
                 Code { arguments } => {
@@ -79,6 +82,7 @@ impl Bench {
                 Failover => ("failover", comparisons::failover(rounds)?),
                 Volumes => ("volumes", comparisons::volumes(rounds)?),
                 Backups => ("backups", comparisons::backups(rounds)?),
+                Monitoring => ("monitoring", comparisons::monitoring(rounds)?),
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),
             };

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use jaco_harness::{
-    Authority, AuthorityOptions, Binaries, Cluster, NodeOptions, Rig, RigOptions, Stack, Timeout,
-    https_get, until,
+    Authority, AuthorityOptions, Binaries, Cluster, NodeOptions, Process, Rig, RigOptions, Stack,
+    Timeout, https_get, until,
 };
 
 use crate::{
@@ -46,6 +46,7 @@ impl Demo {
         run_demo(&mut cluster).inspect_err(|_| say::note(&cluster.report()))?;
         cluster.detach();
         print_next_steps(&cluster);
+        start_dashboard(&cluster)?.detach();
         Ok(())
     }
 }
@@ -56,7 +57,9 @@ pub(crate) fn check(binaries: Binaries) -> Result<()> {
     let name = Some("jdcheck".to_owned());
     let options = RigOptions { hosts: HOSTS, name, ..RigOptions::default() };
     let mut cluster = start_cluster(&options, binaries)?;
-    let checked = run_demo(&mut cluster).and_then(|()| delete_stacks(&cluster));
+    let checked = run_demo(&mut cluster)
+        .and_then(|()| start_dashboard(&cluster).map(drop))
+        .and_then(|()| delete_stacks(&cluster));
     if checked.is_err() {
         say::note(&cluster.report());
     }
@@ -290,4 +293,33 @@ fn print_next_steps(cluster: &Cluster) {
         sockets = sockets.collect::<String>(),
         bin = build::shelf().display(),
     ));
+}
+
+/// Serves the dashboard and visits the shop for as long as the hosts exist, and prints the link.
+fn start_dashboard(cluster: &Cluster) -> Result<Process> {
+    let (jaco, directory) =
+        (cluster.cli(0).command(&["dashboard", "--no-open"]), cluster.rig().directory());
+    let visit = format!(
+        "busybox wget -q -Y off -O /dev/null --header 'Host: shop.localhost' http://{}/",
+        cluster.rig().host(0).address()
+    );
+    let script = format!(
+        "\"$@\" & while sleep 0.$((1 + SECONDS / 10 % 9)) && [ -d \"$0\" ]; do timeout 2 {visit} 2>/dev/null; done; kill $!"
+    );
+    let mut bash = std::process::Command::new("bash");
+    let process = Process::start(
+        bash.args(["-c", &script]).arg(&directory).arg(jaco.get_program()).args(jaco.get_args()),
+        &directory.join("dashboard.log"),
+    )?;
+    let link = until(Timeout::NORMAL, "the dashboard", || {
+        process
+            .tail(9)
+            .lines()
+            .find(|line| line.starts_with("http://"))
+            .map(str::to_owned)
+            .ok_or_else(|| process.tail(9))
+    })?;
+    say::step("Open the dashboard. The link works once; `jaco dashboard` prints another");
+    say::data(&format!("{link}\n"));
+    Ok(process)
 }

@@ -14,6 +14,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-api",
     "jaco-backup",
     "jaco-client",
+    "jaco-dashboard",
     "jaco-runtime",
     "jaco-net",
     "jaco-https",

@@ -11,6 +11,7 @@ mod deployments;
 mod files;
 mod images;
 mod members;
+mod monitoring;
 mod networks;
 mod serve;
 #[cfg(feature = "tls")]
@@ -35,6 +36,7 @@ use jaco_api::{
     },
     sync::LockExt as _,
 };
+pub use monitoring::MonitoringTables;
 use tokio::sync::watch;
 pub use transfers::TransferTables;
 
@@ -150,12 +152,18 @@ pub struct Tables {
 pub struct FakeCluster {
     tables: Arc<Mutex<Tables>>,
     transfers: Arc<Mutex<TransferTables>>,
+    monitoring: Arc<Mutex<MonitoringTables>>,
     version: watch::Sender<u64>,
 }
 
 impl Default for FakeCluster {
     fn default() -> Self {
-        Self { tables: Arc::default(), transfers: Arc::default(), version: watch::Sender::new(1) }
+        Self {
+            tables: Arc::default(),
+            transfers: Arc::default(),
+            monitoring: Arc::default(),
+            version: watch::Sender::new(1),
+        }
     }
 }
 

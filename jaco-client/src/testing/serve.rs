@@ -8,7 +8,8 @@ use jaco_api::pb::{
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer, exec_server::ExecServer,
     files_server::FilesServer, images_server::ImagesServer, logs_server::LogsServer,
-    networks_server::NetworksServer, nodes_server::NodesServer,
+    monitoring_server::MonitoringServer, networks_server::NetworksServer,
+    nodes_server::NodesServer, notifications_server::NotificationsServer,
     registries_server::RegistriesServer, resources_server::ResourcesServer,
     routes_server::RoutesServer, tasks_server::TasksServer, token_server::TokenServer,
     upgrades_server::UpgradesServer, volume_transfers_server::VolumeTransfersServer,
@@ -30,6 +31,8 @@ impl FakeCluster {
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
             .add_service(VolumeTransfersServer::new(self.clone()))
+            .add_service(MonitoringServer::new(self.clone()))
+            .add_service(NotificationsServer::new(self.clone()))
             .add_service(TasksServer::new(self.clone()))
             .add_service(ExecServer::new(self.clone()))
             .add_service(FilesServer::new(self.clone()))

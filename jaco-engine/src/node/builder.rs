@@ -24,6 +24,7 @@ use super::{
     ingress::served::NodeIngress,
     membership::{MembershipController, restart::RestartAnnouncement, tls_ports::PortReservation},
     metrics::{MetricsListener, NodeObserver, counters::NodeCounters},
+    monitoring::NodeMonitoring,
     network::{dns_zone::Naming, doctor::NodeDoctor, mesh::Mesh, mesh_api::NodeMesh},
     parts::{NodeParts, OpenStorage},
     restore,
@@ -287,7 +288,11 @@ impl Builder {
         let advertised = Arc::new(watch::Sender::new(addresses));
         let refusal = watch::Sender::new(None);
         let stop = CancellationToken::new();
-        let task_engine = Arc::new(TaskEngine::new(runtime));
+        let monitoring = Arc::new(NodeMonitoring::new(
+            data_dir.history(),
+            if reports_load { config.log_archive_bytes } else { 0 },
+        ));
+        let task_engine = Arc::new(TaskEngine::new(monitoring.archive_logs_of(runtime)));
         let runtime: Arc<dyn ContainerRuntime> = task_engine.clone();
         let (membership, watch) = watch::channel(None);
         let (request_sender, requests) = mpsc::channel(1);
@@ -311,6 +316,8 @@ impl Builder {
             membership: watch.clone(),
             mesh: mesh_controller_watch.clone(),
             counters: Arc::clone(&counters),
+            monitoring: Arc::clone(&monitoring),
+            clock: Arc::clone(&clock),
             node_ingress: node_ingress.clone(),
         });
         let upgrades = NodeUpgrades::new(
@@ -348,6 +355,7 @@ impl Builder {
                 contents: Arc::clone(&contents),
                 own_images: Some(Arc::new(own_images)),
                 volumes: volumes_watch,
+                monitoring: Some(monitoring.clone()),
             }),
             doctor: Arc::new(doctor),
             mesh: Arc::new(node_mesh),
@@ -367,6 +375,7 @@ impl Builder {
                 runtime,
                 contents,
                 image_cleaner,
+                monitoring,
                 volumes,
                 clock,
                 transport,

@@ -34,6 +34,8 @@ pub struct NodeConfig {
     pub socket_group: Option<String>,
     /// Address that serves `/metrics`, `/healthz` and `/readyz` over plain HTTP. `None` turns them off.
     pub metrics_addr: Option<SocketAddr>,
+    /// The disk space for the logs of removed containers; 100 MiB by default, and 0 keeps none.
+    pub log_archive_bytes: u64,
     /// Address pools for a cluster that is created on this node. `None` means the default pools.
     pub address_pools: Option<AddressPools>,
 }
@@ -52,6 +54,7 @@ impl NodeConfig {
             unix_socket: None,
             socket_group: None,
             metrics_addr: None,
+            log_archive_bytes: 100 << 20,
             address_pools: None,
         }
     }

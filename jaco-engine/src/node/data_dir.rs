@@ -125,6 +125,11 @@ impl DataDirectory {
     pub(crate) fn images(&self) -> PathBuf {
         self.path.join("images")
     }
+
+    /// Returns the directory for recorded usage and the logs of removed containers.
+    pub(crate) fn history(&self) -> PathBuf {
+        self.path.join("history")
+    }
     pub(crate) fn mesh_key(&self) -> PathBuf {
         self.mesh().join("private.key")
     }
@@ -215,6 +220,7 @@ impl DataDirectory {
             self.agent(),
             self.contents(),
             self.images(),
+            self.history(),
             self.mesh(),
             self.keys(),
             self.raft(),

@@ -42,6 +42,7 @@ pub(crate) struct NodeDependencies {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
     /// Files and directories that manifests mount.
     pub(crate) contents: Arc<ContentStore>,
+    pub(crate) monitoring: Arc<super::monitoring::NodeMonitoring>,
     /// Removes images while the node is a member.
     pub(crate) image_cleaner: watch::Sender<Weak<NodeImageCleaner>>,
     /// Lists volumes while the node is a member.

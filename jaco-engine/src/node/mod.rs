@@ -20,6 +20,7 @@ mod images;
 mod ingress;
 mod membership;
 mod metrics;
+mod monitoring;
 mod network;
 mod parts;
 mod restore;
@@ -33,6 +34,7 @@ mod tasks;
 pub mod testing;
 mod transfers;
 mod upgrades;
+mod web;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -58,6 +60,7 @@ pub use network::{dns_zone::Naming, mesh::Mesh};
 pub use restore::RestoreError;
 pub use sockets::SocketStore;
 pub use status::readiness::Readiness;
+pub use web::WebAccess;
 
 use self::{
     ingress::served::NodeIngress, membership::restart::RestartAnnouncement, metrics::NodeObserver,
@@ -78,6 +81,7 @@ pub struct Node {
     advertised: Arc<watch::Sender<(SocketAddr, SocketAddr)>>,
     metrics_addr: Option<SocketAddr>,
     client: Client,
+    web: WebAccess,
     supervisor: JoinHandle<()>,
     stop: CancellationToken,
     membership: watch::Receiver<Option<Arc<Membership>>>,
@@ -107,6 +111,12 @@ impl Node {
     #[must_use]
     pub fn client(&self) -> Client {
         self.client.clone()
+    }
+
+    /// Returns what a web interface of this node needs: TLS, and clients with the permissions of its visitors.
+    #[must_use]
+    pub fn web_access(&self) -> WebAccess {
+        self.web.clone()
     }
 
     /// Returns the name of this node.

@@ -60,7 +60,14 @@ impl AssembledNode {
             supervisor.socket = Some(file);
             parts.serve(parts.server.clone(), rpc::local(listener), &parts.stop);
         }
+        let (visitors, visits) = mpsc::channel(16);
+        parts.serve(parts.server.clone(), rpc::from_visitors(visits), &parts.stop);
         let dependencies = &parts.dependencies;
+        let web = super::WebAccess {
+            visitors,
+            resolver: Arc::clone(&dependencies.node_ingress.resolver),
+            certificate: parts.data_dir.path().join("web.pem"),
+        };
         let (sockets, until) = (dependencies.sockets.clone(), parts.stop.clone());
         let storing = sockets.store_when_ready(dependencies.readiness.subscribe());
         parts.listeners.spawn(async move {
@@ -83,6 +90,7 @@ impl AssembledNode {
             advertised,
             metrics_addr,
             client,
+            web,
             supervisor,
             stop,
             membership,

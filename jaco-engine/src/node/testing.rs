@@ -64,6 +64,7 @@ impl HostServices {
                 runtime: Arc::new(TaskEngine::new(Arc::clone(&runtime))),
                 contents,
                 own_images: None,
+                monitoring: None,
                 volumes: watch::channel(std::sync::Weak::new()).1,
             }),
             doctor: Arc::new(NodeDoctor::new(runtime, firewall, None, managed_network)),

@@ -14,6 +14,7 @@ mod interrupted;
 mod members;
 mod meshing;
 mod metrics;
+mod monitoring;
 mod ports;
 mod proving;
 mod pruning;

@@ -9,6 +9,7 @@ mod body;
 mod check;
 mod configuration;
 mod containers;
+mod counters;
 mod error;
 mod events;
 mod exec;
@@ -69,6 +70,8 @@ pub struct DockerRuntime {
     platforms: Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>,
     /// Limit for the logs of a container, in bytes. Absent when the engine decides.
     log_limit: Option<u64>,
+    /// The counters of the containers that have been measured, by id.
+    counters: Arc<Mutex<BTreeMap<String, counters::CounterFiles>>>,
 }
 
 /// A connection to an engine, with the configuration of this engine.
@@ -122,7 +125,14 @@ impl DockerRuntime {
         }
         let files = memory::MemoryFiles::default();
         let (socket, log_limit) = (PathBuf::from(path), Some(DEFAULT_LOG_LIMIT));
-        Ok(Self { socket, session: Arc::default(), platforms: Arc::default(), files, log_limit })
+        Ok(Self {
+            socket,
+            session: Arc::default(),
+            platforms: Arc::default(),
+            files,
+            log_limit,
+            counters: Arc::default(),
+        })
     }
 
     /// Stores secrets and configs of containers below this absolute path instead of `/run/jaco/files`. A tmpfs is
@@ -384,7 +394,7 @@ impl ContainerRuntime for DockerRuntime {
         self.subscribe(labels).await
     }
     async fn stats(&self, id: &str) -> Result<Stats, RuntimeError> {
-        self.read_stats(id).await
+        self.measure(id).await
     }
 
     async fn exec(&self, id: &str, request: &ExecCommand) -> Result<Exec, RuntimeError> {

@@ -54,7 +54,7 @@ impl Process {
     }
 
     /// Keeps the process running when this value is dropped.
-    pub(crate) fn detach(&mut self) {
+    pub fn detach(&mut self) {
         self.detached = true;
     }
 

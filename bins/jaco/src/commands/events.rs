@@ -6,7 +6,7 @@ use jaco_api::model::{ReplicaEvent, ReplicaState};
 use jaco_client::{Client, EventQuery};
 
 use crate::{
-    args::{complete, target::Source},
+    args::{complete, target::Source, time::point},
     error::Error,
     output::{
         Output,
@@ -25,6 +25,9 @@ pub struct EventsArgs {
     /// Stream new events as they occur.
     #[arg(short, long)]
     pub follow: bool,
+    /// Show events since this time: an age such as 10m, a date, or an RFC 3339 timestamp.
+    #[arg(long, value_name = "TIME")]
+    pub since: Option<String>,
 }
 
 /// Prints the events.
@@ -39,9 +42,13 @@ pub async fn run(
 ) -> Result<(), Error> {
     let source: Option<Source> = project.resolve_filter(args.source.as_deref(), client).await?;
     let deployment = source.as_ref().map(|source| source.deployment().clone());
+    let since = args.since.as_deref().map(|text| point(text, out.now())).transpose()?;
     let query = EventQuery { deployment, follow: args.follow };
     let mut events = client.events(&query).await?.try_filter(move |event| {
-        ready(source.as_ref().is_none_or(|source| source.includes(&event.replica)))
+        ready(
+            Some(event.at) >= since
+                && source.as_ref().is_none_or(|source| source.includes(&event.replica)),
+        )
     });
     if !args.follow {
         let all: Vec<ReplicaEvent> = events.try_collect().await?;

@@ -27,7 +27,7 @@ pub struct LogsArgs {
     /// Follow log output.
     #[arg(short, long)]
     pub follow: bool,
-    /// Show logs since a relative time (such as 5m), a date or an RFC 3339 timestamp.
+    /// Show logs since a relative time (such as 5m), a date or an RFC 3339 timestamp, including the logs of removed containers.
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
     /// Show logs before a relative time, a date or an RFC 3339 timestamp.

@@ -8,12 +8,14 @@ pub mod cluster;
 pub mod completion;
 pub mod context;
 pub mod cp;
+pub mod dashboard;
 pub mod delete;
 pub mod diff;
 pub mod doctor;
 pub mod down;
 pub mod events;
 pub mod exec;
+pub mod explain;
 pub mod file;
 pub mod get;
 pub mod history;
@@ -22,7 +24,9 @@ pub mod logs;
 pub mod man;
 pub mod markdown;
 pub mod node;
+pub mod notify;
 pub mod port_forward;
+pub mod problems;
 pub mod ps;
 pub mod pull;
 pub mod registry;
@@ -79,6 +83,10 @@ pub async fn run(
         Command::Get(command) => get::run(command, project, client, out).await,
         Command::Logs(args) => logs::run(&args, project, client, out).await,
         Command::Top(args) => top::run(&args, project, client, out).await,
+        Command::Dashboard(args) => dashboard::run(&args, client, out).await,
+        Command::Problems => problems::run(client, out).await,
+        Command::Explain(args) => explain::run(&args, project, client, out).await,
+        Command::Notify(command) => notify::run(command, client, out).await,
         Command::Doctor(args) => doctor::run(&args, client, out).await,
         Command::Run(args) => Box::pin(run::run(&args, project, client, out)).await,
         Command::Exec(args) => exec::run(&args, project, client, out).await,

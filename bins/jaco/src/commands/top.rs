@@ -3,14 +3,15 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use jaco_api::model::{NodeUsage, Pressure, ReplicaUsage};
-use jaco_client::{Client, NodeTop, ReplicaTop, Top};
+use jaco_api::model::{NodeUsage, Pressure, ReplicaUsage, UsageHistory};
+use jaco_client::{Client, NodeTop, ReplicaTop, Top, UsageQuery};
 use tokio::time::Instant;
 
 use crate::{
     args::{
         complete,
         target::{Source, Target},
+        time::point,
     },
     cli::duration,
     error::Error,
@@ -20,6 +21,7 @@ use crate::{
         table::{Field, Table},
     },
     project::{ProjectArgs, check_services},
+    resources::usage,
 };
 
 /// Maximum time for which `--watch` continues while no node answers.
@@ -46,6 +48,9 @@ pub struct TopArgs {
     /// Sampling interval.
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1s")]
     pub interval: Duration,
+    /// Show the recorded usage of nodes and services since this time, at most a week ago: an age such as 6h, a date, or an RFC 3339 timestamp.
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["watch", "interval"])]
+    pub since: Option<String>,
 }
 
 /// The measurements to show, and how often.
@@ -70,7 +75,63 @@ pub async fn run(
     let filter =
         project.resolve_filter(args.what.as_deref().filter(|_| section.is_none()), client).await?;
     let what = section.or(filter.is_some().then_some(TopSection::Replicas));
-    show(&TopView { what, filter, watch: args.watch, interval: args.interval }, client, out).await
+    let (view, now) =
+        (TopView { what, filter, watch: args.watch, interval: args.interval }, out.now());
+    let Some(since) = &args.since else { return show(&view, client, out).await };
+    check_filter(&view, client).await?;
+    let history = read_history(&view, now.since(point(since, now)?), client).await?;
+    history.missing_nodes.iter().for_each(|node| out.warn(&format!("no history from {node}")));
+    out.result(&history, |out| {
+        if what == Some(TopSection::Replicas) {
+            return out.text(&usage::build_table("SERVICE", &history.services).render(out));
+        }
+        out.text(&usage::build_table("NODE", &history.nodes).titled("Nodes").render(out))?;
+        print_services(&history, "Services", out)
+    })
+}
+
+async fn check_filter(view: &TopView, client: &Client) -> Result<(), Error> {
+    let Some(Target { deployment, service }) = &view.filter else { return Ok(()) };
+    check_services(deployment, service.as_slice(), client).await.map(drop)
+}
+
+async fn read_history(
+    view: &TopView,
+    period: Duration,
+    client: &Client,
+) -> Result<UsageHistory, jaco_client::Error> {
+    let mut query = UsageQuery::new(period, usage::POINTS);
+    query.deployment = view.filter.as_ref().map(|target| target.deployment.clone());
+    let (mut history, only) = (
+        client.usage_history(&query).await?,
+        view.filter.as_ref().and_then(|target| target.service.as_ref()),
+    );
+    history.services.retain(|name, _| {
+        view.what != Some(TopSection::Nodes)
+            && only.is_none_or(|only| name.ends_with(&format!("/{only}")))
+    });
+    Ok(history)
+}
+
+/// Reads the last hour for a terminal. Scripts get only the current usage.
+async fn read_trends(view: &TopView, client: &Client, is_terminal: bool) -> UsageHistory {
+    if is_terminal {
+        read_history(view, Duration::from_hours(1), client).await.unwrap_or_default()
+    } else {
+        UsageHistory::default()
+    }
+}
+
+fn print_services(
+    history: &UsageHistory,
+    title: &'static str,
+    out: &mut Output,
+) -> Result<(), Error> {
+    if history.services.is_empty() {
+        return Ok(());
+    }
+    out.line("")?;
+    out.text(&usage::build_table("SERVICE", &history.services).titled(title).render(out))
 }
 
 async fn measure(view: &TopView, client: &Client) -> Result<Top, jaco_client::Error> {
@@ -82,15 +143,18 @@ async fn measure(view: &TopView, client: &Client) -> Result<Top, jaco_client::Er
 }
 
 pub(super) async fn show(args: &TopView, client: &Client, out: &mut Output) -> Result<(), Error> {
-    if let Some(Target { deployment, service }) = &args.filter {
-        check_services(deployment, service.as_slice(), client).await?;
-    }
+    check_filter(args, client).await?;
     if !args.watch {
         let top = measure(args, client).await?;
+        let trends = read_trends(args, client, out.terminal.is_some()).await;
         return match args.what {
-            None => out.result(&top, |out| print(args, &top, out)),
-            Some(TopSection::Nodes) => out.result(&top.nodes, |out| print(args, &top, out)),
-            Some(TopSection::Replicas) => out.result(&top.replicas, |out| print(args, &top, out)),
+            None => out.result(&top, |out| print(args, &top, &trends, out)),
+            Some(TopSection::Nodes) => {
+                out.result(&top.nodes, |out| print(args, &top, &trends, out))
+            }
+            Some(TopSection::Replicas) => {
+                out.result(&top.replicas, |out| print(args, &top, &trends, out))
+            }
         };
     }
     let mut answered = Instant::now();
@@ -106,10 +170,15 @@ pub(super) async fn show(args: &TopView, client: &Client, out: &mut Output) -> R
             Err(error) => return Err(error.into()),
         };
         answered = Instant::now();
+        let trends = read_trends(args, client, out.terminal.is_some()).await;
         match args.what {
-            None => out.item(&top, |out| draw(args, &top, out))?,
-            Some(TopSection::Nodes) => out.item(&top.nodes, |out| draw(args, &top, out))?,
-            Some(TopSection::Replicas) => out.item(&top.replicas, |out| draw(args, &top, out))?,
+            None => out.item(&top, |out| draw(args, &top, &trends, out))?,
+            Some(TopSection::Nodes) => {
+                out.item(&top.nodes, |out| draw(args, &top, &trends, out))?
+            }
+            Some(TopSection::Replicas) => {
+                out.item(&top.replicas, |out| draw(args, &top, &trends, out))?
+            }
         }
         // Nodes that cannot measure answer at once.
         tokio::time::sleep_until(next).await;
@@ -117,16 +186,16 @@ pub(super) async fn show(args: &TopView, client: &Client, out: &mut Output) -> R
 }
 
 /// Prints one measurement while watching: in place on a terminal, otherwise after the previous one.
-fn draw(args: &TopView, top: &Top, out: &mut Output) -> Result<(), Error> {
+fn draw(args: &TopView, top: &Top, trends: &UsageHistory, out: &mut Output) -> Result<(), Error> {
     let in_place = out.terminal.is_some();
     if in_place {
         out.clear_screen()?;
     }
-    print(args, top, out)?;
+    print(args, top, trends, out)?;
     if in_place { Ok(()) } else { out.line("") }
 }
 
-fn print(args: &TopView, top: &Top, out: &mut Output) -> Result<(), Error> {
+fn print(args: &TopView, top: &Top, trends: &UsageHistory, out: &mut Output) -> Result<(), Error> {
     if args.what != Some(TopSection::Replicas) {
         let table = nodes(&top.nodes);
         let table = if args.what.is_none() { table.titled("Nodes") } else { table };
@@ -153,7 +222,7 @@ fn print(args: &TopView, top: &Top, out: &mut Output) -> Result<(), Error> {
             }
         }
     }
-    Ok(())
+    print_services(trends, "Services in the last hour", out)
 }
 
 fn nodes(rows: &[NodeTop]) -> Table {

@@ -1,9 +1,8 @@
 //! Defines colours and formats times, sizes and states.
 
-use std::time::Duration;
-
 use anstyle::{AnsiColor, Style};
-use jaco_api::model::{NodeVersion, Timestamp};
+use jaco_api::model::NodeVersion;
+pub use jaco_api::model::units::{age, bytes, span};
 use serde::Serialize;
 
 /// The style of the word before a warning.
@@ -56,43 +55,10 @@ pub fn version(text: &str) -> String {
     NodeVersion::from(text).describe()
 }
 
-/// Formats the time since `then` in one or two units: `12s`, `5m`, `3h 10m`, `2d 4h`.
-#[must_use]
-pub fn age(now: Timestamp, then: Timestamp) -> String {
-    span(now.since(then))
-}
-
-/// Formats a duration in one or two units.
-#[must_use]
-pub fn span(length: Duration) -> String {
-    let s = length.as_secs();
-    match s {
-        0..60 => format!("{s}s"),
-        60..3600 => join_units(s / 60, "m", s % 60, "s", s < 600),
-        3600..86_400 => join_units(s / 3600, "h", s % 3600 / 60, "m", true),
-        _ => join_units(s / 86_400, "d", s % 86_400 / 3600, "h", s < 864_000),
-    }
-}
-
-fn join_units(big: u64, unit: &str, small: u64, sub: &str, both: bool) -> String {
-    if both && small > 0 { format!("{big}{unit} {small}{sub}") } else { format!("{big}{unit}") }
-}
-
-/// Formats a size in binary units: `512 MiB`, `7.8 GiB`.
-#[must_use]
-pub fn bytes(n: u64) -> String {
-    const UNITS: [(&str, u64); 4] =
-        [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
-    let (name, unit) = UNITS.into_iter().find(|(_, unit)| n >= *unit).unwrap_or(UNITS[3]);
-    let tenths = (u128::from(n) * 10 + u128::from(unit) / 2) / u128::from(unit);
-    match tenths % 10 {
-        0 => format!("{} {name}", tenths / 10),
-        tenth => format!("{}.{tenth} {name}", tenths / 10),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[test]

@@ -10,4 +10,5 @@ pub(crate) mod replicas;
 pub(crate) mod route_options;
 pub(crate) mod routes;
 pub mod runs;
+pub(crate) mod usage;
 pub(crate) mod volumes;

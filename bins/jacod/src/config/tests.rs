@@ -45,6 +45,9 @@ fn every_key_has_an_effect() {
         "repair: 'off'",
         "ipam_pool: 10.128.0.0/12:26",
         "metrics_addr: 127.0.0.1:9",
+        "dashboard_addr: 127.0.0.1:10",
+        "dashboard_domain: Jaco.example",
+        "log_archive_size: 1G",
         "log_level: debug",
         "log_format: json",
         "access_log: false",
@@ -64,6 +67,7 @@ fn every_key_has_an_effect() {
     assert_eq!(all.unix_socket, Path::new("/s"));
     assert_eq!((all.socket_group.as_str(), all.engine_socket.as_str()), ("g", "unix:///e"));
     assert_eq!(all.files_dir, Path::new("/f"));
+    assert_eq!(all.log_archive_size, Some(1 << 30));
     assert_eq!(all.container_log_limit, Some(100 << 20));
     assert_eq!(parse("f", "container_log_limit: engine").unwrap().container_log_limit, None);
     assert_eq!((all.wg_port, all.mesh), (51821, MeshModeSetting::Userspace));
@@ -169,7 +173,7 @@ fn every_problem_names_its_place() {
 
 #[test]
 fn keys_of_features_that_do_not_exist_are_refused() {
-    for key in ["dashboard_addr", "node_status_interval", "otlp_endpoint"] {
+    for key in ["node_status_interval", "otlp_endpoint"] {
         let message = refused(&format!("{key}: x\n"));
         let expected = format!("jacod.yaml:1:1: there is no key `{key}`");
         assert!(message.starts_with(&expected), "{message}");

@@ -158,3 +158,13 @@ pub(super) fn advertised(text: &str) -> Result<IpAddr, String> {
     }
     Ok(ip)
 }
+
+/// Parses a size like a log limit, or `off`.
+pub(super) fn parse_archive_size(text: &str) -> Result<u64, String> {
+    let size = if text == "0" || text.eq_ignore_ascii_case("off") {
+        Some(0)
+    } else {
+        parse_log_limit(text).ok().flatten().filter(|bytes| *bytes >= 1 << 20)
+    };
+    size.ok_or_else(|| "must be at least 1m, like 100m, or `off`".to_owned())
+}

@@ -6,8 +6,8 @@ use jaco_bench::{
     Cable, Contender, Jaco, JacoMesh,
     Measure::{Cost, Rate},
     NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_backups,
-    compare_images, compare_proxies, compare_volumes, lose_host, race, start_with_compose,
-    start_with_engines, throughput,
+    compare_images, compare_proxies, compare_volumes, lose_host, measure_monitoring, race,
+    start_with_compose, start_with_engines, throughput,
 };
 use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
 
@@ -142,6 +142,12 @@ pub(super) fn backups(rounds: u8) -> Result<Results> {
     let (peers, (mut cluster, _)) = (install(&[("restic", "restic")])?, start_daemons(1)?);
     cluster.form()?;
     Ok(Results { samples: compare_backups(&mut cluster, rounds)?, peers })
+}
+
+pub(super) fn monitoring(rounds: u8) -> Result<Results> {
+    let (_, (mut cluster, engine)) = (install(&[("curl", "curl")])?, start_daemons(1)?);
+    cluster.form()?;
+    Ok(Results { samples: measure_monitoring(&mut cluster, rounds)?, peers: vec![engine] })
 }
 
 pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {

@@ -15,6 +15,7 @@ mod exec;
 mod file;
 mod images;
 mod mesh;
+mod monitoring;
 mod network;
 mod registry;
 mod replica;

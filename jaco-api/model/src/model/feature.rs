@@ -68,6 +68,8 @@ features! {
         DataPreservingRollbacks,
         /// A deployment that is created in a restored cluster counts its revisions from 1.
         FreshRevisions,
+        /// Nodes keep their usage and the logs of removed containers, and the cluster sends notifications.
+        Monitoring,
         /// The state has one-off tasks, and the services of inactive profiles.
         OneOffTasks,
         /// An apply pins the images that only the nodes have.

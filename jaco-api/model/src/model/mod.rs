@@ -3,6 +3,9 @@
 //! The crates of JACO exchange values of these types. Their serde form is used for `-o json|yaml` and for encrypted
 //! documents; [`crate::convert`] converts them to and from protobuf.
 
+#[macro_use]
+mod named_enum;
+
 mod access;
 mod actor;
 mod addresses;
@@ -29,6 +32,7 @@ mod isolation;
 mod lifecycle;
 mod log;
 mod mesh;
+mod monitoring;
 mod mount;
 mod node;
 mod node_network;
@@ -49,6 +53,7 @@ mod subnet;
 mod time;
 mod timetable;
 mod token;
+pub mod units;
 mod upgrades;
 mod usage;
 mod version;
@@ -106,6 +111,11 @@ pub use lifecycle::Hook;
 pub use log::LogPosition;
 pub use mesh::{
     InvalidMeshKey, MeshFacts, MeshKey, MeshKeyRotation, MeshKind, MeshPeerStatus, MeshStatus,
+};
+pub use monitoring::{
+    history::{USAGE_RESOLUTIONS, UsageHistory, UsagePoint, UsageSeries},
+    notifications::{Notification, NotificationChannel, NotificationKind, NotificationTarget},
+    problems::{ClusterProblem, Explanation, ProblemKind},
 };
 pub use mount::CONTENT_SCHEME;
 pub use mount::{Mount, MountSource, Recursion, Relabel};

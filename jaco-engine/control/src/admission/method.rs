@@ -44,6 +44,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Images" | "jaco.v1.Networks" | "jaco.v1.VolumeTransfers", "List")
         | ("jaco.v1.Resources", "Volumes" | "Ports")
         | ("jaco.v1.VolumeTransfers", "ListBackups")
+        | ("jaco.v1.Monitoring", "Problems" | "Explain" | "History" | "Identify")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
@@ -62,6 +63,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         }
         ("jaco.v1.Cluster", "SetSetting" | "TransferLeader" | "RotateKey")
         | ("jaco.v1.Nodes", "IssueJoinToken" | "SetAvailability" | "Remove" | "Label" | "RotateMeshKey")
+        | ("jaco.v1.Notifications", "Add" | "List" | "Test" | "Remove")
         | ("jaco.v1.Backups", "Take")
         | ("jaco.v1.Upgrades", "Status" | "Change")
         | ("jaco.v1.Images", "Prune")

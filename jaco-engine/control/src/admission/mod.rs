@@ -70,5 +70,5 @@ pub(crate) use volumes::{Inventories, StorageFacts, find_rollback_hazards, list_
 pub use crate::state::covers;
 
 /// The advice if some nodes are too old for a request. A node that can still return to an earlier version counts as that one.
-const OUTDATED_NODES_HINT: &str =
+pub(crate) const OUTDATED_NODES_HINT: &str =
     "upgrade every node, and finish the upgrade; `jaco node list` shows their versions";

@@ -56,6 +56,12 @@ pub(crate) struct ScheduleProgress {
 }
 
 impl ScheduleProgress {
+    /// Returns the first scheduled time that has no backup yet.
+    pub(crate) fn first_missing(&self, settings: &BackupSettings) -> Option<Timestamp> {
+        Timetable::of(&CronSchedule::new(settings.schedule.as_deref()?))?
+            .next_after(self.done_until?)
+    }
+
     /// Reads the whole audit log.
     pub(crate) fn of(state: &State) -> Self {
         let mut progress = Self::default();

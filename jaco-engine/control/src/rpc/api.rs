@@ -192,6 +192,12 @@ pub struct Api {
 }
 
 impl Api {
+    pub(crate) fn monitoring(&self) -> Result<Arc<dyn super::OwnMonitoring>, ApiError> {
+        self.containers.monitoring().ok_or_else(|| {
+            ApiError::new(ErrorCode::Internal, format!("node {} has no monitoring", self.node))
+        })
+    }
+
     /// Returns the store of manifest files on this node.
     pub(crate) fn contents(&self) -> Result<Arc<ContentStore>, ApiError> {
         self.containers.contents().ok_or_else(|| {

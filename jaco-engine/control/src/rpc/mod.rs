@@ -16,6 +16,7 @@ mod exec;
 mod files;
 mod images;
 mod logs;
+mod monitoring;
 mod networks;
 mod nodes;
 mod relay;
@@ -38,6 +39,7 @@ pub use files::contents::fetch as fetch_content;
 pub use images::fetch as fetch_image;
 pub use images::{ImagePieces, IncomingImage, MissingParts, OwnImages};
 pub use logs::{LogSource, ReplicaLogLine, ReplicaLogQuery, ReplicaOutput};
+pub use monitoring::{OwnMonitoring, list_symptoms, notifications::open_channel};
 pub use networks::doctor::Doctor;
 pub use networks::mesh::OwnMesh;
 pub use nodes::join::Gate;
@@ -48,7 +50,7 @@ pub use routes::serving::{ask_if_drained, is_drained};
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub use transport::connection::from_member;
-pub use transport::connection::{Accepted, duplex, local, remote};
+pub use transport::connection::{Accepted, duplex, from_visitors, local, remote};
 pub use transport::server::{Server, client};
 pub use transport::unix::{SocketError, UnixSocket};
 pub use upgrades::{OwnUpgrade, UpgradeChange};

@@ -43,7 +43,7 @@ const PIECE_BYTES: usize = 256 << 10;
 
 /// Calls the store of one bucket.
 pub(in crate::node) struct BucketClient {
-    http: Client,
+    pub(super) http: Client,
     pub(super) bucket: BackupBucket,
     /// True if the bucket's name is a part of the host name instead of the path.
     is_host_style: bool,

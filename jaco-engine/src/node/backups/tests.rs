@@ -116,7 +116,8 @@ async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Respon
         let error = "<Error><Code>SignatureDoesNotMatch</Code><Message>Check it</Message></Error>";
         return answer(StatusCode::FORBIDDEN, error.into());
     }
-    let file = head.uri.path().strip_prefix("/backups/").unwrap_or_default().to_owned();
+    let bucket = if head.headers["host"] == "backups.store.test" { "/" } else { "/backups/" };
+    let file = head.uri.path().strip_prefix(bucket).unwrap_or_default().to_owned();
     match (fault, head.method) {
         (Fault::Redirect, _) => answer(StatusCode::TEMPORARY_REDIRECT, Vec::new()),
         (_, Method::PUT) => {
@@ -220,4 +221,23 @@ async fn a_directory_is_created_for_the_daemon_alone() {
     fs::write(path.join("file"), "").unwrap();
     let error = blocked.write(source(dir.path()), &backup).await.unwrap_err();
     assert!(error.message.contains("file/below"), "{}", error.message);
+}
+
+#[tokio::test]
+async fn the_bucket_can_be_in_the_host_name() {
+    let (store, BucketClient { mut bucket, .. }) = FakeStore::start("right").await;
+    let address =
+        std::mem::replace(&mut bucket.authority, "store.test".to_owned()).parse().unwrap();
+    let mut client =
+        BucketClient::new(bucket, true, access_key("right"), Arc::new(SystemClock)).unwrap();
+    let http = jaco_https::configure_client(Vec::new()).unwrap().no_proxy();
+    client.http = http
+        .resolve("backups.store.test", address)
+        .resolve("store.test", ([127, 0, 0, 1], 0).into())
+        .build()
+        .unwrap();
+    client.upload("file", s3::Upload::from_bytes(b"content")).await.unwrap();
+    assert_eq!(store.names(), ["jaco/file"]);
+    assert!(client.list("", false).await.unwrap().contains_key("file"));
+    assert_eq!(client.download("file", Some(3..99)).await.unwrap(), b"tent");
 }

@@ -26,7 +26,7 @@ use crate::{
     node::images::registries::{ENGINE_CERTIFICATES, check_login},
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
-        OwnVolumeData, RunningCommand,
+        OwnMonitoring, OwnVolumeData, RunningCommand,
     },
 };
 
@@ -42,6 +42,7 @@ pub(crate) struct EngineContainers {
     pub(crate) own_images: Option<Arc<dyn OwnImages>>,
     /// The volumes of the node while it is a member.
     pub(crate) volumes: watch::Receiver<Weak<NodeVolumes>>,
+    pub(crate) monitoring: Option<Arc<dyn OwnMonitoring>>,
 }
 
 /// Converts an error of the container engine into an error of the API.
@@ -147,6 +148,10 @@ impl Containers for EngineContainers {
             }
         }
         Ok(found)
+    }
+
+    fn monitoring(&self) -> Option<Arc<dyn OwnMonitoring>> {
+        self.monitoring.clone()
     }
 
     fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {

@@ -172,6 +172,10 @@ impl MemberTasks {
         background.spawn(sync_dependency_status(m(), catching_up.clone(), dependencies));
         background.spawn(sync_data_keys(m()));
         background.spawn(logins.follow());
+        background.spawn(crate::node::monitoring::send_notifications(
+            m(),
+            Arc::clone(&node.dependencies.clock),
+        ));
         background.spawn(sync_contents(
             Arc::clone(&node.api),
             Arc::clone(&node.dependencies.contents),
@@ -180,6 +184,13 @@ impl MemberTasks {
         if node.dependencies.reports_load {
             let runtime = Arc::clone(&node.dependencies.runtime);
             background.spawn(watch_data_disk(node.data_dir.path().to_owned(), data_disk));
+            let NodeDependencies { monitoring, clock, node_ingress, .. } = &node.dependencies;
+            background.spawn(Arc::clone(monitoring).record_usage(
+                m(),
+                Arc::clone(&runtime),
+                node_ingress.ingress.clone(),
+                Arc::clone(clock),
+            ));
             background.spawn(measure_load(m(), runtime, measured));
         }
         let tidied = agent.tidied();

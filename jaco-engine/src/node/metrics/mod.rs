@@ -5,6 +5,7 @@
 //! but the mesh device, and for that only a limited time.
 
 pub(super) mod counters;
+mod health;
 mod ingress;
 mod ready;
 mod serve;
@@ -61,6 +62,7 @@ struct MetricsSnapshot {
     mesh: Option<MeshStatus>,
     /// `None` while the node does not belong to a cluster.
     member: Option<MemberMetrics>,
+    health: Vec<health::GaugeFamily>,
 }
 
 /// Metrics that only members have.
@@ -93,6 +95,8 @@ pub(crate) struct NodeObserver {
     pub(crate) readiness: watch::Receiver<Readiness>,
     pub(crate) mesh: MeshControllerWatch,
     pub(crate) counters: Arc<NodeCounters>,
+    pub(crate) monitoring: Arc<super::monitoring::NodeMonitoring>,
+    pub(crate) clock: Arc<dyn crate::clock::Clock>,
     pub(crate) node_ingress: NodeIngress,
 }
 
@@ -144,6 +148,7 @@ impl NodeObserver {
             queries: QueryOutcome::ALL.map(|o| (o.as_str(), queries.of(o))).into(),
             routes: self.node_ingress.ingress.stats(),
             mesh,
+            health: self.read_health(),
             member: self.membership.borrow().as_deref().map(read_member),
         }
     }

@@ -34,6 +34,7 @@ impl Collector for MetricsSnapshot {
         let help = "DNS queries of containers, by outcome";
         out.counters("dns_queries", help, None, "outcome", queries)?;
         out.routes(self)?;
+        out.health(&self.health)?;
         if let Some(mesh) = &self.mesh {
             out.mesh(mesh)?;
         }
@@ -239,6 +240,7 @@ mod tests {
     fn snapshot() -> MetricsSnapshot {
         MetricsSnapshot {
             version: "0.1.0",
+            health: Vec::new(),
             ready: false,
             repairs: 0,
             queries: QueryOutcome::ALL.map(|outcome| (outcome.as_str(), 0)).into(),
@@ -349,7 +351,10 @@ mod tests {
             address: None,
             peers: Vec::new(),
         };
-        let snapshot = MetricsSnapshot { mesh: Some(mesh), member: Some(member), ..snapshot() };
+        let health =
+            super::super::health::list_gauges(&Default::default(), Vec::new(), &Default::default());
+        let snapshot =
+            MetricsSnapshot { health, mesh: Some(mesh), member: Some(member), ..snapshot() };
         let text = encode_metrics(snapshot);
         let names = text.lines().filter_map(|line| {
             let (name, kind) = line.strip_prefix("# TYPE ")?.split_once(' ')?;

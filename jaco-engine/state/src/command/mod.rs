@@ -17,6 +17,7 @@ mod file;
 mod generation;
 mod join;
 mod key;
+mod monitoring;
 mod node;
 mod placing;
 mod reconcile;
@@ -58,6 +59,7 @@ pub(crate) use generation::binds_added_volumes;
 pub(crate) use join::add_member;
 pub use join::{AdmitNode, IssueJoinToken};
 pub use key::{ReserveKey, RotateKey};
+pub use monitoring::UpdateMonitoring;
 pub use node::{LabelNode, RemoveNode, SetAvailability, UpdateNode};
 pub use reconcile::{Action, Reconcile, RolloutEnd};
 pub use restart::RestartDeployment;
@@ -213,6 +215,8 @@ commands! {
     AdvanceTransfer(AdvanceTransfer),
     /// Deletes a copy of volumes.
     RemoveCopy(RemoveCopy),
+    /// Changes the notifications or the filling disks.
+    UpdateMonitoring(Box<UpdateMonitoring>),
 }
 
 /// The result of applying a command.

@@ -34,6 +34,8 @@ pub const OPTION: &str = "option";
 pub const CA: &str = "ca";
 /// Context of the last output of failed containers.
 pub const LOG_TAIL: &str = "log-tail";
+/// Context of the addresses and keys of notification targets.
+pub const NOTIFICATION: &str = "notification";
 
 /// An error of sealing or opening a value, or of storing a key.
 #[derive(Debug, thiserror::Error)]

@@ -39,6 +39,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         transfers,
         copies,
         volume_backups,
+        monitoring,
         data_losses,
         inventoried_nodes,
         owners,
@@ -85,6 +86,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(replica_volumes, &other.replica_volumes)
         && is_same(volumes_left_at, &other.volumes_left_at)
         && is_same(transfers, &other.transfers)
+        && *monitoring == other.monitoring
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)
         && is_same(data_losses, &other.data_losses)

@@ -16,6 +16,7 @@ mod history;
 mod incarnation;
 mod index;
 mod listeners;
+mod monitoring;
 mod node_names;
 mod owners;
 mod rollout;
@@ -49,6 +50,7 @@ pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};
+pub use monitoring::{MonitoringState, StoredTarget};
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
 pub use rollout::{RolloutFloor, rollout_floor};
@@ -150,6 +152,8 @@ pub struct State {
     pub(crate) copies: Table<String, VolumeCopy>,
     /// The results of backups, by the names of their volumes.
     pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
+    /// Notifications and filling disks.
+    pub(crate) monitoring: Arc<MonitoringState>,
     /// Data that operators have given up, by service.
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.

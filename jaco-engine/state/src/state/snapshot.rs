@@ -96,6 +96,7 @@ fn message(state: &State) -> pb::Snapshot {
         transfers,
         copies,
         volume_backups,
+        monitoring,
         data_losses,
         inventoried_nodes,
         owners,
@@ -150,6 +151,7 @@ fn message(state: &State) -> pb::Snapshot {
         volumes: rows(volumes),
         replica_volumes: rows(replica_volumes),
         transfers: write_named(transfers),
+        monitoring: monitoring.write(),
         copies: write_named(copies),
         volume_backups: write_named(volume_backups),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
@@ -246,6 +248,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
             (v.replica.clone(), v.path.clone())
         })?,
         transfers: read_named("transfer", m.transfers)?,
+        monitoring: Arc::new(value("monitoring", Row::read(m.monitoring))?),
         copies: read_named("copy", m.copies)?,
         volume_backups: read_named("backup of a volume", m.volume_backups)?,
         volumes_left_at: table(

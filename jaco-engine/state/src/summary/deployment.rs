@@ -53,7 +53,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
 }
 
 /// Tells if a rollout is running.
-fn is_rolling_out(row: &Deployment) -> bool {
+pub(super) fn is_rolling_out(row: &Deployment) -> bool {
     row.rollout
         .as_ref()
         .is_some_and(|r| matches!(r.phase, RolloutPhase::Rolling | RolloutPhase::RollingBack))

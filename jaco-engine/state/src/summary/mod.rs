@@ -6,11 +6,13 @@
 mod certificates;
 mod cron;
 mod deployment;
+mod explain;
 mod former;
 mod listeners;
 mod lost;
 mod network;
 mod node;
+pub mod problems;
 mod protection;
 mod replica;
 mod resource;
@@ -24,6 +26,7 @@ use jaco_model::model::{Deployment, DeploymentName, DeploymentStatus, Replica, R
 
 pub use certificates::{certificate, certificates};
 pub use cron::last_run_failures;
+pub use explain::explain;
 pub use former::missing_replica;
 pub use network::networks;
 pub use node::{ended_replicas, member, outdated_node, role};

@@ -39,10 +39,10 @@ use std::process::ExitCode;
 use fleet::{
     addresses, anywhere, builds, catching_up, certificates, client_load, clients, cron,
     daemon_restarts, data, deleted_images, doctor, draining, hostile, image_stores, images,
-    incarnations, instruments, issuers, jobs, joining, leadership, membership, minority, months,
-    networks, non_members, operators, ordinary, outages, own_certificates, ports, power,
-    private_images, protocols, recovery, rejoining, route_options, secrecy, sidecars, singleton,
-    spread, tags, teams, updates, upgrades, volumes, week, wire, zero_downtime,
+    incarnations, instruments, issuers, jobs, joining, leadership, membership, minority,
+    monitoring, months, networks, non_members, operators, ordinary, outages, own_certificates,
+    ports, power, private_images, protocols, recovery, rejoining, route_options, secrecy, sidecars,
+    singleton, spread, tags, teams, updates, upgrades, volumes, week, wire, zero_downtime,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -115,6 +115,8 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
     data::backups_and_restores_survive_crashes_and_full_disks,
     data::the_dump_recipes_work_both_ways,
+    monitoring::a_browser_visits_every_page_and_performs_every_action,
+    monitoring::a_lost_node_causes_two_mails_and_an_alert,
     data::a_move_survives_a_fault_in_every_phase,
     data::the_host_of_the_example_stack_is_replaced,
     data::copies_stay_inside_their_volume_and_always_thaw,

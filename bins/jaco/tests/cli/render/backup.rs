@@ -44,10 +44,12 @@ async fn a_complete_backup_gets_its_name() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cluster.tar.gz");
     let (file, bytes) = (path.to_str().unwrap(), archive.len());
-    let written = format!(
-        "Wrote {bytes} bytes to {file}\n[stderr]\nThe data of volumes is not in this file; `jaco volume backup` saves it.\n"
+    let written = format!("Wrote {bytes} bytes to {file}\n");
+    let hint = "The data of volumes is not in this file; `jaco volume backup` saves it.";
+    assert_eq!(
+        jaco(&fake, &["backup", "--output", file]).await,
+        format!("{written}[stderr]\n{hint}\n")
     );
-    assert_eq!(jaco(&fake, &["backup", "--output", file]).await, written);
     assert_eq!(fs::read(&path).unwrap(), archive);
     // `--output` of the command is the file; the global option is `-o` after it, and either one before it.
     let json = format!("{{\n  \"bytes\": {bytes},\n  \"file\": \"{file}\"\n}}\n");

@@ -15,6 +15,7 @@ mod image_prune;
 mod image_push;
 mod laptop;
 mod members;
+mod monitoring;
 mod projects;
 mod readable;
 mod records;

@@ -2420,6 +2420,50 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "VolumeData"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Returns the usage that this node has recorded.
+        pub async fn history(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UsageHistoryRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageHistory>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/History");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "History"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the lines of this node's removed containers, ordered by time.
+        pub async fn archived_logs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LogsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayLines>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ArchivedLogs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ArchivedLogs"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Waits until the receiver sends no more clients to a replica, at most for some time. Returns true if it is drained.
         pub async fn led_away(
             &mut self,
@@ -2750,6 +2794,25 @@ pub mod relay_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
         ) -> std::result::Result<tonic::Response<Self::VolumeDataStream>, tonic::Status>;
+        /// Returns the usage that this node has recorded.
+        async fn history(
+            &self,
+            request: tonic::Request<super::UsageHistoryRequest>,
+        ) -> std::result::Result<tonic::Response<super::UsageHistory>, tonic::Status>;
+        /// Server streaming response type for the ArchivedLogs method.
+        type ArchivedLogsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayLines, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns the lines of this node's removed containers, ordered by time.
+        async fn archived_logs(
+            &self,
+            request: tonic::Request<super::LogsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ArchivedLogsStream>,
+            tonic::Status,
+        >;
         /// Waits until the receiver sends no more clients to a replica, at most for some time. Returns true if it is drained.
         async fn led_away(
             &self,
@@ -3603,6 +3666,97 @@ pub mod relay_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.Relay/History" => {
+                    #[allow(non_camel_case_types)]
+                    struct HistorySvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::UnaryService<super::UsageHistoryRequest>
+                    for HistorySvc<T> {
+                        type Response = super::UsageHistory;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UsageHistoryRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::history(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HistorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ArchivedLogs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ArchivedLogsSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ServerStreamingService<super::LogsRequest>
+                    for ArchivedLogsSvc<T> {
+                        type Response = super::RelayLines;
+                        type ResponseStream = T::ArchivedLogsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LogsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::archived_logs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ArchivedLogsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/jaco.v1.Relay/LedAway" => {
                     #[allow(non_camel_case_types)]
                     struct LedAwaySvc<T: Relay>(pub Arc<T>);
@@ -4141,6 +4295,9 @@ pub struct Snapshot {
         ::prost::alloc::string::String,
         VolumeBackupStatus,
     >,
+    /// Notifications and filling disks as JSON; empty if there are none.
+    #[prost(bytes = "vec", tag = "81")]
+    pub monitoring: ::prost::alloc::vec::Vec<u8>,
 }
 /// The definition of a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -4867,7 +5024,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 60"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 60"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -4960,6 +5117,8 @@ pub mod log_entry {
         AdvanceTransfer(super::AdvanceTransfer),
         #[prost(message, tag = "56")]
         RemoveCopy(super::RemoveCopy),
+        #[prost(message, tag = "57")]
+        UpdateMonitoring(super::UpdateMonitoring),
         #[prost(message, tag = "60")]
         Tick(super::Tick),
     }
@@ -5585,6 +5744,12 @@ pub mod log_outcome {
         #[prost(message, tag = "8")]
         TaskCreated(TaskCreated),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateMonitoring {
+    /// JSON.
+    #[prost(bytes = "vec", tag = "1")]
+    pub change: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -41,7 +41,7 @@ pub(crate) async fn transfer(membership: &Membership, to: &str) -> Result<NodeNa
             .members
             .iter()
             .filter(|(_, m)| m.role == RaftRole::Voter)
-            .min_by_key(|(id, m)| (m.lag.unwrap_or(u64::MAX), **id))
+            .min_by_key(|(id, m)| (state.is_down(&m.member.name), m.lag.unwrap_or(u64::MAX), **id))
             .map(|(id, _)| *id)
             .ok_or_else(|| ApiError::new(ErrorCode::Conflict, "no other node votes"))?,
     };

@@ -190,4 +190,9 @@ pub trait Containers: Send + Sync {
     fn own_images(&self) -> Option<Arc<dyn OwnImages>> {
         None
     }
+
+    /// Returns the node's history, and its way to send notifications.
+    fn monitoring(&self) -> Option<Arc<dyn crate::rpc::OwnMonitoring>> {
+        None
+    }
 }

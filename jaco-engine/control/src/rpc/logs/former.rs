@@ -27,7 +27,11 @@ pub(super) fn read_former(
     let is_new = |row: &&Replica| {
         let exists = state.replica(&row.id).is_some_and(|r| r.generation == row.generation);
         let is_read = after.get(&row.id).is_some_and(|read| read.generation >= row.generation);
-        !exists && !is_read && query.since.is_none_or(|since| row.observed_at >= since)
+        let is_archived =
+            state.node(row.node).is_some_and(|node| super::archived::has_archive(state, node));
+        !exists
+            && !is_read
+            && query.since.is_none_or(|since| !is_archived && row.observed_at >= since)
     };
     let mut rows: Vec<&Replica> = selector.former_replicas(state).filter(is_new).collect();
     rows.sort_by_key(|row| row.observed_at);

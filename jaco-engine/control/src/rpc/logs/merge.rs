@@ -218,7 +218,7 @@ impl LogMerger {
         let tagged = output.filter_map(move |item| {
             let wanted = match &item {
                 Item::Line(line) => unread.wants(line.at),
-                Item::Opened | Item::Failed(_) | Item::End => true,
+                _ => true,
             };
             std::future::ready(wanted.then(|| (id.clone(), serial, item)))
         });
@@ -294,7 +294,7 @@ impl LogMerger {
                 batch.gaps.extend(gap);
             }
             Item::End if present && reading.phase == Phase::Open => reading.phase = Phase::Ended,
-            Item::Failed(_) | Item::End => {}
+            Item::Origin(..) | Item::Failed(_) | Item::End => {}
         }
     }
 

@@ -1,5 +1,6 @@
 //! `jaco.v1.Logs`.
 
+pub(super) mod archived;
 mod former;
 mod merge;
 mod order;
@@ -84,7 +85,14 @@ impl logs_server::Logs for LogService {
         let (membership, state) = self.0.state()?;
         let selector = LogSelector::parse(&message)?;
         admission::permit_read(&who, selector.deployment())?;
-        selector.check(&state)?;
+        let has_existed = || {
+            state.deployment(selector.deployment()).is_some()
+                && state.events_after(0).any(|event| selector.includes(&event.replica))
+        };
+        selector.check(&state).or_else(|error| {
+            if message.since > 0 && has_existed() { Ok(()) } else { Err(error) }
+        })?;
+        let archives = archived::open_all(&self.0, &state, &selector, &message);
         let query = ReplicaLogQuery {
             follow: message.follow,
             since: oldest_line(message.since, began),
@@ -104,7 +112,7 @@ impl logs_server::Logs for LogService {
             return Ok(answers(&self.0, |reader| {
                 Box::pin(async move {
                     send_former(former, &reader).await?;
-                    present.run(reader).await
+                    present.with_archives(archives).run(&reader).await
                 })
             }));
         }
@@ -113,6 +121,7 @@ impl logs_server::Logs for LogService {
         let mut answer = answers(&self.0, |reader| {
             Box::pin(async move {
                 send_former(former, &reader).await?;
+                OrderedLogs::default().with_archives(archives).run(&reader).await?;
                 merge.run(reader).await
             })
         });
@@ -233,14 +242,20 @@ impl LogSelector {
 
     /// Returns the last states of failed containers that are gone.
     fn former_replicas<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a Replica> {
-        let (Self::Replica(ReplicaId { deployment, .. }) | Self::Service(deployment, _)) = self;
-        let is_selected = move |replica: &&Replica| match self {
-            Self::Replica(id) => replica.id == *id,
-            Self::Service(_, service) => {
-                service.as_ref().is_none_or(|service| replica.id.belongs_to(service))
+        state
+            .failed_replicas_of(self.deployment())
+            .map(|replica| &**replica)
+            .filter(|replica| self.includes(&replica.id))
+    }
+
+    fn includes(&self, replica: &ReplicaId) -> bool {
+        match self {
+            Self::Replica(id) => replica == id,
+            Self::Service(deployment, service) => {
+                replica.deployment == *deployment
+                    && service.iter().all(|service| replica.belongs_to(service))
             }
-        };
-        state.failed_replicas_of(deployment).map(|replica| &**replica).filter(is_selected)
+        }
     }
 
     fn replicas(&self, state: &State) -> Vec<Arc<Replica>> {

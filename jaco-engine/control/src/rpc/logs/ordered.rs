@@ -28,6 +28,7 @@ use crate::{
 const LINE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The present output of the selected containers.
+#[derive(Default)]
 pub(super) struct OrderedLogs {
     sources: Vec<ContainerOutput>,
     batch: pb::LogBatch,
@@ -37,7 +38,7 @@ pub(super) struct OrderedLogs {
 
 /// The output of one container.
 struct ContainerOutput {
-    replica: ReplicaId,
+    replica: String,
     node: String,
     generation: u64,
     output: BoxStream<'static, Item>,
@@ -70,6 +71,9 @@ impl ContainerOutput {
         loop {
             match self.output.next().await {
                 Some(Item::Line(line)) if self.unread.wants(line.at) => return Next::Line(line),
+                Some(Item::Origin(replica, generation)) => {
+                    (self.replica, self.generation) = (replica, generation)
+                }
                 Some(Item::Failed(failure)) => return Next::Failed(failure),
                 Some(Item::Line(_) | Item::Opened) => {}
                 Some(Item::End) | None => return Next::End,
@@ -86,7 +90,7 @@ impl ContainerOutput {
 
     fn message(&self, line: ReplicaLogLine) -> pb::LogLine {
         pb::LogLine {
-            replica: self.replica.to_string(),
+            replica: self.replica.clone(),
             node: self.node.clone(),
             at: line.at.0,
             stderr: line.stderr,
@@ -97,6 +101,22 @@ impl ContainerOutput {
 }
 
 impl OrderedLogs {
+    /// Adds the archives of nodes.
+    pub(super) fn with_archives(
+        mut self,
+        archives: Vec<(String, BoxStream<'static, Item>)>,
+    ) -> Self {
+        self.sources.extend(archives.into_iter().map(|(node, output)| ContainerOutput {
+            replica: String::new(),
+            node,
+            generation: 0,
+            output,
+            unread: Unread::from(None),
+            latest: 0,
+        }));
+        self
+    }
+
     /// Opens the output of all selected containers. `after` contains the positions up to which the client has read in
     /// an earlier stream.
     pub(super) fn open(
@@ -112,7 +132,7 @@ impl OrderedLogs {
             let (query, position) = first_read(query, after.get(&replica.id), generation)?;
             let node = state.node(replica.node).map(|node| &**node);
             Some(ContainerOutput {
-                replica: replica.id.clone(),
+                replica: replica.id.to_string(),
                 node: state.node_name_of(&replica.id, replica.node).to_string(),
                 generation,
                 output: outputs.open(replica, node, container, query),
@@ -124,12 +144,12 @@ impl OrderedLogs {
         Self { sources, batch: pb::LogBatch::default(), missing: BTreeSet::new() }
     }
 
-    pub(super) async fn run(mut self, reader: StreamClient<pb::LogBatch>) -> Result<(), Gone> {
+    pub(super) async fn run(mut self, reader: &StreamClient<pb::LogBatch>) -> Result<(), Gone> {
         let sources = std::mem::take(&mut self.sources);
         let sending = async {
-            let late = self.merge(sources, Some(LINE_TIMEOUT), &reader).await?;
-            self.merge(late, None, &reader).await?;
-            self.flush(&reader).await
+            let late = self.merge(sources, Some(LINE_TIMEOUT), reader).await?;
+            self.merge(late, None, reader).await?;
+            self.flush(reader).await
         };
         tokio::select! {
             sent = sending => sent,
@@ -194,7 +214,7 @@ impl OrderedLogs {
         if failure.whole_node && !self.missing.insert(source.node.clone()) {
             return;
         }
-        let replica = if failure.whole_node { String::new() } else { source.replica.to_string() };
+        let replica = if failure.whole_node { String::new() } else { source.replica.clone() };
         let (node, message) = (source.node.clone(), failure.message);
         self.batch.gaps.push(pb::LogGap { replica, node, message });
     }

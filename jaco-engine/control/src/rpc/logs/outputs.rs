@@ -19,6 +19,8 @@ use super::{
 /// An item of one container's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Item {
+    /// The replica and the generation of the next lines of an archive.
+    Origin(String, u64),
     /// Its node answers.
     Opened,
     Line(ReplicaLogLine),
@@ -128,13 +130,19 @@ fn of_status(node: &NodeName, status: Status) -> Item {
     Item::Failed(OutputFailure { whole_node, message: error.message })
 }
 
-fn items(node: &NodeName, message: Result<pb::RelayLines, Status>) -> Vec<Item> {
+pub(super) fn items(node: &NodeName, message: Result<pb::RelayLines, Status>) -> Vec<Item> {
     let message = match message {
         Ok(message) => message,
         Err(status) => return vec![of_status(node, status)],
     };
-    let lines = message.lines.into_iter().map(|line| {
-        Item::Line(ReplicaLogLine { at: Timestamp(line.at), stderr: line.stderr, text: line.text })
+    let lines = message.lines.into_iter().flat_map(|line| {
+        let origin =
+            (!line.replica.is_empty()).then_some(Item::Origin(line.replica, line.generation));
+        origin.into_iter().chain([Item::Line(ReplicaLogLine {
+            at: Timestamp(line.at),
+            stderr: line.stderr,
+            text: line.text,
+        })])
     });
     let gap =
         message.gap.map(|why| Item::Failed(OutputFailure { whole_node: false, message: why }));

@@ -87,6 +87,7 @@ impl relay_server::Relay for RelayService {
     type RunStream = Answers<pb::ExecOutput>;
     type CopyOutStream = Answers<pb::CopyPiece>;
     type ForwardStream = Answers<pb::ForwardOutput>;
+    type ArchivedLogsStream = BoxStream<'static, Result<pb::RelayLines, Status>>;
     type LogsStream = Answers<pb::RelayLines>;
     type UsageStream = Answers<pb::UsageReport>;
     type ContentStream = Answers<pb::ContentPiece>;
@@ -261,6 +262,22 @@ impl relay_server::Relay for RelayService {
     ) -> Result<Response<pb::RelayVolumes>, Status> {
         self.member(&request)?;
         Ok(Response::new(inventories::answer(&self.0, request.get_ref()).await?))
+    }
+
+    async fn history(
+        &self,
+        request: Request<pb::UsageHistoryRequest>,
+    ) -> Result<Response<pb::UsageHistory>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(self.0.monitoring()?.read_history(request.get_ref()).into()))
+    }
+
+    async fn archived_logs(
+        &self,
+        request: Request<pb::LogsRequest>,
+    ) -> Result<Response<Self::ArchivedLogsStream>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(logs::archived::read_own(&self.0, request.into_inner())))
     }
 
     async fn volume_data(

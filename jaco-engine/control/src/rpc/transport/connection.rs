@@ -54,6 +54,15 @@ pub fn from_member(
 }
 
 /// Accepts connections inside the process, all from this peer.
+/// Accepts connections that this process makes on behalf of people at these addresses. They need a token, like remote ones.
+pub fn from_visitors(
+    visitors: mpsc::Receiver<(std::net::SocketAddr, mpsc::Receiver<DuplexStream>)>,
+) -> impl Stream<Item = io::Result<Accepted<DuplexStream>>> {
+    ReceiverStream::new(visitors).flat_map_unordered(None, |(address, incoming)| {
+        accept_from(Peer::Remote { address, certificate: None }, incoming)
+    })
+}
+
 fn accept_from(
     peer: Peer,
     incoming: mpsc::Receiver<DuplexStream>,

@@ -9,7 +9,8 @@ use jaco_api::pb::{
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer, exec_server::ExecServer,
     files_server::FilesServer, images_server::ImagesServer, join_server::JoinServer,
-    logs_server::LogsServer, networks_server::NetworksServer, nodes_server::NodesServer,
+    logs_server::LogsServer, monitoring_server::MonitoringServer, networks_server::NetworksServer,
+    nodes_server::NodesServer, notifications_server::NotificationsServer,
     registries_server::RegistriesServer, relay_server::RelayServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
     token_server::TokenServer, upgrades_server::UpgradesServer,
@@ -35,7 +36,7 @@ use crate::{
         certificates, cluster, deployments, exec,
         files::{self, contents},
         images::{self, registries},
-        logs, networks,
+        logs, monitoring, networks,
         nodes::{self, join},
         relay, routes, status, tasks, upgrades, volumes,
     },
@@ -85,6 +86,8 @@ impl Server {
             .add_service(VolumeTransfersServer::new(volumes::transfers::TransferService(
                 Arc::clone(&api),
             )))
+            .add_service(MonitoringServer::new(monitoring::MonitoringService(Arc::clone(&api))))
+            .add_service(NotificationsServer::new(monitoring::MonitoringService(Arc::clone(&api))))
             .add_service(TasksServer::new(tasks::TaskService(Arc::clone(&api))))
             .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
             .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))

@@ -196,6 +196,7 @@ fn commands() -> Vec<Command> {
             step: Some(2),
             event: crate::command::TransferEvent::Fail("full".to_owned()),
         }),
+        crate::command::UpdateMonitoring::Resolve("node/a".to_owned()).into(),
         Command::RemoveCopy(crate::command::RemoveCopy { id: "c".to_owned() }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
@@ -366,10 +367,11 @@ fn commands() -> Vec<Command> {
             Command::StartTransfer(_) => 38,
             Command::AdvanceTransfer(_) => 39,
             Command::RemoveCopy(_) => 40,
+            Command::UpdateMonitoring(_) => 41,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 42, "one of each command");
+    assert_eq!(kinds.len(), 43, "one of each command");
     all
 }
 

@@ -18,6 +18,11 @@ const MAX_EVENTS_OF_REMOVED: usize = 200;
 const MAX_REQUEST_OUTCOMES: usize = 1024;
 
 impl Transaction<'_> {
+    /// Returns the notifications and the filling disks for a change.
+    pub(crate) fn edit_monitoring(&mut self) -> &mut crate::state::MonitoringState {
+        Arc::make_mut(&mut self.state.monitoring)
+    }
+
     /// Adds an audit event. The payload must not contain a secret.
     pub(crate) fn audit(&mut self, kind: AuditKind, payload: BTreeMap<String, String>) {
         let Some(sequence) = self.next_sequence(|cluster| &mut cluster.last_audit) else { return };

@@ -27,6 +27,7 @@ pub(crate) mod lives;
 pub(crate) mod membership;
 mod memory;
 pub(crate) mod minority;
+pub(crate) mod monitoring;
 pub(crate) mod months;
 pub(crate) mod networks;
 pub(crate) mod non_members;

@@ -10,6 +10,7 @@ mod joining;
 mod lagging;
 mod minority;
 mod moves;
+mod notifications;
 mod removed;
 mod support;
 mod volume_recovery;

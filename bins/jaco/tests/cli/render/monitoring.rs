@@ -1,0 +1,55 @@
+//! Tests `problems`, `explain`, `top --since` and `notify`.
+
+use jaco_client::testing::pb;
+
+use super::{jaco, shop};
+
+#[tokio::test]
+async fn problems_explanations_history_and_targets_are_plain_text() {
+    let fake = shop();
+    assert_eq!(jaco(&fake, &["problems"]).await, "No problems.\n");
+    fake.edit_monitoring(|t| {
+        t.problems.push(pb::ClusterProblem {
+            kind: "of a newer version".into(),
+            title: "shop/web keeps crashing".into(),
+            cause: "exited with code 1\nRun: something else".into(),
+            since: u64::MAX,
+            last_output: vec!["starting".into(), "\u{1b}[2Jdenied".into()],
+            command: "jaco logs shop/web".into(),
+            ..Default::default()
+        });
+        t.explanations.push(pb::Explanation {
+            subject: "service shop/web".into(),
+            state: "active".into(),
+            placement: vec!["web is on node-a".into()],
+            ..Default::default()
+        });
+        let values = [
+            [f32::NAN; 7],
+            [0.1, 2e7, 512.0, 512.0, 10.0, 0.0, 0.2],
+            [0.3, 3e7, 0.0, 0.0, 30.0, 1.0, 0.6],
+        ]
+        .concat();
+        t.history.services.insert(
+            "shop/web".into(),
+            pb::UsageSeries {
+                values,
+                cpu_limit_millis: Some(500),
+                memory_limit_bytes: Some(64 << 20),
+            },
+        );
+    });
+    let mut shown = String::new();
+    for line in [
+        "problems",
+        "explain shop/web",
+        "top shop --since 7d",
+        "notify add phone --ntfy https://ntfy.example/a",
+        "notify list",
+        "notify rm phone",
+    ] {
+        shown +=
+            &format!("$ jaco {line}\n{}\n", jaco(&fake, &Vec::from_iter(line.split(' '))).await);
+    }
+    insta::assert_snapshot!("commands", shown);
+}

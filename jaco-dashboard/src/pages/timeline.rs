@@ -1,0 +1,92 @@
+//! Shows the audit log and the events of replicas in one list.
+
+use futures::{TryStreamExt as _, future::Either};
+use jaco_client::{
+    AuditFilter, Error, EventQuery, StatusQuery,
+    model::{AuditEvent, AuditKind, DeploymentName, ReplicaEvent, ReplicaState, Timestamp},
+};
+use maud::{Markup, html};
+
+use crate::{
+    html::{badge, layout::Page, note, periods, plain, select, table, time},
+    visit::Visit,
+};
+
+const MAX_ROWS: usize = 100;
+
+pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
+    let (client, since, deployment) =
+        (&visit.client, visit.since()?, visit.fields.parse::<DeploymentName>("name")?);
+    let (name, before) =
+        (visit.fields.text("name"), visit.fields.parse("before")?.unwrap_or(Timestamp(u64::MAX)));
+    let mut audit: Vec<_> = client
+        .audit(&AuditFilter { since: Some(since), ..AuditFilter::default() })
+        .await?
+        .try_collect()
+        .await?;
+    let mut events: Vec<_> =
+        client.events(&EventQuery { deployment, follow: false }).await?.try_collect().await?;
+    let status = client.status(&StatusQuery::default()).await?;
+    // Routine steps would bury the rest.
+    audit.retain(|event| {
+        !matches!(event.kind, AuditKind::SubnetAllocated | AuditKind::SubnetReleased)
+            && (name.is_empty() || event.payload.get("deployment").is_some_and(|own| own == name))
+    });
+    events.retain(|event| {
+        !matches!(
+            event.state,
+            ReplicaState::Pending
+                | ReplicaState::Pulling
+                | ReplicaState::Starting
+                | ReplicaState::Stopping
+        )
+    });
+    let all = audit
+        .iter()
+        .map(|event| (event.at, Either::Left(event)))
+        .chain(events.iter().map(|event| (event.at, Either::Right(event))));
+    let mut all: Vec<_> = all.filter(|(at, _)| (since..before).contains(at)).collect();
+    all.sort_by_key(|(at, _)| *at);
+    let oldest = all.iter().nth_back(MAX_ROWS).map(|(at, _)| *at);
+    let rows = all.iter().rev().take_while(|(at, _)| Some(*at) >= oldest).map(|(at, entry)| {
+        let [subject, what, by, details] = match entry {
+            Either::Left(event) => describe_audit(event),
+            Either::Right(ReplicaEvent { replica, state, node, reason, .. }) => [
+                plain(replica),
+                badge(state),
+                plain(node),
+                note(reason.as_ref().map(|reason| &reason.message)),
+            ],
+        };
+        [subject, what, time(visit.now, *at), by, details]
+    });
+    let body = html! {
+        form.filter action="./timeline" {
+            (select("Deployment", "name", name, Some("All"), status.deployments().map(|deployment| &deployment.name)))
+            input type="hidden" name="period" value=(visit.fields.text("period"));
+            button { "Show" }
+        }
+        (table(["Subject", "Event", "Time", "By", "Details"], rows, "Nothing has happened in this period."))
+        @if let Some(oldest) = oldest { p { a.button href=(visit.link_with("before", &oldest.to_string())) { "Older entries" } } }
+    };
+    Ok(Page { refresh: Some(10), ..Page::new("Timeline", periods(visit), body) })
+}
+
+fn describe_audit(AuditEvent { kind, actor, payload, .. }: &AuditEvent) -> [Markup; 4] {
+    let mut facts = payload.clone();
+    let subject = ["volume", "replica", "deployment", "node", "domain"]
+        .into_iter()
+        .find_map(|key| facts.remove(key));
+    let what = if *kind == AuditKind::SettingsChanged { facts.remove("action") } else { None };
+    facts.retain(|key, _| {
+        what.is_none() || !["key", "deployment", "transfer", "backup"].contains(&&**key)
+    });
+    let details =
+        Vec::from_iter(facts.iter().map(|(key, value)| format!("{key}: {value:.200}"))).join(" · ");
+    [
+        plain(subject.as_deref().unwrap_or("cluster")),
+        badge(what.as_deref().unwrap_or(kind.as_str())),
+        plain(&actor.identity),
+        note(Some(details)),
+    ]
+}

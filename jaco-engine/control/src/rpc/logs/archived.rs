@@ -1,0 +1,77 @@
+//! Reads the lines that nodes have kept of removed containers.
+
+use std::sync::Arc;
+
+use futures::{
+    StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
+use jaco_api::{
+    model::{Feature, Node},
+    pb::{self, relay_client::RelayClient},
+};
+use tonic::Status;
+
+use super::{
+    LogSelector,
+    outputs::{Item, OutputFailure, items},
+};
+use crate::{rpc::Api, state::State};
+
+/// Returns whether a node can be asked for its archive.
+pub(super) fn has_archive(state: &State, node: &Node) -> bool {
+    Feature::Monitoring.is_supported_by(&node.facts.version) && !state.is_down(&node.name)
+}
+
+pub(in crate::rpc) fn read_own(
+    api: &Api,
+    request: pb::LogsRequest,
+) -> BoxStream<'static, Result<pb::RelayLines, Status>> {
+    stream::iter(api.monitoring().map(|own| own.read_archive(request))).flatten().map(Ok).boxed()
+}
+
+/// Opens the archive of each node, with its name, if a request has a time.
+pub(super) fn open_all(
+    api: &Arc<Api>,
+    state: &State,
+    selector: &LogSelector,
+    request: &pb::LogsRequest,
+) -> Vec<(String, BoxStream<'static, Item>)> {
+    let Some(row) = state.deployment(selector.deployment()).filter(|_| request.since > 0) else {
+        return Vec::new();
+    };
+    // An earlier deployment of this name may have been another team's.
+    let request = pb::LogsRequest {
+        deployment: row.name.to_string(),
+        since: request.since.max(row.created_at.0),
+        ..request.clone()
+    };
+    let open = |node: &Node| {
+        let (request, name) = (request.clone(), node.name.clone());
+        let messages = if name == api.node {
+            read_own(api, request)
+        } else if has_archive(state, node) {
+            let channel = api.peers.channel(node);
+            stream::once(async move {
+                Ok::<_, Status>(
+                    RelayClient::new(channel?).archived_logs(request).await?.into_inner(),
+                )
+            })
+            .try_flatten()
+            .boxed()
+        } else {
+            return stream::iter(state.is_down(&name).then(|| {
+                Item::Failed(OutputFailure { whole_node: true, message: "it is down".to_owned() })
+            }))
+            .boxed();
+        };
+        messages
+            .flat_map(move |message| {
+                stream::iter(
+                    items(&name, message).into_iter().chain([Item::Origin(String::new(), 0)]),
+                )
+            })
+            .boxed()
+    };
+    state.nodes().map(|node| (node.name.to_string(), open(node))).collect()
+}

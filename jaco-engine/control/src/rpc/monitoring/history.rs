@@ -1,0 +1,100 @@
+//! Adds up the usage that the nodes have recorded.
+
+use std::time::Duration;
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{Span, Timestamp, USAGE_RESOLUTIONS, UsageHistory},
+    pb::{self, relay_client::RelayClient},
+};
+
+use crate::{
+    admission::{VisibleDeployments, document_of},
+    rpc::{Api, Membership, nodes::ask::ask_all},
+    state::State,
+};
+
+const MAX_POINTS: u32 = 240;
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Changes a request so that its steps are multiples of recorded ones, and returns the step.
+fn align(request: &mut pb::UsageHistoryRequest, now: Timestamp) -> Result<Span, ApiError> {
+    let period = request.period_ms.max(1);
+    let recorded = USAGE_RESOLUTIONS.iter().find(|(_, kept)| period <= kept.0);
+    let (unit, _) = recorded.ok_or_else(|| {
+        ApiError::new(ErrorCode::ValidationFailed, "nodes keep their usage for 7 days")
+            .with("hint", "choose a shorter period")
+    })?;
+    let step = period.div_ceil(request.points.clamp(1, MAX_POINTS).into()).next_multiple_of(unit.0);
+    // The last step has at least one sample of every node.
+    let end = now.0.saturating_sub(USAGE_RESOLUTIONS[0].0.0 + 1000).next_multiple_of(step);
+    (request.points, request.period_ms) =
+        (period.div_ceil(step) as u32, period.next_multiple_of(step));
+    request.start = end.saturating_sub(request.period_ms);
+    Ok(Span(step))
+}
+
+pub(super) async fn collect(
+    api: &Api,
+    mut request: pb::UsageHistoryRequest,
+    visible: &VisibleDeployments,
+) -> Result<UsageHistory, ApiError> {
+    let ((membership, state), mut all) = (api.state()?, UsageHistory::default());
+    (all.step, all.start) = (align(&mut request, api.clock.now())?, Timestamp(request.start));
+    let (nodes, request) = (
+        Vec::from_iter(state.nodes().filter(|node| !state.is_down(&node.name)).cloned()),
+        &request,
+    );
+    let responses = ask_all(&nodes, ANSWER_TIMEOUT, "history", |node| async move {
+        if node.name == api.node {
+            return Ok(api.monitoring()?.read_history(request));
+        }
+        Ok(RelayClient::new(api.peers.channel(node)?)
+            .history(request.clone())
+            .await?
+            .into_inner()
+            .into())
+    });
+    for (node, mut own) in responses.await.answers {
+        let mut series = own.nodes.pop_first().unwrap_or_default().1;
+        (series.cpu_limit_millis, series.memory_limit_bytes) =
+            (Some(node.facts.cpu_millis), Some(node.facts.memory_bytes));
+        all.nodes.insert(node.name.to_string(), series);
+        for (name, series) in
+            own.services.into_iter().filter(|(name, _)| visible.includes_part(name))
+        {
+            all.services.entry(name).or_default().add_points(&series.points);
+        }
+    }
+    all.missing_nodes = state
+        .nodes()
+        .map(|node| node.name.to_string())
+        .filter(|name| !all.nodes.contains_key(name))
+        .collect();
+    if !request.by_deployment {
+        add_limits(&mut all, &membership, &state, |name| {
+            visible.includes_part(name) && request.deployment.iter().all(|only| only == name)
+        });
+    }
+    Ok(all)
+}
+
+fn add_limits(
+    history: &mut UsageHistory,
+    membership: &Membership,
+    state: &State,
+    selects: impl Fn(&str) -> bool,
+) {
+    for name in state.deployments().map(|row| &row.name).filter(|name| selects(name.as_str())) {
+        let document = state
+            .revision_in_force(name)
+            .and_then(|revision| document_of(state, &membership.keyring, name, revision).ok());
+        for (service, (_, container)) in document.into_iter().flat_map(|document| document.services)
+        {
+            let series = history.services.entry(format!("{name}/{service}")).or_default();
+            [series.cpu_limit_millis, series.memory_limit_bytes] =
+                [container.resources.cpu_millis, container.resources.memory_bytes]
+                    .map(|limit| (limit > 0).then_some(limit));
+        }
+    }
+}

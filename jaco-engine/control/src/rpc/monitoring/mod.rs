@@ -1,0 +1,161 @@
+//! `jaco.v1.Monitoring` and `jaco.v1.Notifications`.
+
+mod history;
+pub(super) mod notifications;
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use futures::stream::BoxStream;
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{Notification, NotificationChannel, ProblemKind, Timestamp, UsageHistory},
+    pb::{self, monitoring_server::Monitoring},
+};
+use tonic::{Request, Response, Status};
+
+use super::{Api, Membership, transport::gate::caller};
+use crate::{
+    admission::VisibleDeployments,
+    backup::schedule::ScheduleProgress,
+    seal,
+    state::State,
+    summary::{
+        self,
+        problems::{Symptom, find_symptoms, fold_symptoms},
+    },
+};
+
+/// The time after its schedule at which a backup of the cluster is overdue.
+const BACKUP_GRACE: Duration = Duration::from_mins(10);
+
+/// What a node has recorded, and its way to the targets of notifications.
+#[async_trait]
+pub trait OwnMonitoring: Send + Sync {
+    /// Returns the usage of this node and of its share of the services.
+    fn read_history(&self, request: &pb::UsageHistoryRequest) -> UsageHistory;
+
+    /// Returns the lines of removed containers, ordered by time. The last message may have a gap.
+    fn read_archive(&self, request: pb::LogsRequest) -> BoxStream<'static, pb::RelayLines>;
+
+    /// Checks a channel without using it, and returns its host.
+    ///
+    /// # Errors
+    /// `validation_failed`.
+    fn check_channel(&self, channel: &NotificationChannel) -> Result<String, ApiError>;
+
+    /// Sends a message.
+    async fn notify(
+        &self,
+        channel: &NotificationChannel,
+        message: &Notification,
+    ) -> Result<(), ApiError>;
+}
+
+/// Lists everything that is wrong according to a state.
+pub fn list_symptoms(membership: &Membership, state: &State, now: Timestamp) -> Vec<Symptom> {
+    let (mut all, settings) = (find_symptoms(state, now), state.backup_settings());
+    let due = settings
+        .schedule
+        .as_ref()
+        .and_then(|_| ScheduleProgress::of(state).first_missing(settings));
+    all.extend(due.filter(|due| now.since(*due) > BACKUP_GRACE).map(|due| {
+        let cause = membership
+            .board
+            .backups()
+            .and_then(|task| task.error)
+            .map_or(format!("none has succeeded since {due}"), |error| error.message);
+        Symptom::new(
+            ProblemKind::Backup,
+            "cluster/backup".to_owned(),
+            "The backup of the cluster is overdue".to_owned(),
+            due,
+        )
+        .with_advice(cause, "jaco backup --test-target")
+    }));
+    all
+}
+
+pub(crate) struct MonitoringService(pub(crate) Arc<Api>);
+
+#[async_trait]
+impl Monitoring for MonitoringService {
+    async fn problems(
+        &self,
+        request: Request<pb::ProblemsRequest>,
+    ) -> Result<Response<pb::ProblemsResponse>, Status> {
+        let (visible, (membership, state), now) =
+            (VisibleDeployments::of(&caller(&request)?), self.0.state()?, self.0.clock.now());
+        let mut all = list_symptoms(&membership, &state, now);
+        if let silence @ 2_000.. = membership.lease.borrow().fence_at().elapsed().as_millis() as u64
+        {
+            let symptom = Symptom::new(
+                ProblemKind::NoLeader,
+                "cluster/leader".to_owned(),
+                format!("{} reaches no leader", self.0.node),
+                Timestamp(now.0.saturating_sub(silence)),
+            );
+            all.insert(
+                0,
+                symptom
+                    .with_advice(
+                        "it is cut off, or most voters are down; what it shows may be outdated",
+                        "jaco cluster status",
+                    )
+                    .with_impact([], true),
+            );
+        }
+        let problems = fold_symptoms(all, |name| visible.includes(name)).into_iter().map(
+            |Symptom { mut problem, output, .. }| {
+                let output = output
+                    .and_then(|sealed| membership.keyring.open(seal::LOG_TAIL, &sealed).ok())
+                    .unwrap_or_default();
+                problem.last_output =
+                    String::from_utf8_lossy(&output).lines().map(str::to_owned).collect();
+                problem.into()
+            },
+        );
+        Ok(Response::new(pb::ProblemsResponse { problems: problems.collect() }))
+    }
+
+    async fn explain(
+        &self,
+        request: Request<pb::ExplainRequest>,
+    ) -> Result<Response<pb::ExplainResponse>, Status> {
+        let (visible, name) = (VisibleDeployments::of(&caller(&request)?), &request.get_ref().name);
+        let found = summary::explain(&self.0.state()?.1, name, self.0.clock.now(), |name| {
+            visible.includes(name)
+        });
+        if found.is_empty() {
+            let error = ApiError::new(
+                ErrorCode::DeploymentNotFound,
+                format!("no deployment, service, replica, route or volume is called {name:.200}"),
+            );
+            return Err(error.with("hint", "names look like shop, shop/web, shop.web.1, shop.example.com or shop/data; `jaco status` lists them").into());
+        }
+        Ok(Response::new(pb::ExplainResponse {
+            explanations: found.into_iter().map(Into::into).collect(),
+        }))
+    }
+
+    async fn history(
+        &self,
+        request: Request<pb::UsageHistoryRequest>,
+    ) -> Result<Response<pb::UsageHistory>, Status> {
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        Ok(Response::new(history::collect(&self.0, request.into_inner(), &visible).await?.into()))
+    }
+
+    async fn identify(
+        &self,
+        request: Request<pb::IdentifyRequest>,
+    ) -> Result<Response<pb::IdentifyResponse>, Status> {
+        let who = caller(&request)?;
+        Ok(Response::new(pb::IdentifyResponse {
+            identity: who.identity.to_string(),
+            role: pb::Role::from(who.role).into(),
+            deployments: who.deployments,
+            allow_privileged: who.allow_privileged,
+        }))
+    }
+}

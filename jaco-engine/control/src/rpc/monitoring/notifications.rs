@@ -1,0 +1,138 @@
+//! Manages the targets of notifications. They learn of every deployment, and make nodes send requests, so they need an unlimited administrator.
+
+use jaco_api::{
+    convert::parse,
+    error::{ApiError, ErrorCode},
+    model::{Feature, FileName, Notification, NotificationChannel, Principal, ProblemKind},
+    pb::{self, notifications_server::Notifications},
+};
+use tonic::{Request, Response, Status};
+
+use super::MonitoringService;
+use crate::{
+    admission::{OUTDATED_NODES_HINT, permit_unlimited},
+    command::UpdateMonitoring,
+    rpc::{Membership, transport::gate::caller},
+    seal,
+    state::StoredTarget,
+    summary::problems::Symptom,
+};
+
+const MAX_CHANNEL_BYTES: usize = 8 << 10;
+
+type Targets = Result<Response<pb::NotificationTargets>, Status>;
+
+/// Decrypts the channel of a target.
+///
+/// # Errors
+/// `internal` if this node lacks the data key.
+pub fn open_channel(
+    membership: &Membership,
+    target: &StoredTarget,
+) -> Result<NotificationChannel, ApiError> {
+    let json = membership.keyring.open(seal::NOTIFICATION, &target.channel).ok();
+    json.and_then(|json| serde_json::from_slice(&json).ok())
+        .ok_or_else(|| ApiError::new(ErrorCode::Internal, "the target cannot be decrypted"))
+}
+
+fn authorize<T>(request: Request<T>) -> Result<(Principal, T), Status> {
+    let who = caller(&request)?;
+    permit_unlimited(&who)?;
+    Ok((who, request.into_inner()))
+}
+
+impl MonitoringService {
+    fn list_targets(&self) -> Targets {
+        let (_, state) = self.0.state()?;
+        let targets =
+            state.monitoring().targets.iter().map(|(name, target)| pb::NotificationTarget {
+                name: name.clone(),
+                kind: target.kind.to_string(),
+                host: target.host.clone(),
+                pending: target.outbox.len() as u32,
+                error: target.failure.clone().map(|(_, error)| error),
+            });
+        Ok(Response::new(pb::NotificationTargets { targets: targets.collect() }))
+    }
+
+    async fn change(&self, who: &Principal, request_id: &str, change: UpdateMonitoring) -> Targets {
+        let (membership, state) = self.0.state()?;
+        if !state.supports(Feature::Monitoring) {
+            return Err(ApiError::new(
+                ErrorCode::VersionMismatch,
+                "some nodes run a version without notifications",
+            )
+            .with("hint", OUTDATED_NODES_HINT)
+            .into());
+        }
+        membership.submit(who, request_id, change.into()).await?;
+        self.list_targets()
+    }
+}
+
+#[tonic::async_trait]
+impl Notifications for MonitoringService {
+    async fn add(&self, request: Request<pb::AddNotificationTargetRequest>) -> Targets {
+        let (who, request) = authorize(request)?;
+        let name: FileName = parse("name", &request.name).map_err(ApiError::from)?;
+        let mut channel = NotificationChannel::new(
+            parse("kind", &request.kind).map_err(ApiError::from)?,
+            request.url.trim(),
+        );
+        (channel.secret, channel.sender, channel.recipients) =
+            (request.secret, request.sender, request.recipients);
+        let json = serde_json::json!(channel).to_string();
+        if json.len() > MAX_CHANNEL_BYTES {
+            return Err(ApiError::new(
+                ErrorCode::ValidationFailed,
+                "the URL and the addresses of a target have at most 8 KiB",
+            )
+            .into());
+        }
+        let target = StoredTarget {
+            kind: channel.kind,
+            host: self.0.monitoring()?.check_channel(&channel)?,
+            channel: self.0.membership()?.keyring.seal(seal::NOTIFICATION, json.as_bytes()),
+            outbox: Default::default(),
+            failure: None,
+        };
+        self.change(&who, "", UpdateMonitoring::SetTarget(name.to_string(), Some(target))).await
+    }
+
+    async fn list(&self, request: Request<pb::ListNotificationTargetsRequest>) -> Targets {
+        authorize(request).and_then(|_| self.list_targets())
+    }
+
+    async fn test(&self, request: Request<pb::NotificationTargetRequest>) -> Targets {
+        let ((who, pb::NotificationTargetRequest { name, .. }), (membership, state), at) =
+            (authorize(request)?, self.0.state()?, self.0.clock.now());
+        let target = state.monitoring().targets.get(&name).ok_or_else(|| {
+            ApiError::new(
+                ErrorCode::ValidationFailed,
+                format!("there is no notification target {name}"),
+            )
+            .with("hint", "`jaco notify list` shows the targets")
+        })?;
+        let test =
+            Symptom::new(ProblemKind::Other, "test".to_owned(), "Test message".to_owned(), at)
+                .with_advice(
+                    format!("{} has sent it from {}", who.identity, self.0.node),
+                    "jaco problems",
+                );
+        self.0
+            .monitoring()?
+            .notify(
+                &open_channel(&membership, target)?,
+                &Notification { at, is_resolved: false, problem: test.problem },
+            )
+            .await?;
+        self.change(&who, "", UpdateMonitoring::Attempt { target: name, done: None, error: None })
+            .await
+    }
+
+    async fn remove(&self, request: Request<pb::NotificationTargetRequest>) -> Targets {
+        let (who, request) = authorize(request)?;
+        self.change(&who, &request.request_id, UpdateMonitoring::SetTarget(request.name, None))
+            .await
+    }
+}

@@ -1,0 +1,138 @@
+//! Sends to each kind of target, and compares the request with the format that its service documents.
+
+use axum::{Router, extract::Request, http::StatusCode};
+use base64::prelude::*;
+use jaco_api::model::{NotificationChannel, NotificationKind as Kind};
+use serde_json::{Value, json};
+
+use super::*;
+
+const KEY: [u8; 24] = [7; 24];
+
+fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
+    let (header, json) =
+        (|name| head.headers[name].to_str().unwrap(), body.parse::<Value>().unwrap_or_default());
+    assert_eq!(
+        (head.uri.path(), head.method == "GET", header("authorization")),
+        ("/hidden", kind == Kind::Heartbeat, "Basic bWU6cHc=")
+    );
+    assert!(json.is_null() || header("content-type") == "application/json");
+    match kind {
+        Kind::Webhook => {
+            use aws_lc_rs::hmac;
+            let (signed, signature) = (
+                format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp")),
+                header("webhook-signature").strip_prefix("v1,").unwrap(),
+            );
+            hmac::verify(
+                &hmac::Key::new(hmac::HMAC_SHA256, &KEY),
+                signed.as_bytes(),
+                &BASE64_STANDARD.decode(signature).unwrap(),
+            )
+            .unwrap();
+            assert_eq!(
+                json["timestamp"].as_str().unwrap().parse::<Timestamp>().unwrap().0 / 1000,
+                header("webhook-timestamp").parse::<u64>().unwrap()
+            );
+            assert!(json["type"] == "problem.opened" && json["data"]["title"] == "Test message");
+        }
+        Kind::Slack => {
+            assert_eq!(
+                json["blocks"][0],
+                json!({"type": "header", "text": {"type": "plain_text", "text": json["text"], "emoji": false}})
+            );
+            assert!(
+                json["text"] == "Test message"
+                    && json["blocks"][1]["type"] == "section"
+                    && json["blocks"][1]["text"]["type"] == "plain_text"
+            );
+        }
+        Kind::Discord => assert!(
+            json["embeds"][0]["title"] == "Test message"
+                && json["embeds"][0]["color"].is_u64()
+                && json["allowed_mentions"] == json!({"parse": []})
+        ),
+        Kind::Ntfy => assert!(
+            head.uri.query() == Some("title=Test+message&tags=warning&priority=default")
+                && body.starts_with("Cause: ")
+        ),
+        _ => assert_eq!(body, ""),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_target_gets_its_format_and_keeps_its_url_secret() {
+    let (hosts, listener) =
+        (cluster(&["a"]).await, tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (client, url, (sender, mut requests)) = (
+        hosts[0].client(),
+        format!("http://me:pw@{}/hidden", listener.local_addr().unwrap()),
+        tokio::sync::mpsc::unbounded_channel(),
+    );
+    let record = async move |request: Request| {
+        let (head, body) = request.into_parts();
+        let status = if head.uri.path() == "/hidden" { StatusCode::OK } else { StatusCode::FOUND };
+        sender.send((head, axum::body::to_bytes(body, 4096).await.unwrap())).unwrap();
+        (status, [("location", "/hidden")], "hidden")
+    };
+    tokio::spawn(axum::serve(listener, Router::new().fallback(record)).into_future());
+    for kind in [Kind::Webhook, Kind::Slack, Kind::Discord, Kind::Ntfy, Kind::Heartbeat] {
+        let mut channel = NotificationChannel::new(kind, format!("{url}\r\n"));
+        channel.secret = format!("whsec_{}", BASE64_STANDARD.encode(KEY));
+        client.add_notification_target(kind.as_str(), channel).await.unwrap();
+        if kind != Kind::Heartbeat {
+            client.test_notification_target(kind.as_str()).await.unwrap();
+        }
+        let (head, body) =
+            tokio::time::timeout(TEST_TIMEOUT, requests.recv()).await.unwrap().unwrap();
+        check_format(kind, &head, str::from_utf8(&body).unwrap());
+    }
+
+    client
+        .add_notification_target("moved", NotificationChannel::new(Kind::Heartbeat, url + "/old"))
+        .await
+        .unwrap();
+    let problems = wait_for_problems(&client, |all| {
+        all.iter().any(|problem| problem.kind == ProblemKind::Notification)
+    })
+    .await;
+    let state =
+        jaco_engine::state::snapshot::write(&hosts[0].node.membership().unwrap().state.newest());
+    let shown = format!(
+        "{problems:?} {:?} {:?} {}",
+        client.test_notification_target("moved").await.unwrap_err(),
+        client.notification_targets().await,
+        String::from_utf8_lossy(&state)
+    );
+    assert!(
+        shown.contains("302 Found") && !shown.contains("hidden") && !shown.contains("whsec"),
+        "{shown}"
+    );
+    client.remove_notification_target("moved").await.unwrap();
+    assert_eq!(client.problems().await.unwrap(), []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_targets_and_limited_administrators_are_refused() {
+    let hosts = cluster(&["a"]).await;
+    let (client, limited) = (hosts[0].client(), connect_blogger(&hosts[0], Role::Admin).await);
+    for (kind, url) in [
+        (Kind::Slack, "hooks"),
+        (Kind::Ntfy, "file:///topic"),
+        (Kind::Webhook, "http://127.0.0.1:9"),
+        (Kind::Email, "smtp://127.0.0.1:9"),
+    ] {
+        assert_eq!(
+            code(client.add_notification_target("ops", NotificationChannel::new(kind, url)).await),
+            ErrorCode::ValidationFailed
+        );
+    }
+    assert_eq!(code(client.remove_notification_target("ops").await), ErrorCode::ValidationFailed);
+    let results = [
+        limited.add_notification_target("ops", Default::default()).await,
+        limited.notification_targets().await.map(drop),
+        limited.test_notification_target("ops").await,
+        limited.remove_notification_target("ops").await,
+    ];
+    assert_eq!(results.map(code), [ErrorCode::PermissionDenied; 4]);
+}
