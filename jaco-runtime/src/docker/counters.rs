@@ -45,25 +45,28 @@ fn sum_traffic(text: &str, column: usize) -> u64 {
         .sum()
 }
 
+/// Finds the control group of a container from one of its processes, which may be in a child of that group. In version 2, the controller is empty.
+pub(super) fn find_group(
+    root: &Path,
+    process: &Path,
+    id: &str,
+    controller: &str,
+) -> Option<PathBuf> {
+    let groups = fs::read_to_string(process.join("cgroup")).ok()?;
+    let (_, path) = groups
+        .lines()
+        .filter_map(|line| line.split_once(':')?.1.split_once(":/"))
+        .find(|(names, _)| names.split(',').any(|name| name == controller))?;
+    let group =
+        Path::new(path).ancestors().filter(|group| group.to_string_lossy().contains(id)).last()?;
+    Some(root.join("sys/fs/cgroup").join(controller).join(group))
+}
+
 impl CounterFiles {
-    /// Finds the files of a container below `root`, for both versions of control groups. Its process may be in a child of its group.
+    /// Finds the files of a container below `root`, for both versions of control groups.
     fn find(root: &Path, id: &str, pid: i64, has_network: bool) -> Option<Self> {
-        let (process, mounts) = (root.join(format!("proc/{pid}")), root.join("sys/fs/cgroup"));
-        let groups = fs::read_to_string(process.join("cgroup")).ok()?;
-        let locate = |controller: &str| {
-            let (_, path) = groups
-                .lines()
-                .filter_map(|line| line.split_once(':')?.1.split_once(":/"))
-                .find(|(names, _)| names.split(',').any(|name| name == controller))?;
-            Some(
-                mounts.join(controller).join(
-                    Path::new(path)
-                        .ancestors()
-                        .filter(|group| group.to_string_lossy().contains(id))
-                        .last()?,
-                ),
-            )
-        };
+        let process = root.join(format!("proc/{pid}"));
+        let locate = |controller| find_group(root, &process, id, controller);
         let (cpu, memory) = match locate("cpuacct").zip(locate("memory")) {
             Some((cpu, memory)) => {
                 (cpu.join("cpuacct.usage"), memory.join("memory.usage_in_bytes"))

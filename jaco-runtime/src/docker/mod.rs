@@ -14,6 +14,7 @@ mod error;
 mod events;
 mod exec;
 mod files;
+mod freezer;
 mod hijack;
 mod images;
 mod logs;
@@ -360,13 +361,11 @@ impl ContainerRuntime for DockerRuntime {
         self.make_container(request).await
     }
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
-        let client = self.client().await?;
-        let result = if is_paused {
-            client.pause_container(id).await
+        if is_paused {
+            self.client().await?.pause_container(id).await.engine(self, "pause")
         } else {
-            client.unpause_container(id).await
-        };
-        result.engine(self, "pause")
+            self.unpause(id).await
+        }
     }
     async fn start(&self, id: &str) -> Result<(), RuntimeError> {
         self.start_container(id).await

@@ -192,3 +192,39 @@ async fn an_image_is_present_for_its_own_platform_only() {
         assert_eq!(found, expected, "{image:?}");
     }
 }
+
+#[cfg(feature = "docker")]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_health_check_does_not_keep_a_container_frozen() {
+    use futures::TryStreamExt as _;
+    use jaco_runtime::container::ContainerLogQuery;
+
+    let Some(engine) = docker::engine().await else { return };
+    let mut run = std::process::Command::new("docker");
+    run.args(["-H", &std::env::var("JACO_TEST_DOCKER").unwrap(), "run", "-d", "--network=none"]);
+    run.args([
+        "--health-cmd=true",
+        "--health-interval=1ms",
+        docker::IMAGE,
+        "sh",
+        "-c",
+        "while echo tick; do sleep 0.05; done",
+    ]);
+    let output = String::from_utf8(run.output().unwrap().stdout).unwrap();
+    let id = output.trim();
+    let mut pauses = 0;
+    for _ in 0..20 {
+        // At this pace, Docker refuses some requests because its own events arrive late.
+        pauses += u32::from(
+            engine.set_paused(id, true).await.and(engine.set_paused(id, false).await).is_ok(),
+        );
+    }
+    let lines = engine.logs(id, &ContainerLogQuery::default()).await.unwrap();
+    let ticks: Vec<_> = lines.map_ok(|line| line.at).try_collect().await.unwrap();
+    let longest = ticks.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap();
+    assert!(
+        pauses >= 10 && longest < Duration::from_secs(25),
+        "{pauses} pauses, one of {longest:?}"
+    );
+    engine.remove(id).await.unwrap();
+}
