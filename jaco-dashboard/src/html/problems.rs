@@ -26,7 +26,7 @@ pub(crate) fn render_problems(visit: &Visit, all: &[ClusterProblem]) -> Markup {
                 }
                 dl {
                     dt { "Cause" } dd { (prose(&problem.cause)) }
-                    @if !problem.effects.is_empty() { dt { "Affects" } dd { @for effect in &problem.effects { p { (effect) } } } }
+                    @if !problem.effects.is_empty() { dt { "Effects" } dd { @for effect in &problem.effects { p { (effect) } } } }
                     @if let Some(lines) = problem.last_output.rchunks(MAX_LINES).next() { dt { "Output" } dd { pre { @for line in lines { (format!("{line:.200}\n")) } } } }
                     dt { "Next" } dd.tools { (render_remedies(visit, problem)) code.command { (problem.command) } }
                 }

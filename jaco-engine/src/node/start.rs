@@ -65,6 +65,7 @@ impl AssembledNode {
         let dependencies = &parts.dependencies;
         let web = super::WebAccess {
             visitors,
+            membership: parts.membership.subscribe(),
             resolver: Arc::clone(&dependencies.node_ingress.resolver),
             certificate: parts.data_dir.path().join("web.pem"),
         };

@@ -3,7 +3,7 @@
 use std::{fs, io, net::SocketAddr, path::PathBuf, sync::Arc};
 
 use futures::{Stream, StreamExt as _};
-use jaco_client::Client;
+use jaco_client::{Client, model::Domain};
 use jaco_ingress::tls::Resolver;
 use rustls::{
     ServerConfig,
@@ -15,35 +15,59 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
     net::TcpListener,
-    sync::mpsc,
+    sync::{mpsc, watch},
 };
 
-use crate::{durable, pki, rpc};
+use crate::{
+    control::open_certificate,
+    durable, pki,
+    rpc::{self, Membership},
+};
 
 /// Provides TLS for a web interface, and clients for its visitors.
 #[derive(Debug, Clone)]
 pub struct WebAccess {
     pub(super) visitors: mpsc::Sender<(SocketAddr, mpsc::Receiver<DuplexStream>)>,
     pub(super) resolver: Arc<Resolver>,
+    pub(super) membership: watch::Receiver<Option<Arc<Membership>>>,
     /// The file with the self-signed certificate. Browsers do not accept the Ed25519 certificate of a node.
     pub(super) certificate: PathBuf,
 }
 
 #[derive(Debug)]
-struct WebCertificates(Arc<Resolver>, Arc<CertifiedKey>);
+struct WebCertificates {
+    node: WebAccess,
+    self_signed: Arc<CertifiedKey>,
+}
 
 impl ResolvesServerCert for WebCertificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        hello
-            .server_name()
-            .is_some()
-            .then(|| self.0.resolve(hello))
-            .flatten()
-            .or_else(|| Some(Arc::clone(&self.1)))
+        let name = hello.server_name().map(str::to_owned);
+        name.and_then(|name| {
+            self.node.resolver.resolve(hello).or_else(|| self.node.find_certificate(&name))
+        })
+        .or_else(|| Some(Arc::clone(&self.self_signed)))
     }
 }
 
+fn parse_certificate(chain: &[u8], key: &[u8]) -> Option<Arc<CertifiedKey>> {
+    let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().ok()?;
+    CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(key).ok()?, &default_provider())
+        .ok()
+        .map(Arc::new)
+}
+
 impl WebAccess {
+    /// Finds a certificate in the cluster's state. The ingress loads only those that routes use.
+    fn find_certificate(&self, name: &str) -> Option<Arc<CertifiedKey>> {
+        let membership = self.membership.borrow().clone()?;
+        let state = membership.state.newest();
+        let find = |name: &str| state.certificates().find(&name.parse::<Domain>().ok()?);
+        let stored = find(name).or_else(|| find(&format!("*.{}", name.split_once('.')?.1)))?;
+        let opened = open_certificate(stored, &membership.keyring)?;
+        parse_certificate(opened.chain.as_bytes(), opened.key.as_bytes())
+    }
+
     /// Returns a client with the permissions of a token. Wrong tokens count against the visitor's address.
     ///
     /// # Errors
@@ -67,15 +91,8 @@ impl WebAccess {
         + Send
         + use<>,
     > {
-        let read = || {
-            let pem = fs::read(&self.certificate).ok()?;
-            CertifiedKey::from_der(
-                vec![CertificateDer::from_pem_slice(&pem).ok()?],
-                PrivateKeyDer::from_pem_slice(&pem).ok()?,
-                &default_provider(),
-            )
-            .ok()
-        };
+        let read =
+            || fs::read(&self.certificate).ok().and_then(|pem| parse_certificate(&pem, &pem));
         if read().is_none() {
             let new = rcgen::generate_simple_self_signed(["localhost".to_owned()])
                 .map_err(io::Error::other)?;
@@ -85,10 +102,10 @@ impl WebAccess {
                 (new.cert.pem() + &new.signing_key.serialize_pem()).as_bytes(),
             )?;
         }
-        let certificates = WebCertificates(
-            Arc::clone(&self.resolver),
-            Arc::new(read().ok_or(io::ErrorKind::InvalidData)?),
-        );
+        let certificates = WebCertificates {
+            node: self.clone(),
+            self_signed: read().ok_or(io::ErrorKind::InvalidData)?,
+        };
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?;

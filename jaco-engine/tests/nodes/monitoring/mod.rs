@@ -210,3 +210,19 @@ async fn usage_and_the_logs_of_removed_containers_survive_a_restart() {
     apply(&client, "shop", "{web: {image: app}}").await;
     assert_eq!(read("", ever).await, "", "a new owner reads the old logs");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_filling_disk_is_a_problem() {
+    let TestNode { node, runtime, dir } = cluster(&["a"]).await.remove(0);
+    node.shutdown().await.unwrap();
+    for number in 0..9 {
+        runtime.set_disk(10).build_image(&format!("foreign:{number}"), &[&[number]]);
+    }
+    // A node checks its disks soon after its start.
+    let node = start_node(dir.path().join("data"), "a", &runtime).await;
+    let problems = wait_for_problems(&node.client(), |all| {
+        all.iter().any(|problem| problem.cause.ends_with("has reached 90%"))
+    })
+    .await;
+    assert_eq!((problems.len(), problems[0].kind), (1, ProblemKind::DiskFilling));
+}

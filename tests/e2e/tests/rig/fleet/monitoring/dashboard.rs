@@ -7,7 +7,7 @@ use jaco_harness::{Process, Timeout, until};
 use serde_json::json;
 
 use super::{REPOSITORY, WEB, browser::Browser, deploy, lacks, start_traffic};
-use crate::restores::text;
+use crate::{fleet::own_certificates::made, restores::text};
 
 struct Tour<'a> {
     fleet: &'a Fleet,
@@ -19,7 +19,7 @@ pub(crate) fn a_browser_visits_every_page_and_performs_every_action(fleet: &mut 
     if lacks(fleet, "chromedriver") {
         return Ok(());
     }
-    fleet.form_with("dashboard_addr: 127.0.0.1:7443\n")?;
+    fleet.form_with("dashboard_addr: 127.0.0.1:7443\ndashboard_domain: jaco.corp.test\n")?;
     let (mut tour, log) = (
         Tour { fleet, browser: Browser::start(fleet)?, findings: Vec::new() },
         fleet.scratch()?.join("link"),
@@ -47,11 +47,35 @@ pub(crate) fn a_browser_visits_every_page_and_performs_every_action(fleet: &mut 
     drop(server);
     tour.look("offline", "No connection to the cluster")?;
     tour.sign_in_to_daemon()?;
+    check_imported_certificate(fleet)?;
     fleet.record(
         "axe-core",
         if env::var_os("JACO_AXE").is_some() { "ran" } else { "skipped: JACO_AXE is not set" },
     );
     assert!(tour.findings.is_empty(), "{}", tour.findings.join("\n"));
+    Ok(())
+}
+
+fn check_imported_certificate(fleet: &Fleet) -> Outcome {
+    for name in ["*.corp.test", "jaco.corp.test"] {
+        let [cert, key] = made(&fleet.scratch()?, name, 2040)?;
+        fleet.cli(0).run(&["cert", "import", name, "--cert", &cert, "--key", &key])?;
+        let mut curl = fleet.cluster().rig().host(0).command("curl");
+        curl.args([
+            "-sS",
+            "--noproxy",
+            "*",
+            "--cacert",
+            &cert,
+            "--connect-to",
+            "::127.0.0.1:",
+            "https://jaco.corp.test:7443/",
+        ]);
+        until(Timeout::SHORT, name, || match curl.output() {
+            Ok(page) if String::from_utf8_lossy(&page.stdout).contains("Sign in to JACO") => Ok(()),
+            other => Err(format!("{other:?}")),
+        })?;
+    }
     Ok(())
 }
 
