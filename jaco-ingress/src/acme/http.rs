@@ -95,7 +95,13 @@ impl HttpClient for AcmeHttpClient {
                 .headers(head.headers)
                 .body(body.to_bytes())
                 .send();
-            let response = sent.await.map_err(|error| HttpError::Transport(error.into()))?;
+            let response = sent.await.map_err(|error| {
+                if error.is_timeout() {
+                    HttpError::TimedOut
+                } else {
+                    HttpError::Transport(error.into())
+                }
+            })?;
             let (parts, body) = http::Response::<reqwest::Body>::from(response).into_parts();
             let body =
                 Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(HttpError::Body)?;

@@ -33,7 +33,7 @@ pub fn compare_backups(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
         let first = bench.back_up()?;
         bench.add("First backup of 2 GiB (s)", first.map(|cost| cost.seconds));
         bench.add(
-            "The same with the first copy (s)",
+            "First backup and first copy (s)",
             [first[0].seconds + copy_seconds, first[1].seconds],
         );
         bench.run_script("head -c 20M /dev/urandom >>table")?;
