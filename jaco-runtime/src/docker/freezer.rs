@@ -1,7 +1,7 @@
 //! Thaws a container even if the engine has deadlocked.
 //!
 //! With containerd 1.6, a command or health check that starts during the freeze is frozen halfway. The request to unpause then waits for
-//! it forever, and so does every inspection. Only the kernel's freezer gets the container out of that.
+//! it for 30 seconds or longer, and so does every inspection. The kernel's freezer lets the container run meanwhile.
 
 use std::{fs, path::Path, pin::pin, time::Duration};
 
