@@ -16,18 +16,19 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 3] = [100, 362, 835];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 11] = [
-    9,    // a host directory on the wrong node
-    36,   // a deleted volume that a deployment with a spare still needed
-    51,   // an anonymous volume left behind
-    75,   // two replicas on one anonymous volume
-    228,  // a rollback to a volume that another deployment had taken
-    327,  // a completed replica that stayed behind its volume
-    465,  // a waiting writer that started after a rollback
-    633,  // containers that were newer than the restored state
-    831,  // a writer that restarted beside its successor
-    882,  // a volume that was taken while a rollout could return to it
-    7170, // an older anonymous volume instead of the last one
+const FOUND_DATA_BUGS: [u64; 12] = [
+    9,             // a host directory on the wrong node
+    36,            // a deleted volume that a deployment with a spare still needed
+    51,            // an anonymous volume left behind
+    75,            // two replicas on one anonymous volume
+    228,           // a rollback to a volume that another deployment had taken
+    327,           // a completed replica that stayed behind its volume
+    465,           // a waiting writer that started after a rollback
+    633,           // containers that were newer than the restored state
+    831,           // a writer that restarted beside its successor
+    882,           // a volume that was taken while a rollout could return to it
+    7170,          // an older anonymous volume instead of the last one
+    2_809_374_609, // an anonymous volume that the manifest had declared, and then the image
 ];
 
 fn program() -> &'static Path {

@@ -321,8 +321,8 @@ impl StorageChoice<'_> {
             let is_kept = match target.map(|mount| &mount.source) {
                 Some(MountSource::Volume { name, .. }) => name.is_empty(),
                 Some(_) => false,
-                // The image declares it, unless the manifest did.
-                None => self.mount_in_force(service, &row.path).is_none(),
+                // The new image may declare it, even if the previous manifest did.
+                None => true,
             };
             let before = self
                 .state
