@@ -4,6 +4,7 @@ mod comparisons;
 mod page;
 
 use clap::{Args, Subcommand};
+use jaco_bench::{compare_backup_memory, compare_backups};
 
 use crate::{
     error::{Result, TaskError},
@@ -43,6 +44,8 @@ enum Comparison {
     Volumes,
     /// Backups and restores of a volume, beside restic.
     Backups,
+    /// Memory for the backup and restore of a million files, beside restic.
+    BackupMemory,
     /// Measures the dashboard and the recording of usage.
     Monitoring,
     /// Compares HTTP proxies: JACO, HAProxy, nginx and Caddy.
@@ -56,11 +59,22 @@ enum Comparison {
 impl Bench {
     pub(crate) fn run(&self) -> Result<()> {
         use Comparison::{
-            Backups, Code, Failover, Images, Ingress, Mesh, Monitoring, Names, Replicas, Volumes,
+            BackupMemory, Backups, Code, Failover, Images, Ingress, Mesh, Monitoring, Names,
+            Replicas, Volumes,
         };
         let Self { rounds, seconds, .. } = *self;
-        let all =
-            vec![Images, Replicas, Failover, Volumes, Backups, Monitoring, Ingress, Names, Mesh];
+        let all = vec![
+            Images,
+            Replicas,
+            Failover,
+            Volumes,
+            Backups,
+            BackupMemory,
+            Monitoring,
+            Ingress,
+            Names,
+            Mesh,
+        ];
         for comparison in self.only.clone().map_or(all, |only| vec![only]) {
             let (name, results) = match comparison {
                 Code { arguments } => {
@@ -81,7 +95,10 @@ impl Bench {
                 Replicas => ("replicas", comparisons::replicas(rounds)?),
                 Failover => ("failover", comparisons::failover(rounds)?),
                 Volumes => ("volumes", comparisons::volumes(rounds)?),
-                Backups => ("backups", comparisons::backups(rounds)?),
+                Backups => ("backups", comparisons::backups(compare_backups, rounds)?),
+                BackupMemory => {
+                    ("backup-memory", comparisons::backups(compare_backup_memory, rounds)?)
+                }
                 Monitoring => ("monitoring", comparisons::monitoring(rounds)?),
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),

@@ -21,13 +21,7 @@ const LIMIT: Timeout = Timeout(Duration::from_mins(20));
 /// # Errors
 /// Fails if a backup or a restore does.
 pub fn compare_backups(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
-    let daemon = cluster.node_mut(0).process().map_or(0, |process| process.pid());
-    let mut bench = BackupBench {
-        cluster,
-        daemon: (daemon, read_memory(daemon)),
-        volume: String::new(),
-        samples: Samples::default(),
-    };
+    let mut bench = BackupBench::new(cluster);
     for _ in 0..rounds {
         let copy_seconds = bench.prepare("head -c 2G /dev/urandom >table", 5)?;
         let first = bench.back_up()?;
@@ -46,14 +40,24 @@ pub fn compare_backups(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
             bench.back_up()?.map(|cost| cost.stored),
         );
         bench.add("Restore of 2 GiB (s)", bench.restore()?.map(|cost| cost.seconds));
-        bench.cluster.cli(0).run(&["delete", "shop", "--volumes", "--wait"])?;
     }
-    bench.prepare("true", 1000)?;
-    bench.add(
-        "Memory for a backup of a million files (MiB)",
-        bench.back_up()?.map(|cost| cost.memory),
-    );
-    bench.add("Memory for their restore (MiB)", bench.restore()?.map(|cost| cost.memory));
+    Ok(bench.samples)
+}
+
+/// Measures a formed cluster of one node with a million small files.
+///
+/// # Errors
+/// Fails if a backup or a restore does.
+pub fn compare_backup_memory(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
+    let mut bench = BackupBench::new(cluster);
+    for _ in 0..rounds {
+        bench.prepare("true", 1000)?;
+        bench.add(
+            "Memory for a backup of a million files (MiB)",
+            bench.back_up()?.map(|cost| cost.memory),
+        );
+        bench.add("Memory for their restore (MiB)", bench.restore()?.map(|cost| cost.memory));
+    }
     Ok(bench.samples)
 }
 
@@ -74,7 +78,17 @@ struct BackupBench<'a> {
     samples: Samples,
 }
 
-impl BackupBench<'_> {
+impl<'a> BackupBench<'a> {
+    fn new(cluster: &'a mut Cluster) -> Self {
+        let daemon = cluster.node_mut(0).process().map_or(0, |process| process.pid());
+        Self {
+            cluster,
+            daemon: (daemon, read_memory(daemon)),
+            volume: String::new(),
+            samples: Samples::default(),
+        }
+    }
+
     fn add(&mut self, measure: &'static str, [own, restic]: [f64; 2]) {
         self.samples.add(Cost(measure), "JACO", own);
         self.samples.add(Cost(measure), "restic", restic);
@@ -109,6 +123,9 @@ impl BackupBench<'_> {
                 "--wait",
             ])
         };
+        if !self.volume.is_empty() {
+            cli.command(&["delete", "shop", "--volumes", "--wait"]).text()?;
+        }
         run("rm", &["-rf", &self.path("")])?;
         self.restic(&["init"]).text()?;
         cli.run(&["cluster", "set", "volume_backup_target", &self.path("jaco")])?;

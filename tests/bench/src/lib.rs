@@ -19,7 +19,7 @@ mod swarm;
 mod tunnel;
 mod volumes;
 
-pub use backups::compare_backups;
+pub use backups::{compare_backup_memory, compare_backups};
 pub use contender::Contender;
 pub use engines::{start_with_compose, start_with_engines};
 pub use host_loss::lose_host;

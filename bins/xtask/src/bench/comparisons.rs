@@ -5,9 +5,9 @@ use std::fs;
 use jaco_bench::{
     Cable, Contender, Jaco, JacoMesh,
     Measure::{Cost, Rate},
-    NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_backups,
-    compare_images, compare_proxies, compare_volumes, lose_host, measure_monitoring, race,
-    start_with_compose, start_with_engines, throughput,
+    NameServer, Nomad, Samples, Swarm, Traffic, Tunnel, WireguardGo, compare_images,
+    compare_proxies, compare_volumes, lose_host, measure_monitoring, race, start_with_compose,
+    start_with_engines, throughput,
 };
 use jaco_harness::{Cluster, EngineRelease, NodeOptions, Rig, RigOptions};
 
@@ -138,10 +138,13 @@ pub(super) fn volumes(rounds: u8) -> Result<Results> {
     Ok(Results { samples: compare_volumes(&mut cluster, rounds)?, peers })
 }
 
-pub(super) fn backups(rounds: u8) -> Result<Results> {
+pub(super) fn backups(
+    compare: fn(&mut Cluster, u8) -> jaco_harness::Result<Samples>,
+    rounds: u8,
+) -> Result<Results> {
     let (peers, (mut cluster, _)) = (install(&[("restic", "restic")])?, start_daemons(1)?);
     cluster.form()?;
-    Ok(Results { samples: compare_backups(&mut cluster, rounds)?, peers })
+    Ok(Results { samples: compare(&mut cluster, rounds)?, peers })
 }
 
 pub(super) fn monitoring(rounds: u8) -> Result<Results> {
