@@ -79,7 +79,9 @@ pub use images::registries::{NewRegistryLogin, RegistryLoginSet};
 #[doc(hidden)]
 pub use local_file::write_private;
 pub use logs::{LogBatch, LogGap, LogLine, LogQuery};
-pub use manifest::{Manifest, ManifestError, ManifestOptions, NameConflict, ResolvedManifest};
+pub use manifest::{
+    ClonedVolumes, Manifest, ManifestError, ManifestOptions, NameConflict, ResolvedManifest,
+};
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
 pub use status_view::StatusView;

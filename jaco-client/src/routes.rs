@@ -2,11 +2,15 @@
 
 use futures::TryStreamExt as _;
 use jaco_api::{
-    model::{NodeRoutes, RouteDetail, StoredRoutes},
-    pb::{self, route_report::Message},
+    model::{DeploymentName, NodeRoutes, RouteDetail, StoredRoutes},
+    pb::{self, deployment_modes_client::DeploymentModesClient, route_report::Message},
 };
 
-use crate::{Client, Error, call::MAX_MESSAGE_BYTES, retry::Idempotent};
+use crate::{
+    Client, Error,
+    call::{MAX_MESSAGE_BYTES, request_id},
+    retry::Idempotent,
+};
 
 /// # Routes
 impl Client {
@@ -41,5 +45,45 @@ impl Client {
         nodes.sort_by(|a, b| a.node.cmp(&b.node));
         let stored = stored.ok_or_else(|| Error::answer("no stored routes in the response"))?;
         Ok(RouteDetail { stored, nodes })
+    }
+
+    /// Makes the routes of a deployment respond with status 503 and its maintenance page, except to the clients in `allow`:
+    /// addresses or CIDR ranges. Its services keep running, and its published ports stay open.
+    ///
+    /// # Errors
+    /// `deployment_not_found`, `validation_failed`.
+    pub async fn begin_maintenance(
+        &self,
+        deployment: &DeploymentName,
+        allow: &[String],
+    ) -> Result<(), Error> {
+        self.set_maintenance(deployment, true, allow).await
+    }
+
+    /// Lets the routes of a deployment serve all clients again.
+    ///
+    /// # Errors
+    /// `deployment_not_found`.
+    pub async fn end_maintenance(&self, deployment: &DeploymentName) -> Result<(), Error> {
+        self.set_maintenance(deployment, false, &[]).await
+    }
+
+    async fn set_maintenance(
+        &self,
+        deployment: &DeploymentName,
+        on: bool,
+        allow: &[String],
+    ) -> Result<(), Error> {
+        let request = pb::SetMaintenanceRequest {
+            deployment: deployment.to_string(),
+            on,
+            allow: allow.to_vec(),
+            request_id: request_id(),
+        };
+        self.call(Idempotent::Yes, &request, |c, r| async move {
+            DeploymentModesClient::new(c).set_maintenance(r).await
+        })
+        .await
+        .map(drop)
     }
 }

@@ -165,10 +165,26 @@ impl Client {
     /// # Errors
     /// `version_mismatch` when the node does not support the call.
     pub async fn ports(&self) -> Result<Vec<PortSummary>, Error> {
+        let all = self.ports_with_addresses().await?.into_iter();
+        Ok(all.filter(|(_, address)| address.is_none()).map(|(port, _)| port).collect())
+    }
+
+    /// Also lists the ports that are open on one address only, with that address.
+    ///
+    /// # Errors
+    /// As for [`ports`](Self::ports).
+    pub async fn ports_with_addresses(
+        &self,
+    ) -> Result<Vec<(PortSummary, Option<std::net::IpAddr>)>, Error> {
         let request = pb::ListPortsRequest {};
         let answer = self
             .call(Idempotent::Yes, &request, |c, r| async move { service(c).ports(r).await })
             .await?;
-        answer.ports.into_iter().map(|p| p.try_into().map_err(Error::answer)).collect()
+        let bound = answer
+            .bound
+            .into_iter()
+            .filter_map(|bound| Some((bound.port?, Some(bound.address.parse().ok()?))));
+        let all = answer.ports.into_iter().map(|port| (port, None)).chain(bound);
+        all.map(|(port, address)| Ok((port.try_into().map_err(Error::answer)?, address))).collect()
     }
 }

@@ -237,6 +237,8 @@ pub enum Command {
     Stop(commands::stop::StopArgs),
     /// Start a stopped deployment or service.
     Start(commands::start::StartArgs),
+    /// Show a maintenance page on a deployment's routes.
+    Maintenance(commands::maintenance::MaintenanceArgs),
     /// Manage secrets, which compose files reference with `external: true`.
     #[command(subcommand)]
     Secret(commands::file::Command),

@@ -12,7 +12,7 @@ use crate::cli::Cli;
 /// The commands of each group. Commands that are not listed join the last group.
 const GROUPS: [(&str, &[&str]); 8] = [
     ("Deploy", &["up", "down", "apply", "diff", "validate", "pull", "rollback", "delete"]),
-    ("Control services", &["scale", "restart", "stop", "start", "wait"]),
+    ("Control services", &["scale", "restart", "stop", "start", "maintenance", "wait"]),
     ("Observe", &["ls", "ps", "status", "logs", "events", "history", "stats", "top", "get"]),
     ("Troubleshoot", &["dashboard", "problems", "explain", "notify"]),
     ("Work in containers", &["run", "exec", "cp", "port-forward"]),

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use jaco_model::model::{
-    Change, ContainerSpec, Difference, FileSource, Healthcheck, ManifestDocument, Mode,
+    Change, ContainerSpec, Difference, Digest, FileSource, Healthcheck, ManifestDocument, Mode,
     MountSource, Password, RouteSpec, ServiceSchedule, UpdateOrder,
 };
 
@@ -43,6 +43,8 @@ pub fn diff(
         new.is_none().then(|| "the volume and its data are kept".to_owned())
     });
     compare(&mut out, "route ", &routes(old), &routes(new), show_secrets, |_, _| None);
+    compare(&mut out, "page ", &pages(old), &pages(new), show_secrets, |_, _| None);
+    compare(&mut out, "port ", &bound_ports(old), &bound_ports(new), show_secrets, |_, _| None);
     compare(&mut out, "", &contact(old), &contact(new), show_secrets, |_, _| None);
     out
 }
@@ -150,6 +152,20 @@ fn contact(document: &ManifestDocument) -> BTreeMap<&str, BTreeMap<&str, &String
     email.map(|email| ("certificates", BTreeMap::from([("acme_email", email)]))).collect()
 }
 
+fn pages(document: &ManifestDocument) -> BTreeMap<&str, Value> {
+    let pages = document.services.values().flat_map(|(schedule, _)| schedule.pages());
+    pages
+        .map(|(name, html)| (name, json!({"digest": Digest::of(html.as_bytes()).short()})))
+        .collect()
+}
+
+fn bound_ports(document: &ManifestDocument) -> BTreeMap<String, Value> {
+    let ports = document.services.iter().flat_map(|(name, (schedule, _))| {
+        schedule.bound_ports().into_iter().map(move |port| (name, port))
+    });
+    ports.map(|(name, port)| (port.to_string(), json!({"service": name, "target": port.target, "proxy_protocol": port.proxy_protocol}))).collect()
+}
+
 fn compare<K: Ord + ToString, V: Serialize>(
     out: &mut Vec<Difference>,
     kind: &str,
@@ -233,6 +249,7 @@ fn fields<V: Serialize>(value: Option<&V>) -> Fields {
         );
         let is_reserved = k.strip_prefix("service_labels.").is_some_and(|label| {
             ServiceSchedule::is_storage_label(label)
+                || ServiceSchedule::is_ingress_label(label)
                 || label == ServiceSchedule::IMAGE_PLATFORMS_LABEL
         });
         !k.starts_with("references.") && !derived && !is_reserved
@@ -288,7 +305,7 @@ fn label(item: &Value, index: usize) -> String {
 
 fn shown(value: &Value) -> String {
     match value {
-        Value::String(text) => text.clone(),
+        Value::String(text) => crate::privilege::shorten_profile(text),
         other => other.to_string(),
     }
 }

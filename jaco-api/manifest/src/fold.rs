@@ -31,10 +31,11 @@ use super::{
     Files, ResolveOptions,
     fields::Supported,
     interpolate::Variables as _,
+    jaco::JacoDraft,
     report::{Mark, ProblemList},
+    unused::{self, UnusedEntries},
     yaml::{MappingEntry, Value, YamlNode},
 };
-use jaco_model::model::DeploymentName;
 
 /// The context of a compose file: its variables, and the files that include it.
 struct FileContext {
@@ -56,31 +57,39 @@ pub(super) fn describe() -> impl Iterator<Item = Supported> {
 /// are not checked any further.
 pub(super) fn fold(
     root: &mut YamlNode,
-    deployment: Option<&DeploymentName>,
+    jaco: Option<&JacoDraft>,
     options: &ResolveOptions,
-    known: Option<ProjectVariables>,
-    files: &dyn Files,
+    (known, files): (Option<ProjectVariables>, &dyn Files),
+    unused: &mut UnusedEntries,
     report: &mut ProblemList<'_>,
 ) {
-    let (mut folding, scope) = merge_files(root, options, known, files, report);
+    let (mut folding, scope) = merge_files(root, jaco, options, (known, files), unused, report);
     if let Some(known) = &scope.known {
         profiles::activate(root, known);
     }
     built::set_images(root, options);
     folding.contents(root, &scope, options.checks_only, report);
     modes::set_modes(root, &folding.executable);
-    folding.send_client_paths(root, deployment, options, report);
+    folding.read_seccomp_profiles(root, options.checks_only, report);
+    folding.send_client_paths(
+        root,
+        jaco.and_then(|jaco| jaco.deployment.as_ref()),
+        options,
+        report,
+    );
 }
 
 /// Does the same for display on this machine: paths of files and directories stay in place.
 pub(super) fn fold_keeping_files(
     root: &mut YamlNode,
+    jaco: &JacoDraft,
     options: &ResolveOptions,
-    known: Option<ProjectVariables>,
-    files: &dyn Files,
+    (known, files): (Option<ProjectVariables>, &dyn Files),
+    unused: &mut UnusedEntries,
     report: &mut ProblemList<'_>,
 ) {
-    let (mut folding, scope) = merge_files(root, options, known, files, report);
+    let (mut folding, scope) =
+        merge_files(root, Some(jaco), options, (known, files), unused, report);
     profiles::remove_inactive(root, scope.known.as_deref());
     env_files::build_arg_names(root, scope.known.as_deref());
     folding.absolute_files(root);
@@ -89,13 +98,16 @@ pub(super) fn fold_keeping_files(
 /// Merges a compose file with its override files and everything that they include into one document.
 fn merge_files<'f>(
     root: &mut YamlNode,
+    jaco: Option<&JacoDraft>,
     options: &ResolveOptions,
-    known: Option<ProjectVariables>,
-    files: &'f dyn Files,
+    (known, files): (Option<ProjectVariables>, &'f dyn Files),
+    unused: &mut UnusedEntries,
     report: &mut ProblemList<'_>,
 ) -> (Folding<'f>, FileContext) {
     let home = known.as_ref().and_then(|known| known.value("HOME")).unwrap_or_default().to_owned();
     let mut folding = Folding::new(files, report.file(), home);
+    folding.left_out.clone_from(&unused.left_out);
+    folding.interpolation.host_paths.clone_from(&options.host_paths);
     let start = YamlNode::null(root.mark);
     let main = ParsedComposeFile {
         index: 0,
@@ -116,7 +128,19 @@ fn merge_files<'f>(
     if let Some(service) = &options.task {
         profiles::enable_for_task(root, service.as_str());
     }
+    if let Some(jaco) = jaco {
+        unused.find(root, jaco, |service| profiles::is_active(service, scope.known.as_deref()));
+    }
     (folding, scope)
+}
+
+/// Merges two documents of one compose file, as if the second were an override file.
+pub(crate) fn merge_documents(
+    base: YamlNode,
+    next: YamlNode,
+    report: &mut ProblemList<'_>,
+) -> YamlNode {
+    if next.is_null() { base } else { overlay::files(overlay::without_tags(base), next, report) }
 }
 
 impl Folding<'_> {
@@ -168,6 +192,7 @@ impl Folding<'_> {
                 }
                 _ => {
                     let mut value = entry.value.clone();
+                    unused::remove(&entry.key, &mut value, &self.left_out);
                     report.within(&entry.key, |report| self.variables(&mut value, scope, report));
                     value
                 }
@@ -185,7 +210,10 @@ impl Folding<'_> {
         scope: &FileContext,
         report: &mut ProblemList<'_>,
     ) -> YamlNode {
-        for service in services {
+        let is_kept =
+            |service: &&MappingEntry| !self.left_out.contains(&format!("services.{}", service.key));
+        let services: Vec<_> = services.iter().filter(is_kept).collect();
+        for service in &services {
             self.service(file, service, scope, report);
         }
         // These are not needed again, so they are moved, not copied.

@@ -1,12 +1,14 @@
 //! Decodes `jaco.yaml`. An unknown key is an error everywhere.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     compose,
     copies::{self, CopyDraft},
     cron,
     fields::{Schema, Supported, accepted, planned},
+    pages,
+    preview::{self, PreviewDraft},
     report::{Mark, ProblemList, cut},
     route::{self, RouteDraft},
     values,
@@ -26,6 +28,33 @@ pub(super) struct JacoDraft {
     pub(super) acme_off: bool,
     /// Email address of the ACME account for certificates.
     pub(super) acme_email: Option<String>,
+    /// The position of `routes_from_labels: traefik`.
+    pub(super) routes_from_labels: Option<Mark>,
+    /// The paths of the maintenance page and the error pages, by name.
+    pub(super) pages: BTreeMap<String, (String, Mark)>,
+    pub(super) previews: PreviewDraft,
+}
+
+impl JacoDraft {
+    /// Lists the services that have a route.
+    pub(super) fn list_routed_services(&self) -> BTreeSet<&str> {
+        self.routes.iter().filter_map(|route| Some(route.service.as_ref()?.0.as_str())).collect()
+    }
+
+    /// Lists the services that it names, which enables them whatever their profiles are.
+    pub(super) fn list_named_services(&self) -> BTreeSet<&str> {
+        let listed =
+            self.services.iter().filter_map(|service| Some(service.name.as_ref()?.0.as_str()));
+        let auth = self
+            .routes
+            .iter()
+            .filter_map(|route| route.extras.auth.as_ref())
+            .filter(|auth| auth.deployment.is_none());
+        listed
+            .chain(auth.map(|auth| auth.service.as_str()))
+            .chain(self.list_routed_services())
+            .collect()
+    }
 }
 
 /// The entry of a service in `jaco.yaml`.
@@ -84,6 +113,24 @@ static JACO: Schema<JacoDraft> = Schema {
         }),
         accepted("routes", "HTTP routes from domains and paths to services.", |j, n, r| {
             values::items(n, r, |item, r| j.routes.push(route::route(item, r)));
+        }),
+        accepted(
+            "routes_from_labels",
+            "`traefik` turns Traefik's labels into routes, for the services that have none under `routes`.",
+            |j, n, r| j.routes_from_labels = values::one_of(n, &[("traefik", n.mark)], r),
+        ),
+        accepted(
+            "maintenance_page",
+            "HTML file that clients get during `jaco maintenance`, relative to jaco.yaml; at most 64 KiB.",
+            |j, n, r| pages::decode_path(j, jaco_model::model::MAINTENANCE_PAGE, n, r),
+        ),
+        accepted(
+            "error_pages",
+            "HTML files for the errors that the ingress reports, by status or as `default`; at most 64 KiB each.",
+            pages::decode_errors,
+        ),
+        accepted("previews", "Options for `jaco apply --preview`.", |j, n, r| {
+            preview::PREVIEWS.decode(n, &mut j.previews, r)
         }),
         accepted(
             "volumes",
@@ -172,7 +219,12 @@ static SERVICE: Schema<OverrideDraft> = Schema {
 /// Lists every key of `jaco.yaml`.
 pub(super) fn describe() -> Vec<Supported> {
     let services = SERVICE.describe().chain(cron::describe());
-    JACO.describe().chain(services).chain(route::describe()).chain(copies::describe()).collect()
+    JACO.describe()
+        .chain(services)
+        .chain(route::describe())
+        .chain(copies::describe())
+        .chain(preview::PREVIEWS.describe())
+        .collect()
 }
 
 /// Decodes `jaco.yaml` and reports all its problems.

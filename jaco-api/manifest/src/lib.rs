@@ -31,6 +31,8 @@ mod merge;
 mod naming;
 mod normalize;
 mod options;
+mod pages;
+mod preview;
 mod privilege;
 mod render;
 mod report;
@@ -38,6 +40,8 @@ mod route;
 mod schema;
 mod suggest;
 mod text;
+mod traefik;
+mod unused;
 mod values;
 mod volumes;
 mod yaml;
@@ -60,6 +64,7 @@ pub use naming::{
 };
 pub use normalize::{normalize, read_variable};
 pub use options::ResolveOptions;
+pub use preview::{PreviewRequest, list_preview_variables};
 pub use privilege::{HostRight, host_rights, name_rights, privileges};
 pub use render::render;
 use report::ProblemList;
@@ -268,6 +273,19 @@ pub fn resolve_with(
     files: &dyn Files,
     options: &ResolveOptions,
 ) -> Result<Resolved, Vec<Diagnostic>> {
+    let (mut resolved, warnings) =
+        unused::retry_without(|unused| resolve_once(jaco, compose, files, options, unused))?;
+    resolved.warnings.extend(warnings);
+    Ok(resolved)
+}
+
+fn resolve_once(
+    jaco: &Source,
+    compose: &Source,
+    files: &dyn Files,
+    options: &ResolveOptions,
+    unused: &mut unused::UnusedEntries,
+) -> Result<Resolved, Vec<Diagnostic>> {
     let mut folded = None;
     // Before an apply, the cluster itself reports the rights that the caller lacks.
     let rights_beyond = options.checks_only.then_some(&options.bind_allowlist);
@@ -276,8 +294,9 @@ pub fn resolve_with(
         // An unreadable jaco.yaml may name the file of variables, so the variables are unknown.
         let variables = draft
             .and_then(|draft| fold::project_variables(draft, options, files, jaco_report, report));
-        let deployment = draft.and_then(|draft| draft.deployment.as_ref());
-        fold::fold(root, deployment, options, variables, files, report);
+        fold::fold(root, draft, options, (variables, files), unused, report);
+        draft.into_iter().for_each(|draft| pages::attach(root, draft, files, jaco_report));
+        options.preview.iter().for_each(|spec| preview::attach(root, spec));
         let text = yaml::to_json(root);
         if text.len() > yaml::MAX_BYTES {
             let message = "with aliases, variables and other files, the file is larger than 4 MiB";
@@ -466,12 +485,19 @@ fn run(
     let (jaco_text, compose_text) = (without_bom(&jaco.text), without_bom(&compose.text));
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut compose_report = ProblemList::new(&compose.name, compose_text);
-    let jaco_draft =
+    let mut jaco_draft =
         yaml::read(jaco_text, &mut jaco_report).map(|root| jaco::decode(&root, &mut jaco_report));
     let compose_root = yaml::read_file(0, compose_text, tags, &mut compose_report);
     let compose_draft = compose_root.map(|mut root| {
         fold(jaco_draft.as_ref(), &mut root, &mut jaco_report, &mut compose_report);
-        let mut draft = compose::decode(&root, &mut compose_report);
+        let preview = preview::detach(&mut root, jaco_draft.as_ref(), &mut compose_report);
+        let mut draft =
+            compose::ComposeDraft { preview, ..compose::decode(&root, &mut compose_report) };
+        if let Some(jaco) = &mut jaco_draft {
+            draft.pages = pages::read(&root, jaco, &mut jaco_report);
+            traefik::add_routes(jaco, &mut draft, &mut compose_report);
+            preview::isolate_storage(jaco, &mut draft, &mut compose_report);
+        }
         storage.into_iter().for_each(|bindings| volumes::bind(&mut draft, bindings));
         draft
     });

@@ -13,6 +13,7 @@ use super::{
     interpolate::Variables as _,
     jaco,
     report::ProblemList,
+    unused::{self, UnusedEntries},
     without_bom,
     yaml::{self, Value, YamlNode},
 };
@@ -31,6 +32,16 @@ pub fn normalize(
     files: &dyn Files,
     options: &ResolveOptions,
 ) -> Result<Json, Vec<Diagnostic>> {
+    Ok(unused::retry_without(|unused| normalize_once(jaco, compose, files, options, unused))?.0)
+}
+
+fn normalize_once(
+    jaco: &Source,
+    compose: &Source,
+    files: &dyn Files,
+    options: &ResolveOptions,
+    unused: &mut UnusedEntries,
+) -> Result<Json, Vec<Diagnostic>> {
     let (jaco_text, compose_text) = (without_bom(&jaco.text), without_bom(&compose.text));
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut report = ProblemList::new(&compose.name, compose_text);
@@ -40,7 +51,14 @@ pub fn normalize(
     let document = root.zip(draft).map(|(mut root, draft)| {
         let variables =
             fold::project_variables(&draft, options, files, &mut jaco_report, &mut report);
-        fold::fold_keeping_files(&mut root, options, variables, files, &mut report);
+        fold::fold_keeping_files(
+            &mut root,
+            &draft,
+            options,
+            (variables, files),
+            unused,
+            &mut report,
+        );
         let name = draft.deployment.map(|name| name.to_string()).unwrap_or_default();
         let mut document = document(&root, &name);
         escape(&mut document);

@@ -1,12 +1,15 @@
 //! Options for resolving a manifest.
 
-use std::{collections::BTreeMap, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use super::{
     Source,
     dotenv::{self, Entries, OuterVariables},
 };
-use jaco_model::model::{BindAllowlist, NodeName, ServiceName, VolumeDetails};
+use jaco_model::model::{BindAllowlist, NodeName, PreviewSpec, ServiceName, VolumeDetails};
 
 /// Options for [`resolve_with`](super::resolve_with): further files, the variables of the shell, and the cluster.
 ///
@@ -43,6 +46,11 @@ pub struct ResolveOptions {
     /// The volumes of the cluster. A path whose data the cluster has need not exist on this machine, and may be too large to
     /// send.
     pub volumes: Vec<VolumeDetails>,
+    /// The absolute paths that the deployment already mounts from its nodes. They stay there, even if a variable derives them
+    /// from a directory of this machine.
+    pub host_paths: BTreeSet<String>,
+    /// Turns the deployment into this preview. `jaco.yaml` must already have the preview's deployment name.
+    pub preview: Option<PreviewSpec>,
 }
 
 impl ResolveOptions {
@@ -75,6 +83,8 @@ impl fmt::Debug for ResolveOptions {
             .field("task", &self.task)
             .field("checks_only", &self.checks_only)
             .field("volumes", &self.volumes)
+            .field("host_paths", &self.host_paths)
+            .field("preview", &self.preview)
             .finish()
     }
 }

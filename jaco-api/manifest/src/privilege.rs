@@ -278,7 +278,9 @@ fn devices(spec: &ContainerSpec, out: &mut Vec<(HostAccess, String)>) {
 /// Adds options that change the isolation of the container from its host.
 fn isolation(spec: &ContainerSpec, out: &mut Vec<(HostAccess, String)>) {
     let options = spec.security_opt.iter().filter(|option| !takes_rights_away(option));
-    out.extend(options.map(|option| (HostAccess::Isolation, format!("security_opt {option}"))));
+    out.extend(options.map(|option| {
+        (HostAccess::Isolation, format!("security_opt {}", shorten_profile(option)))
+    }));
     let parent = spec.cgroup_parent.iter().map(|parent| format!("cgroup_parent {parent}"));
     // The isolation of a runtime depends on the configuration of the engine, which is unknown here.
     let runtime = spec.runtime.iter().map(|runtime| format!("runtime {runtime}"));
@@ -333,4 +335,14 @@ fn network_rights(network: &NetworkSpec) -> impl Iterator<Item = (HostAccess, St
     let options =
         HOST_NETWORK_OPTIONS.into_iter().filter(|key| network.driver_opts.contains_key(*key));
     label.into_iter().chain(options).map(|right| (HostAccess::Setting, right.to_owned()))
+}
+
+/// Replaces the content of a seccomp profile by its digest. Returns other options unchanged.
+pub(super) fn shorten_profile(option: &str) -> String {
+    match option.starts_with("seccomp={") {
+        true => {
+            format!("seccomp profile {}", jaco_model::model::Digest::of(option.as_bytes()).short())
+        }
+        false => option.to_owned(),
+    }
 }

@@ -84,6 +84,18 @@ static JACO: MappingSchema = MappingSchema {
         ),
         SchemaKey("services", "Settings for services of the compose file.", Tables(&SERVICE)),
         SchemaKey("routes", "Routes from domains and paths to services.", Tables(&ROUTE)),
+        SchemaKey(
+            "routes_from_labels",
+            "Turns the labels of this proxy into routes.",
+            Words(&["traefik"]),
+        ),
+        SchemaKey("maintenance_page", "HTML file that clients get during maintenance.", Text("")),
+        SchemaKey(
+            "error_pages",
+            "HTML files for the errors of the ingress, by status.",
+            Pairs("^(40[0138]|413|429|50[234]|default)$"),
+        ),
+        SchemaKey("previews", "Options for `jaco apply --preview`.", Mapping(&PREVIEWS)),
         SchemaKey("volumes", "Copy options, by volume or relative directory.", Named(&VOLUME)),
         SchemaKey(
             "acme",
@@ -261,7 +273,17 @@ static ROUTE: MappingSchema = MappingSchema {
             "Path prefix of whole segments: /api matches /api and /api/…, not /apix. Default: /",
             Text("^/[^?#\\\\\\s]*$"),
         ),
-        SchemaKey("tls", "`auto`, `off`, or the name of an imported certificate.", Certificate),
+        SchemaKey("exact_path", "Matches only the path itself.", Truth),
+        SchemaKey(
+            "tls",
+            "`auto`, `off`, `passthrough`, or the name of an imported certificate.",
+            Certificate,
+        ),
+        SchemaKey(
+            "http_port",
+            "With `tls: passthrough`, the port for plain HTTP.",
+            Number(1, 65_535),
+        ),
         SchemaKey(
             "protocol",
             "Protocol of the service: HTTP/1.1, or HTTP/2 without TLS, such as gRPC.",
@@ -282,7 +304,7 @@ static ROUTE: MappingSchema = MappingSchema {
             "Response headers by name, or changes to request and response headers.",
             Headers(&HEADERS),
         ),
-        SchemaKey("timeout", "Response timeout, for example 30s.", Text("")),
+        SchemaKey("timeout", "Response timeout, for example 30s, or `off`.", Interval),
         SchemaKey("max_body", "Maximum size of a request body, for example 10m.", Text("")),
         SchemaKey(
             "sticky",
@@ -294,6 +316,12 @@ static ROUTE: MappingSchema = MappingSchema {
             "HTTP basic authentication: passwords by user name.",
             Pairs("^[^:]{1,255}$"),
         ),
+        SchemaKey("auth", "A service that must approve each request.", Mapping(&AUTH)),
+        SchemaKey(
+            "allow_preflight",
+            "Lets CORS preflight requests pass without authentication.",
+            Truth,
+        ),
         SchemaKey(
             "rate_limit",
             "Rate limit per client and node, for example 10/s.",
@@ -302,6 +330,32 @@ static ROUTE: MappingSchema = MappingSchema {
         SchemaKey("allow", "Allows only these IP addresses and CIDR ranges.", OneOrMore(BLOCK)),
         SchemaKey("deny", "Denies these IP addresses and CIDR ranges.", OneOrMore(BLOCK)),
         SchemaKey("compress", "Compresses responses for clients that support it.", Truth),
+    ],
+};
+
+static AUTH: MappingSchema = MappingSchema {
+    of: "the authentication of a route",
+    required: &["service", "port", "path"],
+    keys: &[
+        SchemaKey("service", "A service, or `<deployment>/<service>`.", Text("")),
+        SchemaKey("port", "Port in its container.", Number(1, 65_535)),
+        SchemaKey("path", "Path of its endpoint.", Text("^/")),
+        SchemaKey(
+            "copy_headers",
+            "Response headers that the application receives.",
+            OneOrMore(HEADER),
+        ),
+        SchemaKey("except", "Path prefixes that need no authentication.", Texts("^/")),
+    ],
+};
+
+static PREVIEWS: MappingSchema = MappingSchema {
+    of: "the options of previews",
+    required: &[],
+    keys: &[
+        SchemaKey("domain", "Parent domain of all previews.", Text("")),
+        SchemaKey("tls", "`auto`, `off`, or the name of a wildcard certificate.", Certificate),
+        SchemaKey("limit", "Maximum number of previews. Default: 10", Number(0, 1000)),
     ],
 };
 
@@ -383,8 +437,10 @@ pub fn schema() -> String {
 #[must_use]
 pub fn shaped() -> Vec<(&'static str, &'static str)> {
     let keys = |table: &'static MappingSchema| table.keys.iter().map(|key| (table.of, key.0));
-    let tables =
-        [&JACO, &SERVICE, &SCHEDULE, &HISTORY, &ROUTE, &REDIRECT, &HEADERS, &CHANGES, &RATE];
+    let tables = [
+        &JACO, &SERVICE, &SCHEDULE, &HISTORY, &ROUTE, &REDIRECT, &HEADERS, &CHANGES, &RATE, &AUTH,
+        &PREVIEWS,
+    ];
     tables.into_iter().flat_map(keys).collect()
 }
 

@@ -25,6 +25,8 @@ pub struct StorageRequest {
     pub inactive_services: BTreeMap<ServiceName, String>,
     /// The sent files and directories that these services mount.
     pub inactive_contents: BTreeSet<Digest>,
+    /// The preview that the manifest is, if any.
+    pub preview: Option<crate::PreviewRequest>,
 }
 
 /// A volume that the compose file declares.
@@ -148,7 +150,11 @@ pub(super) fn no_content() -> Digest {
 /// Returns the storage that the deployed services of a valid manifest ask for.
 pub(super) fn request(compose: &ComposeDraft, document: &ManifestDocument) -> StorageRequest {
     let external_networks = compose.external_networks.clone();
-    let mut request = StorageRequest { external_networks, ..StorageRequest::default() };
+    let mut request = StorageRequest {
+        external_networks,
+        preview: compose.preview.clone(),
+        ..StorageRequest::default()
+    };
     for (service, draft) in &compose.services {
         let is_active = document.services.contains_key(service);
         if !is_active {

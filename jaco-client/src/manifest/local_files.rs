@@ -33,16 +33,26 @@ pub(super) struct LocalFiles<'a> {
     directories: &'a Directories,
     packed: Mutex<BTreeMap<Digest, Bytes>>,
     has_seen_mount: AtomicBool,
+    has_seen_variable: AtomicBool,
 }
 
 impl<'a> LocalFiles<'a> {
     pub(super) fn new(directories: &'a Directories) -> Self {
-        Self { directories, packed: Mutex::default(), has_seen_mount: AtomicBool::new(false) }
+        Self {
+            directories,
+            packed: Mutex::default(),
+            has_seen_mount: AtomicBool::new(false),
+            has_seen_variable: AtomicBool::new(false),
+        }
     }
 
     /// Returns whether the manifest has asked about a path of this machine that a service mounts.
     pub(super) fn has_seen_mount(&self) -> bool {
         self.has_seen_mount.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_seen_variable(&self) -> bool {
+        self.has_seen_variable.load(Ordering::Relaxed)
     }
 
     /// Returns everything that was packed.
@@ -54,7 +64,9 @@ impl<'a> LocalFiles<'a> {
 
 impl Files for LocalFiles<'_> {
     fn read(&self, path: &str) -> Result<String, FileProblem> {
-        read_text(Path::new(path)).map_err(problem)
+        let text = read_text(Path::new(path)).map_err(problem)?;
+        self.has_seen_variable.fetch_or(text.contains('$'), Ordering::Relaxed);
+        Ok(text)
     }
 
     fn read_bytes(&self, path: &str) -> Result<Vec<u8>, FileProblem> {

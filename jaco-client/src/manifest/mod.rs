@@ -5,19 +5,23 @@ mod local_files;
 mod naming;
 mod options;
 mod pack;
+mod preview;
 mod resolved;
 
 use std::{collections::BTreeMap, fmt, path::Path};
 
 use bytes::Bytes;
 use jaco_api::{
-    manifest::{ResolveOptions, Resolved, Source, normalize, read_variable, resolve_with},
+    manifest::{
+        Diagnostic, ResolveOptions, Resolved, Severity, Source, normalize, read_variable,
+        resolve_with,
+    },
     model::{BindAllowlist, Digest, Hazard, NodeName, ServiceName, VolumeDetails},
 };
 
 use self::local_files::{Directories, LocalFiles};
 pub use self::{
-    error::ManifestError, naming::NameConflict, options::ManifestOptions,
+    error::ManifestError, naming::NameConflict, options::ManifestOptions, preview::ClonedVolumes,
     resolved::ResolvedManifest,
 };
 use crate::deploy::ApplyContext;
@@ -66,6 +70,8 @@ struct LocalResolution {
     contents: Vec<(Digest, Bytes)>,
     /// True if a service mounts a path of this machine, whose data the cluster may already have.
     has_local_mounts: bool,
+    /// True if a variable may have derived such a path from a directory of this machine.
+    has_variables: bool,
 }
 
 impl Manifest {
@@ -156,6 +162,24 @@ impl Manifest {
         self.resolve_with(&options).result
     }
 
+    /// Returns the errors that a first deploy from this machine would have, although [`check`](Self::check) only warns of them:
+    /// files that are missing or too large. It assumes that images are built, and that this machine is not a node.
+    #[must_use]
+    pub fn find_unsendable(&self, checked: &Resolved) -> Vec<Diagnostic> {
+        let Some(Err(ManifestError::Invalid(problems))) =
+            (!checked.warnings.is_empty()).then(|| self.resolve_with(&self.options).result)
+        else {
+            return Vec::new();
+        };
+        let was_warned = |error: &Diagnostic| {
+            checked.warnings.iter().any(|warning| warning.message == error.message)
+        };
+        problems
+            .into_iter()
+            .filter(|problem| problem.severity == Severity::Error && was_warned(problem))
+            .collect()
+    }
+
     /// Returns the compose files as one document in long form, like `docker compose config`.
     ///
     /// # Errors
@@ -178,6 +202,11 @@ impl Manifest {
         LocalResolution {
             result: result.map_err(ManifestError::Invalid),
             has_local_mounts: files.has_seen_mount(),
+            has_variables: files.has_seen_variable()
+                || [&self.compose]
+                    .into_iter()
+                    .chain(&options.overrides)
+                    .any(|source| source.text.contains('$')),
             contents: files.into_packed(),
         }
     }

@@ -1,12 +1,15 @@
 //! Resolves manifests for a cluster and sends them.
 
-use std::{fmt, future::pending, panic::resume_unwind};
+use std::{collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
 
 use bytes::Bytes;
 use jaco_api::{
     error::ErrorCode,
     manifest::Diagnostic,
-    model::{DeploymentName, Digest, Hazard, NodeName, VolumeDetails, VolumeKind},
+    model::{
+        DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteSpec,
+        VolumeDetails, VolumeKind, VolumeName, path_below, volume_location,
+    },
     pb,
 };
 
@@ -30,6 +33,10 @@ pub struct ResolvedManifest {
     /// The packed files and directories that the manifest mounts.
     contents: Vec<(Digest, Bytes)>,
     warnings: Vec<Diagnostic>,
+    urls: Vec<String>,
+    has_services: bool,
+    pub(super) preview: Option<PreviewSpec>,
+    pub(super) volumes: BTreeSet<VolumeName>,
 }
 
 // The documents may contain secrets.
@@ -50,6 +57,18 @@ impl ResolvedManifest {
     #[must_use]
     pub fn warnings(&self) -> &[Diagnostic] {
         &self.warnings
+    }
+
+    /// Returns the URLs of its routes.
+    #[must_use]
+    pub fn urls(&self) -> &[String] {
+        &self.urls
+    }
+
+    /// Returns false if all its services belong to inactive profiles.
+    #[must_use]
+    pub const fn has_services(&self) -> bool {
+        self.has_services
     }
 
     /// Accepts a hazard, like [`Manifest::allow`]. To ask a person first, deploy a clone, and allow the
@@ -221,10 +240,22 @@ impl Client {
         let node = self.own_node().await?;
         let mut resolution = resolve_in_background(manifest, node.clone(), Vec::new()).await;
         if resolution.has_local_mounts {
-            match self.volumes_if_available().await {
-                Ok(volumes) if volumes.iter().any(is_relative_path) => {
+            let stored = async {
+                let host_paths = if resolution.has_variables {
+                    self.list_host_paths(manifest).await?
+                } else {
+                    BTreeSet::new()
+                };
+                Ok((self.volumes_if_available().await?, host_paths))
+            };
+            match Box::pin(stored).await {
+                Ok((volumes, host_paths))
+                    if volumes.iter().any(is_relative_path) || !host_paths.is_empty() =>
+                {
                     drop(resolution);
-                    resolution = resolve_in_background(manifest, node, volumes).await;
+                    let mut manifest = manifest.clone();
+                    manifest.options.host_paths = host_paths;
+                    resolution = resolve_in_background(&manifest, node, volumes).await;
                 }
                 Ok(_) => {}
                 // The problems of a manifest are worth reporting even if the cluster is unreachable.
@@ -234,6 +265,10 @@ impl Client {
         let resolved = resolution.result?;
         Ok(ResolvedManifest {
             deployment: resolved.document.deployment,
+            urls: resolved.document.routes.iter().map(RouteSpec::url).collect(),
+            has_services: !resolved.document.services.is_empty(),
+            preview: manifest.preview().cloned(),
+            volumes: resolved.document.volumes.into_keys().collect(),
             request: Apply {
                 jaco: resolved.jaco,
                 compose: resolved.compose,
@@ -245,6 +280,47 @@ impl Client {
             contents: resolution.contents,
             warnings: resolved.warnings,
         })
+    }
+
+    /// Lists the absolute paths that a manifest's deployment mounts from its nodes.
+    async fn list_host_paths(&self, manifest: &Manifest) -> Result<BTreeSet<String>, Error> {
+        let document = match self.deployment(&manifest.deployment()?, None, false).await {
+            Ok(fetched) => fetched.document,
+            // A revision that cannot be read must not prevent a new one.
+            Err(Error::Answer { .. }) => return Ok(BTreeSet::new()),
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(
+                        ErrorCode::DeploymentNotFound
+                            | ErrorCode::PermissionDenied
+                            | ErrorCode::Internal
+                    )
+                ) =>
+            {
+                return Ok(BTreeSet::new());
+            }
+            Err(error) => return Err(error),
+        };
+        let mut paths = BTreeSet::new();
+        for (schedule, container) in document.services.into_values() {
+            let is_relative = |path: &str| {
+                schedule
+                    .relative_paths()
+                    .any(|(name, _)| path_below(path, volume_location(name)).is_some())
+            };
+            paths.extend(
+                container
+                    .mounts
+                    .into_iter()
+                    .filter_map(|mount| match mount.source {
+                        MountSource::Bind { path, .. } => Some(path),
+                        _ => None,
+                    })
+                    .filter(|path| path.starts_with('/') && !is_relative(path)),
+            );
+        }
+        Ok(paths)
     }
 
     /// Returns the cluster's volumes, or none if the node lacks the call or the token may not make it.

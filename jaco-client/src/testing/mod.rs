@@ -11,6 +11,7 @@ mod deployments;
 mod files;
 mod images;
 mod members;
+mod modes;
 mod monitoring;
 mod networks;
 mod serve;

@@ -6,7 +6,8 @@ use hyper_util::rt::TokioIo;
 use jaco_api::pb::{
     audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
-    contents_server::ContentsServer, deploy_server::DeployServer, exec_server::ExecServer,
+    contents_server::ContentsServer, deploy_server::DeployServer,
+    deployment_modes_server::DeploymentModesServer, exec_server::ExecServer,
     files_server::FilesServer, images_server::ImagesServer, logs_server::LogsServer,
     monitoring_server::MonitoringServer, networks_server::NetworksServer,
     nodes_server::NodesServer, notifications_server::NotificationsServer,
@@ -28,6 +29,7 @@ impl FakeCluster {
             .add_service(ClusterServer::new(self.clone()))
             .add_service(NodesServer::new(self.clone()))
             .add_service(DeployServer::new(self.clone()))
+            .add_service(DeploymentModesServer::new(self.clone()))
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
             .add_service(VolumeTransfersServer::new(self.clone()))

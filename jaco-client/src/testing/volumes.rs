@@ -92,6 +92,8 @@ impl resources_server::Resources for FakeCluster {
     }
 
     async fn ports(&self, r: Request<ListPortsRequest>) -> Answer<ListPortsResponse> {
-        self.answer(&r, "ports".to_owned(), |t| Ok(ListPortsResponse { ports: t.ports.clone() }))
+        self.answer(&r, "ports".to_owned(), |t| {
+            Ok(ListPortsResponse { ports: t.ports.clone(), bound: Vec::new() })
+        })
     }
 }

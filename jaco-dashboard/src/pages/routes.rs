@@ -2,7 +2,7 @@
 
 use jaco_client::{
     Error, StatusQuery,
-    model::{Hidden, RouteSpec, TlsMode},
+    model::{Hidden, RouteSpec},
 };
 use maud::{Markup, html};
 
@@ -11,12 +11,9 @@ use crate::{
     visit::Visit,
 };
 
-pub(super) fn route_link(RouteSpec { domain, path, tls, .. }: &RouteSpec<Hidden>) -> Markup {
-    let (scheme, address) = (
-        if *tls == TlsMode::Off { "http://" } else { "https://" },
-        format!("{domain}{}", path.trim_end_matches('/')),
-    );
-    html! { @if domain.contains('*') { (address) } @else { a.name href={ (scheme) (address) } rel="noreferrer" { (address) } } }
+pub(super) fn route_link(route @ RouteSpec { domain, path, .. }: &RouteSpec<Hidden>) -> Markup {
+    let address = format!("{domain}{}", path.trim_end_matches('/'));
+    html! { @if domain.contains('*') { (address) } @else { a.name href=(route.url()) rel="noreferrer" { (address) } } }
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
@@ -28,7 +25,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
             Some(redirect) => ("redirect", plain(&redirect.url)),
             None => (if healthy > 0 { "serving" } else { "down" }, html! { (explain_link(&format!("{}/{}", deployment.name, route.service))) ":" (route.port) }),
         };
-        [route_link(route), badge(state), target, plain(healthy), plain(if route.tls == TlsMode::Off { "off" } else { "on" })]
+        [route_link(route), badge(state), target, plain(healthy), plain(if route.has_https() { "on" } else { "off" })]
     }));
     let certificates = status.certificates().map(|row| {
         let (expiry, issuer) = row

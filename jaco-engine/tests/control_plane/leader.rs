@@ -162,7 +162,17 @@ async fn a_leader_announces_itself_plans_and_then_is_silent() {
     let tasks = rig.control.tasks();
     assert_eq!(
         tasks.iter().map(|t| t.name).collect::<Vec<_>>(),
-        ["announce", "liveness", "members", "schedule", "cron", "rebalance", "subnets", "rekey"]
+        [
+            "announce",
+            "liveness",
+            "members",
+            "schedule",
+            "cron",
+            "rebalance",
+            "subnets",
+            "previews",
+            "rekey"
+        ]
     );
     rig.control.shutdown().await;
 }

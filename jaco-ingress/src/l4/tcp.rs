@@ -16,8 +16,6 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::PortState;
 use crate::proxy::{InFlight, TunnelStop, configure_socket, run_tunnel};
 
-/// The largest number of replicas that are tried for one connection.
-const MAX_REPLICAS: usize = 3;
 /// The pause after a failed accept. It mostly fails because the process has no free file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
@@ -98,22 +96,6 @@ fn reset(stream: TcpStream) {
 }
 
 async fn connect(shared: &PortState) -> Option<(TcpStream, InFlight)> {
-    let mut tried = Vec::new();
-    while tried.len() < MAX_REPLICAS {
-        let in_flight = shared.choose(&tried)?;
-        match in_flight.0.dial(shared.bounds.connect_time).await {
-            Ok(stream) => return Some((stream, in_flight)),
-            Err(error) => {
-                shared.counters.upstream_errors.fetch_add(1, Relaxed);
-                let reason = &error as &dyn std::error::Error;
-                tracing::debug!(
-                    upstream = %in_flight.0.address,
-                    reason,
-                    "cannot connect to the replica"
-                );
-                tried.push(in_flight.0.address);
-            }
-        }
-    }
-    None
+    let count_error = || _ = shared.counters.upstream_errors.fetch_add(1, Relaxed);
+    shared.live.load_full().replicas.connect(shared.bounds.connect_time, count_error).await
 }

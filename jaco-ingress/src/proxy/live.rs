@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use http::HeaderName;
 use jaco_model::model::{DeploymentName, ServiceName, TlsMode};
 use sha2::{Digest as _, Sha256};
 
@@ -11,7 +12,10 @@ use super::{
     stats::{CounterRegistry, RouteCounters, RouteKey},
     upstream::endpoint::{EndpointRegistry, UpstreamReplicas},
 };
-use crate::route::{IngressConfig, IngressRouteOptions, LeftOut, Route, Sticky, Table, normal};
+use crate::route::{
+    IngressConfig, IngressRouteOptions, LeftOut, Route, RoutePolicies, RoutePolicy, Sticky, Table,
+    normal,
+};
 
 /// A route with its state on this node. The fields that every request reads come first, so that they share a cache
 /// line: with many routes, each request has to load it from memory.
@@ -22,6 +26,7 @@ pub(crate) struct LiveRoute {
     pub(super) replicas: UpstreamReplicas,
     pub(super) options: Arc<IngressRouteOptions>,
     pub(super) access: Arc<AccessControl>,
+    pub(super) policy: Option<Box<LivePolicy>>,
     /// True if clients without TLS are redirected to HTTPS.
     pub(super) requires_https: bool,
     pub(super) has_certificate: bool,
@@ -32,7 +37,53 @@ pub(crate) struct LiveRoute {
     pub(super) service: ServiceName,
 }
 
+/// The policy of a route with its state on this node.
+#[derive(Debug)]
+pub(super) struct LivePolicy {
+    pub(super) rules: RoutePolicy,
+    /// The headers that authentication sets on any route to the same service; absent if none of them has it.
+    pub(super) identity_headers: Option<Vec<HeaderName>>,
+    /// The route to the service that authenticates.
+    pub(super) auth: Option<Arc<LiveRoute>>,
+    pub(super) tls_replicas: Option<UpstreamReplicas>,
+}
+
+impl LivePolicy {
+    fn new(
+        route: &Route,
+        rules: RoutePolicy,
+        identity_headers: Option<Vec<HeaderName>>,
+        endpoints: &EndpointRegistry,
+    ) -> Self {
+        let auth = rules.auth.as_ref().map(|auth| {
+            let OptionsCache { options, access } = OptionsCache::default();
+            let replica = auth.upstreams.first().map(|upstream| &upstream.replica);
+            Arc::new(LiveRoute {
+                counters: Arc::default(),
+                replicas: endpoints.replicas(&auth.upstreams, None),
+                options,
+                access,
+                policy: None,
+                requires_https: false,
+                has_certificate: false,
+                cookie: None,
+                prefix: Box::default(),
+                deployment: replica.map_or(&route.deployment, |id| &id.deployment).clone(),
+                service: replica.map_or(&route.service, |id| &id.service).clone(),
+            })
+        });
+        let tls_replicas =
+            rules.passthrough.as_ref().map(|to| endpoints.replicas(&to.upstreams, None));
+        Self { rules, identity_headers, auth, tls_replicas }
+    }
+}
+
 impl LiveRoute {
+    /// Returns whether its service terminates TLS.
+    pub(super) fn passes_tls(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.tls_replicas.is_some())
+    }
+
     /// Returns the name of the cookie that keeps clients on one replica, if the route uses one.
     pub(super) fn sticky_cookie(&self) -> Option<&str> {
         // The options are checked first, because they are already in the CPU cache.
@@ -45,6 +96,9 @@ impl LiveRoute {
 #[derive(Debug)]
 pub(super) struct LiveConfig {
     pub(super) config: Arc<IngressConfig>,
+    pub(super) policies: RoutePolicies,
+    /// True if any route passes TLS through.
+    pub(super) passes_tls: bool,
     pub(super) table: Table<Arc<LiveRoute>>,
     /// The access state of routes with a rate limit. The next configuration continues with it.
     access: BTreeMap<RouteKey, Arc<AccessControl>>,
@@ -53,18 +107,57 @@ pub(super) struct LiveConfig {
 impl LiveConfig {
     pub(super) fn new() -> Self {
         let table = Table::compile([]).0;
-        Self { config: Arc::default(), table, access: BTreeMap::new() }
+        Self {
+            config: Arc::default(),
+            policies: RoutePolicies::new(),
+            passes_tls: false,
+            table,
+            access: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the route for a host and a normalized path.
+    pub(super) fn find_route(&self, host: &str, path: &str) -> Option<&Arc<LiveRoute>> {
+        let mut route = self.table.find(host, path)?;
+        while route.policy.as_ref().is_some_and(|policy| policy.rules.exact_path)
+            && path.trim_end_matches('/') != &*route.prefix
+        {
+            route = self.table.find(host, &route.prefix[..=route.prefix.rfind('/')?])?;
+        }
+        Some(route)
     }
 
     pub(super) fn from_config(
         config: IngressConfig,
+        policies: RoutePolicies,
         previous: &Self,
         endpoints: &EndpointRegistry,
         registry: &CounterRegistry,
     ) -> (Self, Vec<LeftOut>) {
         let mut limited = BTreeMap::new();
         let mut cache = OptionsCache::default();
+        let policy_of = |route: &Route| policies.get(&(route.domain.clone(), route.path.clone()));
+        let mut identities: BTreeMap<_, Vec<HeaderName>> = BTreeMap::new();
+        for route in &config.routes {
+            if let Some(auth) = policy_of(route).and_then(|policy| policy.auth.as_ref()) {
+                identities
+                    .entry((&route.deployment, &route.service))
+                    .or_default()
+                    .extend(auth.copy_headers.clone());
+            }
+        }
         let mut build_route = |route: &Route| {
+            let (rules, identity) =
+                (policy_of(route), identities.get(&(&route.deployment, &route.service)));
+            let policy = (rules.is_some() || identity.is_some()).then(|| {
+                Box::new(LivePolicy::new(
+                    route,
+                    rules.cloned().unwrap_or_default(),
+                    identity.cloned(),
+                    endpoints,
+                ))
+            });
+            let passthrough = rules.and_then(|rules| rules.passthrough.as_ref());
             let (key, options) = (RouteKey::from_route(route), &route.options);
             let access = if options.rate_limit.is_some() {
                 let kept = previous.access.get(&key).filter(|kept| kept.matches(options));
@@ -79,7 +172,11 @@ impl LiveConfig {
                 replicas: endpoints.replicas(&route.upstreams, options.sticky),
                 options: cache.options(options),
                 access,
-                requires_https: route.tls != TlsMode::Off && route.has_certificate,
+                policy,
+                requires_https: passthrough
+                    .map_or(route.tls != TlsMode::Off && route.has_certificate, |to| {
+                        to.redirects_http
+                    }),
                 has_certificate: route.has_certificate,
                 cookie: (options.sticky == Some(Sticky::Cookie)).then(|| cookie_name(route)),
                 prefix: normal(&route.path).trim_end_matches('/').into(),
@@ -89,7 +186,8 @@ impl LiveConfig {
         };
         let routes = config.routes.iter().map(|r| (&*r.domain, &*r.path, build_route(r)));
         let (table, left_out) = Table::compile(routes);
-        (Self { config: Arc::new(config), table, access: limited }, left_out)
+        let passes_tls = policies.values().any(|policy| policy.passthrough.is_some());
+        (Self { config: Arc::new(config), policies, passes_tls, table, access: limited }, left_out)
     }
 }
 
@@ -163,7 +261,14 @@ mod tests {
         let config = IngressConfig { routes, ..IngressConfig::default() };
         let next = |previous: &LiveConfig| {
             let (endpoints, registry) = (EndpointRegistry::default(), CounterRegistry::default());
-            LiveConfig::from_config(config.clone(), previous, &endpoints, &registry).0
+            LiveConfig::from_config(
+                config.clone(),
+                RoutePolicies::new(),
+                previous,
+                &endpoints,
+                &registry,
+            )
+            .0
         };
         let first = next(&LiveConfig::new());
         let [a, b, c, d] =

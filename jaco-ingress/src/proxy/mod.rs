@@ -56,7 +56,7 @@ use self::{
     downstream::client_limits::ClientConnections, live::LiveConfig, retirement::Retirement,
     stats::CounterRegistry,
 };
-use crate::route::{IngressConfig, LeftOut};
+use crate::route::{IngressConfig, LeftOut, RoutePolicies};
 
 /// The target of the `tracing` event for each request.
 pub const ACCESS_LOG: &str = "jaco_ingress::access";
@@ -95,6 +95,7 @@ struct IngressState {
     /// The port of the newest listener with TLS.
     https_port: AtomicU16,
     retirement: Retirement,
+    hashes: request::hashes::HashVerifier,
 }
 
 /// The reverse proxy of a node. Clones share their state.
@@ -125,6 +126,7 @@ impl Ingress {
                 connections: Arc::default(),
                 https_port: AtomicU16::new(HTTPS_PORT),
                 retirement: Retirement::default(),
+                hashes: request::hashes::HashVerifier::default(),
             }),
         }
     }
@@ -132,11 +134,26 @@ impl Ingress {
     /// Replaces the configuration. Open requests finish with the previous one. Returns the routes that are not served.
     /// Must be called within a tokio runtime.
     pub fn set(&self, config: IngressConfig) -> Vec<LeftOut> {
+        self.set_with_policies(config, RoutePolicies::new())
+    }
+
+    /// Works like [`set`](Self::set), and gives some routes a policy.
+    #[must_use]
+    pub fn set_with_policies(
+        &self,
+        config: IngressConfig,
+        policies: RoutePolicies,
+    ) -> Vec<LeftOut> {
         let shared = &*self.shared;
         let _guard = shared.update_lock.lock_anyway();
         let previous = shared.live.load_full();
-        let (live, left_out) =
-            LiveConfig::from_config(config, &previous, &shared.endpoints, &shared.counters);
+        let (live, left_out) = LiveConfig::from_config(
+            config,
+            policies,
+            &previous,
+            &shared.endpoints,
+            &shared.counters,
+        );
         shared.live.store(Arc::new(live));
         drop(previous);
         shared.endpoints.prune();
@@ -147,9 +164,11 @@ impl Ingress {
     /// Avoids the replicas on nodes that have stopped responding, in routes that have others. Waiting requests move to those
     /// if they can be repeated. Call it again after [`set`](Self::set).
     pub fn avoid_nodes(&self, silent: &BTreeSet<NodeName>) {
+        let live = self.shared.live.load();
+        let own = live.config.routes.iter().map(|route| &route.upstreams[..]);
         self.shared
             .endpoints
-            .avoid(self.config().routes.iter().map(|route| &route.upstreams[..]), silent);
+            .avoid(own.chain(live.policies.values().flat_map(|policy| policy.upstreams())), silent);
     }
 
     /// Returns the current configuration.

@@ -9,6 +9,7 @@ mod host;
 mod hosts;
 mod options;
 mod path;
+mod policy;
 mod table;
 
 use std::{collections::BTreeMap, net::SocketAddr};
@@ -23,6 +24,7 @@ pub use options::{
 };
 pub(crate) use path::strip_prefix;
 pub use path::{normal, without_prefix};
+pub use policy::{AuthEndpoint, PassthroughTarget, RoutePolicies, RoutePolicy};
 pub use table::Table;
 
 /// The complete HTTP configuration of one node. A new value replaces the previous one as a whole.

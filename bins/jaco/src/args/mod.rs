@@ -4,6 +4,7 @@ pub mod change;
 pub mod complete;
 pub(crate) mod hazards;
 pub mod images;
+pub mod preview;
 pub mod secret;
 pub mod target;
 pub mod time;

@@ -11,6 +11,7 @@ use crate::{
         change::{self, WaitFlag},
         hazards,
         images::ImageArgs,
+        preview::PreviewArgs,
     },
     builds::provide_images,
     error::Error,
@@ -50,7 +51,7 @@ pub struct ApplyOptions {
     /// jaco asks for confirmation when run in a terminal.
     #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
     pub allow: Vec<Hazard>,
-    /// Preview the changes without applying them.
+    /// Show the changes without applying them.
     #[arg(long)]
     pub dry_run: bool,
     /// Show secret values in the --dry-run output.
@@ -59,6 +60,22 @@ pub struct ApplyOptions {
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub preview: PreviewArgs,
+}
+
+/// The warning for a manifest without an active service.
+pub(super) const NO_SERVICES: &str =
+    "nothing runs: all services belong to inactive profiles; choose one with --profile";
+
+#[derive(serde::Serialize)]
+struct ApplyResult<'a> {
+    #[serde(flatten)]
+    applied: &'a Applied,
+    /// The URLs of a preview.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    urls: Option<&'a [String]>,
 }
 
 /// Applies the manifest. Prints `Applied revision: N` as soon as the change is committed.
@@ -72,12 +89,13 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let (mut manifest, options) = (args.manifest.read(project, out)?, &args.options);
+    let (mut manifest, options) =
+        (args.options.preview.convert(args.manifest.read(project, out)?)?, &args.options);
     provide_images(&mut manifest, &options.images.to_options(options.dry_run), client, out).await?;
     apply(manifest, options, options.wait.limit(), client, out).await
 }
 
-/// Applies or previews a manifest whose images are set. With a `limit`, waits until it runs.
+/// Applies a manifest whose images are set, or shows its changes. With a `limit`, waits until it runs.
 pub(super) async fn apply(
     mut manifest: Manifest,
     args: &ApplyOptions,
@@ -92,8 +110,15 @@ pub(super) async fn apply(
         let preview = diff::preview(&manifest, args.show_secrets, &args.allow, client, out);
         return preview.await.map(drop);
     }
-    let applied = deploy(client.resolve(&manifest).await?, client, out).await?;
-    out.result(&applied, |out| out.line(&format!("Applied revision: {}", applied.revision)))?;
+    let resolved = client.resolve(&manifest).await?;
+    Box::pin(args.preview.clone_data(&resolved, client, out)).await?;
+    let (urls, has_services) =
+        (manifest.preview().map(|_| resolved.urls().to_vec()), resolved.has_services());
+    let applied = deploy(resolved, client, out).await?;
+    out.result(&ApplyResult { applied: &applied, urls: urls.as_deref() }, |out| {
+        out.line(&format!("Applied revision: {}", applied.revision))?;
+        urls.iter().flatten().try_for_each(|url| out.line(url))
+    })?;
     out.flush()?;
     let name = out.locate(&applied.deployment);
     out.say(&match (applied.changed, applied.revision) {
@@ -107,6 +132,15 @@ pub(super) async fn apply(
         if let Some(effect) = &difference.effect {
             out.say(&format!("{}: {effect}", difference.subject));
         }
+    }
+    if let Some(preview) = manifest.preview() {
+        out.say(&format!(
+            "It is deleted with its volumes in {}, unless it is applied again.",
+            preview.ttl
+        ));
+    }
+    if !has_services {
+        out.warn(NO_SERVICES);
     }
     match limit {
         None => Ok(()),

@@ -21,6 +21,7 @@ pub mod get;
 pub mod history;
 pub mod image;
 pub mod logs;
+pub mod maintenance;
 pub mod man;
 pub mod markdown;
 pub mod node;
@@ -100,6 +101,7 @@ pub async fn run(
         Command::Scale(args) => scale::run(&args, project, client, out).await,
         Command::Restart(args) => restart::run(&args, project, client, out).await,
         Command::Stop(args) => stop::run(&args, project, client, out).await,
+        Command::Maintenance(args) => maintenance::run(&args, client, out).await,
         Command::Start(args) => start::run(&args, project, client, out).await,
         Command::Token(command) => token::run(command, client, out).await,
         Command::Secret(command) => file::run(FileKind::Secret, command, client, out).await,

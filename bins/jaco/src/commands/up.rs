@@ -60,7 +60,7 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     let UpArgs { options, services, .. } = args;
-    let mut manifest = project.merge(&args.project).read(Some(out))?;
+    let mut manifest = options.preview.convert(project.merge(&args.project).read(Some(out))?)?;
     let deployment = manifest.deployment()?;
     let mut builds = BuildOptions {
         builds_missing: !args.no_build,

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 use jaco_api::{
-    manifest::{self, Explanation, ManifestFile, explain},
-    model::BindAllowlist,
+    manifest::{self, Explanation, ManifestFile, Resolved, explain},
+    model::{BindAllowlist, ManifestDocument, MountSource, NetworkSpec},
 };
+use jaco_client::Manifest;
 
 use crate::{
     cli::Format,
@@ -24,9 +25,8 @@ pub struct ValidateArgs {
     /// Path to jaco.yaml (an alternative to the PATH argument).
     #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath, conflicts_with = "manifest")]
     pub jaco: Option<PathBuf>,
-    /// Also print the merged compose file in long form, like `docker compose config`. Names and
-    /// paths appear as Docker Compose resolves them; use `jaco diff` and `jaco volume list` to see
-    /// how JACO resolves them.
+    /// Also print the merged compose file in long form, like `docker compose config`. It has the names
+    /// and paths of Docker Compose; the volumes, ports and routes of an apply follow on standard error.
     #[arg(long, conflicts_with_all = ["schema", "explain"])]
     pub print: bool,
     /// Host paths that any deployment may mount, like the bind_allowlist cluster setting (default:
@@ -66,15 +66,70 @@ pub fn run(args: &ValidateArgs, project: &ProjectArgs, out: &mut Output) -> Resu
         }
         // Standard output has its document, so problems must go to standard error in every format.
         out.format = Format::Table;
-        manifest.check(&allowed)?;
+        let resolved = manifest.check(&allowed)?;
+        out.warnings(&resolved.warnings);
+        describe_plan(&resolved.document).iter().for_each(|line| out.say(line));
+        warn_about_apply(&manifest, &resolved, out);
         return Ok(());
     }
     let resolved = manifest.check(&allowed)?;
     if out.format == Format::Table {
         out.warnings(&resolved.warnings);
     }
-    let name = resolved.document.deployment;
-    out.result(&resolved.warnings, |out| out.line(&format!("{name} is valid")))
+    let name = &resolved.document.deployment;
+    out.result(&resolved.warnings, |out| out.line(&format!("{name} is valid")))?;
+    out.flush()?;
+    if out.format == Format::Table {
+        warn_about_apply(&manifest, &resolved, out);
+    }
+    Ok(())
+}
+
+/// Warns if a valid manifest would not run.
+fn warn_about_apply(manifest: &Manifest, resolved: &Resolved, out: &Output) {
+    if let Some(problem) = manifest.find_unsendable(resolved).first() {
+        out.warn(&format!("a first apply from this machine would fail: {}", problem.message));
+    }
+    if resolved.document.services.is_empty() {
+        out.warn(super::apply::NO_SERVICES);
+    }
+}
+
+/// Lists what a first apply from outside the cluster creates, where that differs from Compose.
+fn describe_plan(document: &ManifestDocument) -> Vec<String> {
+    let mut lines = vec!["A first apply from a machine that is not a node uses:".to_owned()];
+    lines.extend(document.networks.keys().map(|key| {
+        format!("  network {key}: {}", NetworkSpec::engine_name(&document.deployment, key))
+    }));
+    for (name, (schedule, container)) in &document.services {
+        lines.extend(container.mounts.iter().filter_map(|mount| {
+            let source = match &mount.source {
+                _ if mount.as_content().is_some() => "a copy from this machine".to_owned(),
+                MountSource::Volume { name, .. } if !name.is_empty() => {
+                    format!("the volume {name}")
+                }
+                MountSource::Bind { path, .. } => format!("{path} of its node"),
+                _ => return None,
+            };
+            Some(format!("  mount {name}:{}: {source}", mount.target))
+        }));
+        lines.extend(schedule.ports.iter().filter_map(|port| {
+            Some(format!("  port {}/{}: {name}:{}", port.published?, port.protocol, port.target))
+        }));
+        lines.extend(
+            schedule
+                .bound_ports()
+                .iter()
+                .map(|port| format!("  port {port}: {name}:{}", port.target)),
+        );
+    }
+    lines.extend(
+        document
+            .routes
+            .iter()
+            .map(|route| format!("  route {}: {}:{}", route.url(), route.service, route.port)),
+    );
+    lines
 }
 
 /// Formats explanations for people, separated by blank lines.

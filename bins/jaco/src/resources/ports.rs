@@ -1,5 +1,8 @@
 //! Implements `jaco get ports`, which lists the ports that the nodes open for services.
 
+use std::net::{IpAddr, SocketAddr};
+
+use jaco_api::model::PortSummary;
 use jaco_client::Client;
 
 use crate::{
@@ -12,12 +15,17 @@ use crate::{
 /// # Errors
 /// Any error of the request.
 pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
-    let ports = client.ports().await?;
+    let ports = client.ports_with_addresses().await?.into_iter();
+    let ports: Vec<_> = ports.map(|(port, address)| PortRow { port, address }).collect();
     out.result(&ports, |out| {
         let mut table = Table::new(&["PORT", "SERVICE", "CONTAINER PORT"]);
-        for port in &ports {
+        for PortRow { port, address } in &ports {
+            let place = address.map_or_else(
+                || port.port.to_string(),
+                |ip| SocketAddr::new(ip, port.port).to_string(),
+            );
             table.row([
-                format!("{}/{}", port.port, port.protocol).into(),
+                format!("{place}/{}", port.protocol).into(),
                 format!("{}/{}", port.deployment, port.service).into(),
                 port.target.to_string().into(),
             ]);
@@ -25,4 +33,12 @@ pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
         let table = table.render(out);
         out.text(&table)
     })
+}
+
+#[derive(serde::Serialize)]
+struct PortRow {
+    #[serde(flatten)]
+    port: PortSummary,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<IpAddr>,
 }

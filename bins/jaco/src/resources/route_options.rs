@@ -1,12 +1,15 @@
 //! Formats the options of a route for one column of a table.
 
-use jaco_api::model::{Hidden, RouteOptions, RouteProtocol, Stickiness};
+use jaco_api::model::{
+    Hidden, NO_ROUTE_TIMEOUT, RouteExtras, RouteOptions, RouteProtocol, Stickiness,
+};
 
 /// Formats the options by their keys in the manifest. Returns an empty text without options. Of
 /// `basic_auth`, shows only the user names.
 #[must_use]
 pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
-    let mut parts = Vec::new();
+    let (mut parts, mut options) = (Vec::new(), options.clone());
+    let extras = options.replace_extras(&RouteExtras::default());
     let mut add = |given: bool, text: &dyn Fn() -> String| {
         if given {
             parts.push(text());
@@ -24,7 +27,13 @@ pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
     let changed = changed + response.remove.len();
     add(changed > 0, &|| format!("headers {changed}"));
     if let Some(timeout) = options.timeout {
-        add(true, &|| format!("timeout {timeout}"));
+        add(true, &|| {
+            if timeout == NO_ROUTE_TIMEOUT {
+                "timeout off".to_owned()
+            } else {
+                format!("timeout {timeout}")
+            }
+        });
     }
     if let Some(most) = options.max_body {
         add(true, &|| format!("max_body {}", bytes(most)));
@@ -46,6 +55,16 @@ pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
         add(!blocks.is_empty(), &|| format!("{key} {}", join_names(&blocks)));
     }
     add(options.compress, &|| "compress".to_owned());
+    add(extras.exact_path, &|| "exact_path".to_owned());
+    add(extras.allow_preflight, &|| "allow_preflight".to_owned());
+    parts.extend(extras.auth.map(|auth| {
+        format!(
+            "auth {}{}",
+            auth.deployment.map(|name| format!("{name}/")).unwrap_or_default(),
+            auth.service
+        )
+    }));
+    parts.extend(extras.passthrough.map(|to| format!("TLS to {}:{}", to.service, to.port)));
     parts.join("; ")
 }
 

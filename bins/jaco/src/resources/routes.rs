@@ -69,7 +69,7 @@ pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
             format_domain(&route.domain).into(),
             route.path.as_str().into(),
             leads_to(row.deployment, route).into(),
-            tls(&route.tls).into(),
+            tls(route).into(),
             format!("{}/{}", row.healthy, row.backends).into(),
             Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
             route_options::format_options(&route.options).into(),
@@ -87,8 +87,9 @@ fn leads_to(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -> String {
     format!("{deployment}/{}:{}", route.service, route.port)
 }
 
-fn tls(mode: &TlsMode) -> String {
-    match mode {
+fn tls(route: &RouteSpec<Hidden>) -> String {
+    match &route.tls {
+        TlsMode::Off if route.has_https() => "PASSTHROUGH".to_owned(),
         TlsMode::Auto => "AUTO".to_owned(),
         TlsMode::Off => "OFF".to_owned(),
         TlsMode::Imported(name) => format!("IMPORTED {name}"),
@@ -159,7 +160,7 @@ fn stored_table(detail: &RouteDetail) -> Table {
         table.row([
             stored.route.path.as_str().into(),
             leads_to(&stored.deployment, &stored.route).into(),
-            tls(&stored.route.tls).into(),
+            tls(&stored.route).into(),
             route_options::format_options(&stored.route.options).into(),
         ]);
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ServiceDraft,
+    ComposeDraft, ServiceDraft,
     join::{self, SharedNamespace},
     named,
     toplevel::texts,
@@ -11,9 +11,10 @@ use super::{
 use crate::{
     fields::{Schema, accepted, ignored},
     report::{Mark, ProblemList, cut},
-    values,
+    suggest, values,
     yaml::{Value, YamlNode},
 };
+use jaco_model::model::{NetworkName, NetworkSpec};
 
 /// A network of a service.
 #[derive(Default)]
@@ -105,7 +106,7 @@ pub(super) fn decode(
         });
     }
     values::at_most(&mut out, 64, node, report);
-    Some(out)
+    Some(out).filter(|networks| !networks.is_empty())
 }
 
 fn fixed_address(
@@ -165,8 +166,35 @@ pub(super) fn network_mode(
                 join::of(kind, draft, name, SharedNamespace::Network, node.mark, report);
             }
             _ => {
-                values::wrong::<()>(node, "none, host or service:<name>", report);
+                let network = NetworkName::new(m)
+                    .ok()
+                    .filter(|_| suggest::nearest(m, ["none", "host", "bridge"]).is_none());
+                draft.named_network = network
+                    .or_else(|| {
+                        values::wrong(node, "none, host, service:<name> or a network", report)
+                    })
+                    .map(|name| (name, node.mark));
             }
         },
+    }
+}
+
+/// Attaches each service whose `network_mode` names a network to the external network of that name.
+pub(super) fn join_named_networks(compose: &mut ComposeDraft) {
+    for service in compose.services.values_mut() {
+        let Some((name, mark)) = service.named_network.take() else { continue };
+        let declared = compose
+            .networks
+            .iter()
+            .find(|(_, (spec, _))| spec.shared_name().as_ref() == Some(&name));
+        let key = declared.map_or(&name, |(key, _)| key).clone();
+        service.networks.get_or_insert_with(|| {
+            vec![AttachmentDraft { mark, network: key.to_string(), ..AttachmentDraft::default() }]
+        });
+        compose.networks.entry(key).or_insert_with(|| {
+            let labels = [(NetworkSpec::SHARED_LABEL.to_owned(), name.to_string())].into();
+            compose.external_networks.insert(name);
+            (NetworkSpec { labels, ..NetworkSpec::default() }, mark)
+        });
     }
 }

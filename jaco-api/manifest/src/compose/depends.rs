@@ -1,13 +1,15 @@
 //! Decodes `depends_on` and `links` of a service.
 
-use super::named;
+use std::collections::BTreeMap;
+
+use super::{ServiceDraft, named};
 use crate::{
     fields::{Schema, accepted},
     report::{Mark, ProblemList},
     values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::DependencyCondition;
+use jaco_model::model::{DependencyCondition, ServiceName};
 
 /// A dependency on another service.
 pub(crate) struct DependencyDraft {
@@ -99,4 +101,30 @@ pub(super) fn links(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<LinkDr
     });
     values::at_most(&mut out, 256, node, report);
     out
+}
+
+/// Replaces the containers of `external_links` by their services, and warns about those of other projects.
+pub(super) fn find_external_links(
+    services: &mut BTreeMap<ServiceName, ServiceDraft>,
+    report: &mut ProblemList<'_>,
+) {
+    let names = services.iter().flat_map(|(name, draft)| {
+        draft
+            .container_name
+            .iter()
+            .cloned()
+            .chain([name.to_string()])
+            .map(|known| (known, name.to_string()))
+    });
+    let known: BTreeMap<String, String> = names.collect();
+    for (name, draft) in services {
+        for link in &mut draft.external_links {
+            match known.get(&link.service) {
+Some(service) => link.service.clone_from(service),
+None => report.within(&format!("services.{name}.external_links"), |report| {
+report.notice(link.mark, "external_links", "on a shared network, the services of other deployments have their own names and `aliases`");
+}),
+}
+        }
+    }
 }

@@ -46,7 +46,7 @@ pub(super) static HEALTHCHECK: Schema<HealthcheckDraft> = Schema {
         accepted(
             "retries",
             "Number of consecutive failures after which the container is unhealthy.",
-            |d, n, r| d.retries = values::count(n, 1000, r),
+            |d, n, r| d.retries = values::count(n, 1_000_000_000, r),
         ),
         accepted(
             "start_interval",
@@ -88,9 +88,13 @@ fn test(draft: &mut HealthcheckDraft, node: &YamlNode, report: &mut ProblemList<
         Some("NONE") => draft.disabled = true,
         Some("CMD") if words.len() > 1 => draft.test = words,
         Some("CMD-SHELL") if words.len() == 2 => draft.test = words,
-        Some("CMD") => report.error(node.mark, "`CMD` needs a command after it"),
-        Some("CMD-SHELL") => {
-            report.error(node.mark, "`CMD-SHELL` takes exactly one command line after it");
+        Some("CMD-SHELL") if words.len() > 2 => {
+            let message = "`CMD-SHELL` runs only the first word after it; the others become `$0`, `$1` and so on";
+            report.warn(node.mark, message, Some("write `CMD`, or join the words".to_owned()));
+            draft.test = words;
+        }
+        Some(kind @ ("CMD" | "CMD-SHELL")) => {
+            report.error(node.mark, format!("`{kind}` needs a command after it"))
         }
         Some(_) => report.error_hint(
             node.mark,

@@ -90,7 +90,9 @@ pub(super) fn extra_hosts(
         values::items(node, report, |item, report| {
             let Some(text) = values::text(item, report) else { return };
             match text.split_once('=').or_else(|| text.split_once(':')) {
-                Some((host, address)) if !host.is_empty() => add(host, address, item, report),
+                Some((host, addresses)) if !host.is_empty() => {
+                    addresses.split(',').for_each(|address| add(host, address, item, report))
+                }
                 _ => drop(values::wrong::<()>(item, "of the form host=address", report)),
             }
         });
@@ -111,6 +113,7 @@ pub(super) fn dns(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<IpAddr> 
         let Some(text) = values::text(item, report) else { return };
         match text.parse() {
             Ok(address) => out.push(address),
+            Err(_) if text.is_empty() => {}
             Err(_) => report.error(item.mark, format!("`{}` is not an IP address", cut(text))),
         }
     };
@@ -127,7 +130,14 @@ pub(super) fn name(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Stri
     let fits = name.len() <= 253
         && name.bytes().all(|b| b.is_ascii_alphanumeric() || b"-._".contains(&b))
         && !name.starts_with(['-', '.']);
-    if fits { Some(name) } else { values::wrong(node, "a host name", report) }
+    if !fits {
+        report.warn(
+            node.mark,
+            format!("{} has no effect: `{}` is not a host name", report.subject(), cut(&name)),
+            None,
+        );
+    }
+    fits.then_some(name)
 }
 
 /// Decodes capabilities: in upper case, without `CAP_`, sorted and without duplicates.

@@ -91,18 +91,14 @@ pub(super) fn combine_refresh(draft: &mut ServiceDraft, report: &mut ProblemList
     match (draft.refresh.asked, draft.refresh.after) {
         (Some(_), Some((_, Some(age)))) => draft.spec.pull_policy = PullPolicy::Refresh(age),
         (Some(asked), None) => report.within("pull_policy", |report| {
-            report.error_hint(
+            report.notice(
                 asked,
-                "`pull_policy: refresh` needs the maximum age of the image",
-                "add `pull_refresh_after: 24h`, or write `daily`, `weekly` or `every_12h`",
+                "pull_policy: refresh",
+                "it needs `pull_refresh_after`, such as `24h`",
             );
         }),
         (None, Some((after, _))) => report.within("pull_refresh_after", |report| {
-            report.error_hint(
-                after,
-                "`pull_refresh_after` has no effect without `pull_policy: refresh`",
-                "add `pull_policy: refresh`, or remove it",
-            );
+            report.notice(after, "pull_refresh_after", "it needs `pull_policy: refresh`");
         }),
         // Neither is set, or the problem was reported.
         (None, None) | (Some(_), Some((_, None))) => {}
@@ -129,7 +125,13 @@ fn acceptable_age(age: Span, node: &YamlNode, report: &mut ProblemList<'_>) -> O
 
 /// Decodes `platform`.
 pub(super) fn platform(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
-    let platform = values::some_text(node, report)?;
+    let platform = match values::some_text(node, report)?.as_str() {
+        "linux" => return None,
+        alone @ ("amd64" | "x86_64" | "arm64" | "aarch64" | "arm" | "386") => {
+            format!("linux/{alone}")
+        }
+        other => other.to_owned(),
+    };
     let parts: Vec<&str> = platform.split('/').collect();
     let word = |s: &&str| {
         !s.is_empty() && s.bytes().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(&b))

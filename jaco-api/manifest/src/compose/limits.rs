@@ -89,6 +89,10 @@ pub(super) fn block_io(draft: &mut ServiceDraft, node: &YamlNode, report: &mut P
 }
 
 fn weight(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<u16> {
+    // Zero is the default of the engine.
+    if node.as_text() == Some("0") {
+        return None;
+    }
     values::integer(node, 10..=1000, report).and_then(|w| u16::try_from(w).ok())
 }
 
@@ -158,7 +162,7 @@ pub(super) fn rt_runtime(draft: &mut ServiceDraft, node: &YamlNode, report: &mut
 
 /// Decodes `mem_swappiness`. The default is that of the host.
 pub(super) fn swappiness(draft: &mut ServiceDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
-    let swappiness = values::integer(node, 0..=100, report);
+    let swappiness = values::integer(node, -1..=100, report);
     draft.old_resources.memory_swappiness = swappiness.and_then(|s| u8::try_from(s).ok());
 }
 

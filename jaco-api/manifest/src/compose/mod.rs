@@ -75,6 +75,9 @@ pub(super) struct ComposeDraft {
     pub(super) partial: bool,
     /// True if the schedules of the services must describe their storage.
     pub(super) describes_storage: bool,
+    /// The HTML of the pages that `jaco.yaml` names.
+    pub(super) pages: BTreeMap<String, String>,
+    pub(super) preview: Option<crate::PreviewRequest>,
 }
 
 /// Decodes a compose file and reports all its problems.
@@ -90,6 +93,8 @@ pub(super) fn decode(root: &YamlNode, report: &mut ProblemList<'_>) -> ComposeDr
     }
     toplevel::COMPOSE.decode(root, &mut draft, report);
     join::find_containers(&mut draft.services, report);
+    depends::find_external_links(&mut draft.services, report);
+    attach::join_named_networks(&mut draft);
     fixed::check_values(&draft, root, report);
     if !draft.partial && toplevel::COMPOSE.lacks(root, "services") {
         report.error(root.mark, "the compose file has no `services`");

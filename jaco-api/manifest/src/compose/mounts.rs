@@ -281,11 +281,11 @@ pub(super) fn api_socket(draft: &mut ServiceDraft, node: &YamlNode, report: &mut
 
 /// Parses the short form: `[source:]target[:options]`.
 fn parse_short(text: &str, node: &YamlNode, report: &mut ProblemList<'_>) -> Option<MountDraft> {
-    let parts: Vec<&str> = text.split(':').collect();
+    let parts: Vec<&str> = text.splitn(3, ':').collect();
     let (source, path, options) = match parts[..] {
         [target] => (None, target, ""),
         [source, target] => (Some(source), target, ""),
-        [source, target, options] => (Some(source), target, options),
+        [source, target, options] if !options.contains('/') => (Some(source), target, options),
         _ => {
             let hint = "write `source:target` or `source:target:ro`";
             report.error_hint(node.mark, format!("`{}` has too many colons", cut(text)), hint);
@@ -298,7 +298,7 @@ fn parse_short(text: &str, node: &YamlNode, report: &mut ProblemList<'_>) -> Opt
         Some(s) if s.starts_with(['.', '/', '~']) => MountKind::Bind,
         _ => MountKind::Volume,
     });
-    for option in options.split(',').filter(|o| !o.is_empty()) {
+    for option in options.split([',', ':']).filter(|o| !o.is_empty()) {
         match option {
             "rw" | "cached" | "delegated" | "consistent" => {}
             "ro" => long.read_only = true,
@@ -307,8 +307,11 @@ fn parse_short(text: &str, node: &YamlNode, report: &mut ProblemList<'_>) -> Opt
             "Z" => long.selinux = Some(Relabel::Private),
             other if PROPAGATIONS.contains(&other) => long.propagation = Some(other.to_owned()),
             other => {
-                report.error(node.mark, format!("unknown mount option `{}`", cut(other)));
-                return None;
+                report.warn(
+                    node.mark,
+                    format!("the unknown mount option `{}` has no effect", cut(other)),
+                    Some("`ro` makes a mount read-only".to_owned()),
+                );
             }
         }
     }
@@ -378,11 +381,9 @@ fn volume(long: LongMount, report: &mut ProblemList<'_>) -> MountSource {
             "`subpath` needs a named volume: an anonymous one is empty",
             "name the volume with `source`",
         ),
-        (Some(_), _, Some((_, at))) => report.error_hint(
-            *at,
-            "`labels` of a mount are for anonymous volumes only",
-            "set `labels` of the volume at the top level",
-        ),
+        (Some(_), _, Some((_, at))) => {
+            report.notice(*at, "volume.labels", "a named volume has its `labels` at the top level")
+        }
         _ => {}
     }
     MountSource::Volume {
@@ -392,7 +393,7 @@ fn volume(long: LongMount, report: &mut ProblemList<'_>) -> MountSource {
         driver_opts: BTreeMap::new(),
         nocopy: long.nocopy,
         subpath: long.subpath.map(|(s, _)| s),
-        labels: long.labels.map(|(l, _)| l).unwrap_or_default(),
+        labels: long.labels.filter(|_| long.source.is_none()).map(|(l, _)| l).unwrap_or_default(),
     }
 }
 

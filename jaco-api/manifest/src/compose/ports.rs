@@ -2,13 +2,14 @@
 
 use std::{collections::BTreeSet, net::IpAddr};
 
+use super::ServiceDraft;
 use crate::{
     fields::{Schema, accepted, ignored},
     report::{Mark, ProblemList, cut},
     values::{self, PortRange, port_range},
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::{Protocol, ProxyProtocol, PublishedPort};
+use jaco_model::model::{BoundPort, Protocol, ProxyProtocol, PublishedPort};
 
 /// One entry of `ports`.
 #[derive(Default)]
@@ -31,16 +32,21 @@ pub(super) static LONG: Schema<PortDraft> = Schema {
         }),
         accepted(
             "published",
-            "Port that every node opens, or a range; default: the cluster chooses one.",
-            |e, n, r| e.published = range(e, n, r).map(|p| (p, n.mark)),
+            "Port that every node opens, or a range. Without it, or with 0, the port is not published.",
+            |e, n, r| {
+                if n.as_text() != Some("0") {
+                    e.published = range(e, n, r).map(|p| (p, n.mark));
+                }
+            },
         ),
         accepted("protocol", "`tcp` (default) or `udp`.", |e, n, r| {
-            let words = [("tcp", Protocol::Tcp), ("udp", Protocol::Udp)];
-            e.protocol = values::one_of(n, &words, r).unwrap_or_default();
+            e.protocol = protocol_of(values::text(n, r).unwrap_or_default())
+                .map_err(|problem| r.error(n.mark, problem))
+                .unwrap_or_default();
         }),
         accepted(
             "host_ip",
-            "`0.0.0.0` or `::` (default): the port is open on every node. With a loopback address it is not published, with a warning.",
+            "Address on which the port is open, on the nodes that have it; default: all addresses of every node.",
             |e, n, r| {
                 e.host_ip = values::text(n, r).map(|ip| (ip.to_owned(), n.mark));
             },
@@ -76,25 +82,36 @@ pub(super) static LONG: Schema<PortDraft> = Schema {
 const INGRESS_PORTS: [u16; 2] = [80, 443];
 
 /// Returns true if the ingress serves the port, by routes.
-pub(super) fn is_ingress_port(port: &PublishedPort) -> bool {
+fn is_ingress_port(port: &PublishedPort) -> bool {
     port.protocol == Protocol::Tcp && port.published.is_some_and(|p| INGRESS_PORTS.contains(&p))
 }
 
 /// Decodes `ports`.
-pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<(PublishedPort, Mark)> {
-    let mut out = Vec::new();
+pub(super) fn decode(draft: &mut ServiceDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
+    let (mut out, mut bound) = (Vec::new(), Vec::new());
     values::items(node, report, |item, report| {
         let mut entry = PortDraft::default();
         match &item.value {
             Value::Map(_) => LONG.decode(item, &mut entry, report),
             _ => short(&mut entry, item, report),
         }
-        if !entry.broken {
-            expand(&entry, item.mark, report, &mut out);
+        let host_ip = entry.host_ip.as_ref().filter(|(ip, _)| !ip.is_empty());
+        match host_ip.map(|(ip, at)| (ip.parse::<IpAddr>().map(|ip| ip.to_canonical()), ip, *at)) {
+            _ if entry.broken => {}
+            Some((Err(_), ip, at)) => {
+                report.error(at, format!("`{}` is not an IP address", cut(ip)))
+            }
+            Some((Ok(ip), ..)) if !ip.is_unspecified() => {
+                bind(&entry, ip, item.mark, report, &mut bound)
+            }
+            _ => expand(&entry, item.mark, report, &mut out),
         }
     });
     out.sort();
-    out
+    // One port is often listed for IPv4 and again for IPv6.
+    out.dedup_by(|a, b| a.0 == b.0 && a.0.published.is_some());
+    (draft.web_ports, draft.ports) = out.into_iter().partition(|(port, _)| is_ingress_port(port));
+    draft.bound_ports = bound;
 }
 
 impl Ord for Mark {
@@ -149,7 +166,7 @@ fn parse_short(entry: &mut PortDraft, text: &str, mark: Mark) -> Result<(), Stri
     entry.target = Some(port_range(target)?);
     let Some(rest) = rest else { return Ok(()) };
     let (ip, published) = rest.rsplit_once(':').map_or((None, rest), |(i, p)| (Some(i), p));
-    if !published.is_empty() {
+    if !matches!(published, "" | "0") {
         entry.published = Some((port_range(published)?, mark));
     }
     entry.host_ip = ip.map(|ip| (ip.trim_matches(['[', ']']).to_owned(), mark));
@@ -158,7 +175,7 @@ fn parse_short(entry: &mut PortDraft, text: &str, mark: Mark) -> Result<(), Stri
 
 fn protocol_of(text: &str) -> Result<Protocol, String> {
     match text.to_ascii_lowercase().as_str() {
-        "tcp" => Ok(Protocol::Tcp),
+        "tcp" | "" => Ok(Protocol::Tcp),
         "udp" => Ok(Protocol::Udp),
         other => Err(format!("the protocol `{}` is neither tcp nor udp", cut(other))),
     }
@@ -171,11 +188,6 @@ fn expand(
     report: &mut ProblemList<'_>,
     out: &mut Vec<(PublishedPort, Mark)>,
 ) {
-    if let Some((ip, at)) = &entry.host_ip
-        && !is_published(ip, *at, report)
-    {
-        return;
-    }
     let Some(target) = entry.target else {
         return report.error(mark, "the port has no `target`");
     };
@@ -193,10 +205,20 @@ fn expand(
         proxy_protocol: entry.proxy_protocol.map(|(version, _)| version),
     };
     let Some((published, at)) = entry.published else {
+        report.notice(mark, "ports", "without a number for the hosts, a port is not published; `jaco port-forward` reaches it");
         out.extend((target.first..=target.last).map(|target| (port(None, target), mark)));
         return;
     };
-    if published.len() != target.len() {
+    if published.len() > 1 && target.len() == 1 {
+        report.warn(
+            at,
+            format!(
+                "only port {} of this range is published: it leads to all replicas",
+                published.first
+            ),
+            None,
+        );
+    } else if published.len() != target.len() {
         let message = format!(
             "{} published ports cannot be mapped to {} ports of the container",
             published.len(),
@@ -208,26 +230,46 @@ fn expand(
     out.extend(pairs.map(|(published, target)| (port(Some(published), target), at)));
 }
 
-/// Returns true if a port with this `host_ip` is published. Every node opens a published port to all networks, so a
-/// port for the loopback address is not published.
-fn is_published(ip: &str, at: Mark, report: &mut ProblemList<'_>) -> bool {
-    let hint = "services and routes do not need published ports";
-    if ip.is_empty() {
-        return true;
-    }
-    match ip.parse::<IpAddr>() {
-        Ok(ip) if ip.is_unspecified() => return true,
-        Ok(ip) if ip.is_loopback() => {
-            let message = format!("the port is not published: `{ip}` is a loopback address");
-            report.warn(at, message, Some(hint.to_owned()));
+/// Adds the ports of an entry for one address.
+fn bind(
+    entry: &PortDraft,
+    ip: IpAddr,
+    mark: Mark,
+    report: &mut ProblemList<'_>,
+    out: &mut Vec<(BoundPort, Mark)>,
+) {
+    let mut ports = Vec::new();
+    expand(entry, mark, report, &mut ports);
+    for (port, at) in ports {
+        let PublishedPort { published: Some(published), target, protocol, proxy_protocol } = port
+        else {
+            continue;
+        };
+        if is_ingress_port(&port) {
+            let message = format!(
+                "port {published} is not published on `{ip}`: the ingress has it on all addresses"
+            );
+            report.warn(
+                at,
+                message,
+                Some("choose another port, or add a route with `allow` to jaco.yaml".to_owned()),
+            );
+            continue;
         }
-        Ok(ip) => {
-            let message = format!("a port cannot be published on one address (`{ip}`) only");
-            report.error_hint(at, message, hint);
+        if !ip.is_loopback() {
+            report.once(format!("address {ip}"), at, |report| {
+                report.warn(
+                    at,
+                    format!("the port is open only while a node has the address {ip}"),
+                    None,
+                )
+            });
         }
-        Err(_) => report.error(at, format!("`{}` is not an IP address", cut(ip))),
+        out.push((
+            BoundPort { address: (ip, published).into(), protocol, target, proxy_protocol },
+            at,
+        ));
     }
-    false
 }
 
 /// Decodes `expose` to entries such as `80/tcp`.
@@ -238,7 +280,9 @@ pub(super) fn expose(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<Strin
         let (ports, protocol) = text.rsplit_once('/').unwrap_or((text, "tcp"));
         let parsed = port_range(ports).and_then(|p| Ok((p, protocol_of(protocol)?)));
         match parsed {
-            Err(problem) => report.error(item.mark, problem),
+            Err(problem) => {
+                report.warn(item.mark, format!("this entry has no effect: {problem}"), None)
+            }
             Ok((range, _)) if !report.take_ports(range.len()) => {
                 report.error(item.mark, "the port ranges of this file contain too many ports");
             }

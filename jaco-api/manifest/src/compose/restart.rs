@@ -18,8 +18,8 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Re
     let value = |condition, max_failures| Some(RestartValue { condition, max_failures });
     match text.as_str() {
         "" => return None,
-        "no" => return value(RestartCondition::None, 0),
-        "always" | "unless-stopped" => return value(RestartCondition::Any, 0),
+        "no" | "none" => return value(RestartCondition::None, 0),
+        "always" | "any" | "unless-stopped" => return value(RestartCondition::Any, 0),
         "on-failure" => return value(RestartCondition::OnFailure, 0),
         _ => {}
     }

@@ -9,7 +9,7 @@ use self::{limits::LIMITS, network::NETWORK, rights::RIGHTS, run::RUN};
 use super::{
     AttachmentDraft, DependencyDraft, DeployDraft, FileUseDraft, JoinDraft, LinkDraft, MountDraft,
     NETWORK_ATTRIBUTES, RestartValue, attach, deploy, host, image, join, mounts, namespaces,
-    undecoded::{CREDENTIAL_SPEC, MODELS, NO_MODELS, NO_PROVIDER, PROVIDER},
+    undecoded::{MODELS, NO_MODELS, NO_PROVIDER, PROVIDER, WINDOWS},
 };
 use crate::{
     fields::{Attribute, Schema, accepted, count, ignored, joined, legacy, rejected},
@@ -17,7 +17,7 @@ use crate::{
     values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::{ContainerSpec, PublishedPort, Resources};
+use jaco_model::model::{BoundPort, ContainerSpec, NetworkName, PublishedPort, Resources};
 
 /// A decoded service. References to other services, networks, volumes and files are not resolved yet.
 #[derive(Default)]
@@ -29,6 +29,13 @@ pub(crate) struct ServiceDraft {
     pub(crate) ports: Vec<(PublishedPort, Mark)>,
     /// Its published ports 80 and 443, which the ingress serves.
     pub(crate) web_ports: Vec<(PublishedPort, Mark)>,
+    /// The ports for one address.
+    pub(crate) bound_ports: Vec<(BoundPort, Mark)>,
+    /// The network that `network_mode` names.
+    pub(super) named_network: Option<(NetworkName, Mark)>,
+    pub(crate) external_links: Vec<LinkDraft>,
+    /// The position of the labels, or else of the service.
+    pub(crate) labels_at: Mark,
     /// Its networks; `None` means `default`.
     pub(crate) networks: Option<Vec<AttachmentDraft>>,
     pub(crate) depends_on: Vec<DependencyDraft>,
@@ -64,7 +71,9 @@ pub(super) fn decode(
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) -> Option<ServiceDraft> {
-    let mut draft = ServiceDraft { mark, ..ServiceDraft::default() };
+    let labels_at =
+        node.entries().iter().find(|entry| entry.key == "labels").map_or(mark, |entry| entry.mark);
+    let mut draft = ServiceDraft { mark, labels_at, ..ServiceDraft::default() };
     SERVICE.decode(node, &mut draft, report);
     let Value::Map(_) = node.value else { return None };
     if draft.image.is_none() {
@@ -83,7 +92,9 @@ pub(super) fn decode(
     if draft.spec.network_mode.as_deref() == Some("host") {
         discard_ports(&mut draft, report);
     }
-    let set = |key: &&'static str| node.get(key).filter(|n| !n.is_null()).map(|n| (*key, n.mark));
+    let set = |key: &&'static str| {
+        node.get(key).filter(|n| n.as_text().is_some() || n.size() > 1).map(|n| (*key, n.mark))
+    };
     draft.network_attributes = NETWORK_ATTRIBUTES.iter().filter_map(set).collect();
     draft.placement_at = node
         .get("deploy")
@@ -100,7 +111,8 @@ pub(super) fn decode(
 /// Removes published ports of a service with `network_mode: host`, whose containers open their ports themselves.
 fn discard_ports(draft: &mut ServiceDraft, report: &mut ProblemList<'_>) {
     let ports = std::mem::take(&mut draft.ports).into_iter().chain(draft.web_ports.drain(..));
-    for (_, mark) in ports {
+    for mark in ports.map(|(_, mark)| mark).chain(draft.bound_ports.drain(..).map(|(_, mark)| mark))
+    {
         report.notice(
             mark,
             "ports",
@@ -148,31 +160,19 @@ const REST: &[Attribute<ServiceDraft>] = &[
         "Path of the Dockerfile.",
         "write `build: {dockerfile: …}`, and `image:` for the cluster",
     ),
-    // Attributes that JACO does not support.
-    rejected(
+    accepted(
         "external_links",
-        "Names of containers outside of the project.",
-        "is not supported: containers of other deployments have no fixed name",
-        "attach both services to a network with `external: true`, where their names resolve",
+        "Aliases for containers: `container:alias`. They work for the services of this file; others have only their own names on shared networks.",
+        |s, n, r| s.external_links = super::depends::links(n, r),
     ),
-    rejected(
-        "isolation",
-        "Isolation of containers on Windows.",
-        "exists on Windows only",
-        "remove it",
-    ),
-    rejected(
-        "credential_spec",
-        "Credentials of a Windows service account.",
-        CREDENTIAL_SPEC,
-        "remove it",
-    ),
-    rejected("cpu_count", "Number of CPUs on Windows.", "exists on Windows only", "use `cpus`"),
-    rejected(
+    // Attributes that JACO does not support.
+    ignored("isolation", "Isolation of containers on Windows.", WINDOWS),
+    ignored("credential_spec", "Credentials of a Windows service account.", WINDOWS),
+    ignored("cpu_count", "Number of CPUs on Windows.", "it exists on Windows only; use `cpus`"),
+    ignored(
         "cpu_percent",
         "Percentage of CPU time on Windows.",
-        "exists on Windows only",
-        "use `cpus`",
+        "it exists on Windows only; use `cpus`",
     ),
     rejected(
         "provider",

@@ -11,7 +11,19 @@ use crate::{
 };
 
 /// Mount options without a value.
-const FLAGS: [&str; 10] = [
+const FLAGS: [&str; 22] = [
+    "async",
+    "atime",
+    "defaults",
+    "diratime",
+    "inode32",
+    "inode64",
+    "mand",
+    "nomand",
+    "nostrictatime",
+    "noswap",
+    "private",
+    "rprivate",
     "exec",
     "suid",
     "dev",
@@ -24,7 +36,7 @@ const FLAGS: [&str; 10] = [
     "norelatime",
 ];
 /// Mount options with a value.
-const VALUES: [&str; 5] = ["uid", "gid", "nr_inodes", "nr_blocks", "mpol"];
+const VALUES: [&str; 6] = ["huge", "uid", "gid", "nr_inodes", "nr_blocks", "mpol"];
 
 /// Decodes `tmpfs`.
 pub(super) fn decode(draft: &mut ServiceDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
@@ -49,6 +61,13 @@ fn parse_mount(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<LongMoun
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         let value = YamlNode::text(node.mark, value);
         match name {
+            "size"
+                if option
+                    .strip_suffix('%')
+                    .is_some_and(|size| size["size=".len()..].parse::<u16>().is_ok()) =>
+            {
+                long.options.push(option.to_owned())
+            }
             "size" => long.size_bytes = values::bytes(&value, report).unwrap_or_default(),
             "mode" => long.mode = values::file_mode(&value, report).unwrap_or_default(),
             "ro" => long.read_only = true,

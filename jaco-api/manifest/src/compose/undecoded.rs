@@ -9,7 +9,7 @@ pub(super) const BUILD: &str = "only `jaco apply --build` builds images";
 /// The reason why `develop` has no effect.
 pub(super) const DEVELOP: &str = "it is for local development";
 /// The reason why `credential_spec` is refused.
-pub(super) const CREDENTIAL_SPEC: &str = "exists on Windows only";
+pub(super) const WINDOWS: &str = "it exists on Windows only";
 /// The reason why `provider` is refused.
 pub(super) const PROVIDER: &str = "would run a program on the client";
 /// The alternative to `provider`.
@@ -111,9 +111,9 @@ static CREDENTIALS: Schema<()> = Schema {
     at: &["services.*.credential_spec"],
     extensions: true,
     attributes: &[
-        rejected("config", "The credentials, from a config.", CREDENTIAL_SPEC, "remove it"),
-        rejected("file", "The credentials, from a file.", CREDENTIAL_SPEC, "remove it"),
-        rejected("registry", "The credentials, from Windows.", CREDENTIAL_SPEC, "remove it"),
+        ignored("config", "The credentials, from a config.", WINDOWS),
+        ignored("file", "The credentials, from a file.", WINDOWS),
+        ignored("registry", "The credentials, from Windows.", WINDOWS),
     ],
 };
 

@@ -108,7 +108,7 @@ fn read_mount(item: &YamlNode) -> Option<(&str, Mark, &str, bool)> {
     if let Some(text) = item.as_text() {
         let mut parts = text.split(':');
         let (source, target) = (parts.next()?, parts.next()?);
-        let read_only = parts.next().is_some_and(|options| options.split(',').any(|o| o == "ro"));
+        let read_only = parts.any(|options| options.split(',').any(|o| o == "ro"));
         return Some((source, item.mark, target, read_only));
     }
     let text = |key: &str| item.get(key).and_then(YamlNode::as_text);

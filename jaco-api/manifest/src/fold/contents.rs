@@ -41,6 +41,56 @@ impl Folding<'_> {
         }
     }
 
+    /// Replaces the paths of seccomp profiles by their content, which is what the engine expects.
+    pub(super) fn read_seccomp_profiles(
+        &mut self,
+        model: &mut YamlNode,
+        may_be_missing: bool,
+        report: &mut ProblemList<'_>,
+    ) {
+        let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) else {
+            return;
+        };
+        for MappingEntry { key, value, .. } in services {
+            let Some(Value::List(options)) = value.get_mut("security_opt").map(|n| &mut n.value)
+            else {
+                continue;
+            };
+            for option in options {
+                let Some(("seccomp", path)) =
+                    option.as_text().and_then(|text| text.split_once([':', '=']))
+                else {
+                    continue;
+                };
+                let (path, mark) = (path.trim().to_owned(), option.mark);
+                if matches!(&*path, "unconfined" | "builtin") || path.starts_with('{') {
+                    continue;
+                }
+                let text = self.read_relative(mark.file, &path);
+                let profile = text.map(|text| {
+                    serde_json::from_str::<serde_json::Map<_, _>>(crate::without_bom(&text))
+                });
+                let subject = format!("the seccomp profile `{}`", cut(&path));
+                report.within(&format!("services.{key}.security_opt"), |report| match profile {
+                    Ok(Ok(profile)) => {
+                        *option = YamlNode::text(
+                            mark,
+                            format!("seccomp={}", serde_json::Value::from(profile)),
+                        )
+                    }
+                    Ok(Err(error)) => report.error(
+                        mark,
+                        format!("{subject} is not a JSON object (line {})", error.line()),
+                    ),
+                    Err(problem @ FileProblem::NotFound) if may_be_missing => {
+                        report.warn(mark, format!("{subject} {problem}"), None)
+                    }
+                    Err(problem) => report.error(mark, format!("{subject} {problem}")),
+                });
+            }
+        }
+    }
+
     fn is_executable(&self, entry: &MappingEntry) -> bool {
         let path = entry.value.as_text().filter(|_| entry.key == "file");
         path.is_some_and(|path| self.is_relative_executable(entry.value.mark.file, path))

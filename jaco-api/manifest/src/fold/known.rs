@@ -21,6 +21,8 @@ pub(crate) struct ProjectVariables {
     from_shell: BTreeSet<String>,
     /// The file in which variables can be set, for messages.
     file: Rc<str>,
+    /// The values that derive from `HOME` or `PWD`, with a marker in the place of that directory.
+    pub(super) traced: Entries,
 }
 
 impl ProjectVariables {
@@ -39,7 +41,7 @@ impl ProjectVariables {
         }
         let from_shell = shell.keys().filter(|name| !values.contains_key(*name)).cloned().collect();
         fill_in(&mut values, shell);
-        Self { values, other_in_shell, from_shell, file: file.into() }
+        Self { values, other_in_shell, from_shell, file: file.into(), traced: Entries::new() }
     }
 
     /// Uses the variables of the shell. `file` is the file in which others can be set.
@@ -54,7 +56,13 @@ impl ProjectVariables {
             values.insert(PROJECT_NAME.to_owned(), project.to_string());
             from_shell.remove(PROJECT_NAME);
         }
-        Self { values, other_in_shell: BTreeSet::new(), from_shell, file: file.into() }
+        Self {
+            values,
+            other_in_shell: BTreeSet::new(),
+            from_shell,
+            file: file.into(),
+            traced: Entries::new(),
+        }
     }
 
     /// Adds the variables of `more` that are not set yet.

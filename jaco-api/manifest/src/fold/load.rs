@@ -61,6 +61,8 @@ pub(super) struct Folding<'f> {
     places: BTreeMap<u16, BaseDirectory>,
     /// The home directory of the user.
     pub(super) home: String,
+    /// The entries of the top level that are skipped, such as `networks.lan`.
+    pub(super) left_out: BTreeSet<String>,
     /// Files that were read, by path and base directory; `None` if a file is not valid YAML, which was reported.
     read: BTreeMap<(String, BaseDirectory), Option<ParsedComposeFile>>,
     /// Resolved services, by file, scope and name.
@@ -96,6 +98,7 @@ impl<'f> Folding<'f> {
             read: BTreeMap::new(),
             built: BTreeMap::new(),
             chain: Vec::new(),
+            left_out: BTreeSet::new(),
             scopes: 1,
             included: BTreeMap::new(),
             env_files: BTreeMap::new(),
@@ -104,6 +107,7 @@ impl<'f> Folding<'f> {
                 left: MAX_VARIABLE_BYTES,
                 client_paths: BTreeSet::new(),
                 home_paths: BTreeSet::new(),
+                host_paths: BTreeSet::new(),
             },
             nodes_left: MAX_NODES,
             bytes_left: MAX_BYTES,

@@ -4,15 +4,47 @@ use super::{Folding, known::ProjectVariables, paths};
 use crate::{
     FileProblem, Files, ManifestFile, ResolveOptions,
     dotenv::{self, Entries, OuterVariables, ReferenceWarning, WarningReason},
+    interpolate::Variables as _,
     jaco::JacoDraft,
     report::{Mark, ProblemList, cut},
 };
 
 /// The name of the default file with variables, next to a compose file.
 pub(crate) const DEFAULT_ENV_FILE: &str = ".env";
+/// Stands for the home directory. No compose file contains control characters.
+pub(super) const HOME_MARKER: char = '\u{1}';
+/// Stands for the working directory.
+pub(super) const PWD_MARKER: char = '\u{2}';
 
 /// Reads the variables of a project. Reports a file that cannot be read and then returns `None`.
 pub(crate) fn project_variables(
+    jaco: &JacoDraft,
+    options: &ResolveOptions,
+    files: &dyn Files,
+    jaco_report: &mut ProblemList<'_>,
+    report: &mut ProblemList<'_>,
+) -> Option<ProjectVariables> {
+    let mut known = read_variables(jaco, options, files, jaco_report, report)?;
+    // Reading them again with markers shows where the directories of this machine end up, however a value spells that.
+    let mut marked = options.clone();
+    for (name, marker) in [("HOME", HOME_MARKER), ("PWD", PWD_MARKER)] {
+        marked.shell.entry(name.to_owned()).and_modify(|value| *value = marker.to_string());
+    }
+    if let Some(traced) = read_variables(
+        jaco,
+        &marked,
+        files,
+        &mut ProblemList::new("", ""),
+        &mut ProblemList::new("", ""),
+    ) {
+        let values = traced.names().filter_map(|name| Some((name, traced.value(name)?)));
+        let derived = values.filter(|(_, value)| value.starts_with([HOME_MARKER, PWD_MARKER]));
+        known.traced = derived.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    }
+    Some(known)
+}
+
+fn read_variables(
     jaco: &JacoDraft,
     options: &ResolveOptions,
     files: &dyn Files,

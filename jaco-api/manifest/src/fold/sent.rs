@@ -139,11 +139,14 @@ impl Folding<'_> {
                 Some(sent)
             });
             if let Some(sent) = sent {
-                replace(model, mount, sent, options.node.is_some());
+                replace(model, mount, sent, options.node.is_some() && options.preview.is_none());
             }
         }
         empty.report(report, "`jaco cp` copies files into the container", |paths| {
-            format!("empty volumes replace {paths}: this machine has no files there")
+            match options.preview {
+                Some(_) => format!("the preview gets its own volumes for {paths}"),
+                None => format!("empty volumes replace {paths}: this machine has no files there"),
+            }
         });
         let hint = "every apply delivers changed files until a container has written there";
         filled.report(report, hint, |paths| {
@@ -168,10 +171,19 @@ impl Folding<'_> {
             let extension = path.rsplit('/').next().and_then(|name| name.rsplit_once('.'));
             extension.is_some_and(|(_, extension)| names.contains(&extension))
         };
-        let on_node = options.node.clone().map(|node| PathProposal::Host(node, path.clone()));
+        let node = options.node.clone().filter(|_| options.preview.is_none());
+        let on_node = node.map(|node| PathProposal::Host(node, path.clone()));
         let volume = || PathProposal::Volume(self.volume_key(path));
         let is_data = usage.is_written || usage.contains_written;
-        let found = self.files.look_at(path);
+        let found = match self.files.look_at(path) {
+            // On a node, this is the live data of another deployment.
+            ClientPath::Directory
+                if is_data && options.node.is_some() && options.preview.is_some() =>
+            {
+                ClientPath::EmptyDirectory
+            }
+            found => found,
+        };
         let proposal = match (found, on_node) {
             (ClientPath::Unknown, _) | (ClientPath::Special, None) => return None,
             (ClientPath::Special, Some(on_node)) => on_node,

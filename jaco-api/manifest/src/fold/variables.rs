@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use super::{ProjectVariables, project::warn_shell_differs};
+use super::{
+    ProjectVariables,
+    known::LayeredVariables,
+    project::{HOME_MARKER, PWD_MARKER, warn_shell_differs},
+};
 use crate::{
     interpolate::interpolate,
     report::{Mark, ProblemList, cut},
     yaml::{MappingEntry, Scalar, Value, YamlNode},
 };
+use jaco_model::model::is_system_path;
 
 /// The state while the variables of compose files are replaced.
 pub(super) struct InterpolationState {
@@ -17,6 +22,21 @@ pub(super) struct InterpolationState {
     pub(super) client_paths: BTreeSet<Mark>,
     /// The paths of this machine that begin with the home directory.
     pub(super) home_paths: BTreeSet<Mark>,
+    /// See [`crate::ResolveOptions::host_paths`].
+    pub(super) host_paths: BTreeSet<String>,
+}
+
+impl InterpolationState {
+    /// Records a path if it derives from a directory of this machine, such as `${DATA:-$PWD/data}`.
+    fn trace_path(&mut self, mark: Mark, written: &str, value: &str, known: &ProjectVariables) {
+        let source = value.split(':').next().unwrap_or_default().trim_end_matches('/');
+        let traced = interpolate(written, &LayeredVariables(&known.traced, known), self.left);
+        let first = traced.ok().and_then(|traced| traced.text.chars().next());
+        if matches!(first, Some(HOME_MARKER | PWD_MARKER)) && !self.host_paths.contains(source) {
+            self.client_paths.insert(mark);
+            self.home_paths.extend((first == Some(HOME_MARKER)).then_some(mark));
+        }
+    }
 }
 
 /// Replaces the variables in every value below a node. If the variables are unknown, which was reported, values with
@@ -62,7 +82,12 @@ fn scalar_variables(
     let Some(known) = known else { return report.suppress(mark) };
     match interpolate(&scalar.text, known, interpolation.left) {
         Ok(done) => {
-            let needed = names_image_or_path(report.path());
+            let is_reference = names_image_or_path(report.path());
+            // The daemon does not show the devices of volumes, so their present paths are unknown.
+            if is_reference && !report.path().ends_with(".device") {
+                interpolation.trace_path(mark, &scalar.text, &done.text, known);
+            }
+            let needed = is_reference && is_incomplete(report.path(), &scalar.text, &done.text);
             for name in &done.unset {
                 let at = reference(report, mark, &scalar.text, name);
                 let message = format!("the variable `{name}` is not set; using an empty string");
@@ -70,13 +95,15 @@ fn scalar_variables(
                     "set it in `{}` or in the shell, or write a default: `${{NAME:-default}}`",
                     cut(known.file())
                 );
-                report.once(format!("unset {name} {needed}"), at, |report| match needed {
-                    true => {
-                        let message =
-                            format!("the variable `{name}` is not set, but required here");
-                        report.error_hint(at, message, hint);
+                report.once(format!("unset {name} {is_reference} {needed}"), at, |report| {
+                    match needed {
+                        true => {
+                            let message =
+                                format!("the variable `{name}` is not set, but required here");
+                            report.error_hint(at, message, hint);
+                        }
+                        false => report.warn(at, message, Some(hint)),
                     }
-                    false => report.warn(at, message, Some(hint)),
                 });
             }
             if needed && !done.unset.is_empty() {
@@ -108,7 +135,7 @@ fn scalar_variables(
     }
 }
 
-/// Returns true if a value is an image or a path. With a missing variable it would refer to something else.
+/// Returns true if a value is an image or a path.
 fn names_image_or_path(path: &str) -> bool {
     let Some((service, attribute)) = path.strip_prefix("services.").and_then(|p| p.split_once('.'))
     else {
@@ -118,6 +145,25 @@ fn names_image_or_path(path: &str) -> bool {
     let attribute = attribute.rsplit('.').next().unwrap_or(attribute);
     !service.is_empty()
         && (attribute == "image" || attribute.starts_with("volumes[") || path.ends_with("].source"))
+}
+
+/// Returns whether what remains of an image or a mount without its variables is invalid, or would write to another place of the
+/// host: `${DATA}/db` becomes `/db`.
+fn is_incomplete(path: &str, written: &str, value: &str) -> bool {
+    let mut parts = value.split(':');
+    if path.ends_with(".image") {
+        return value
+            .split(['/', ':', '@'])
+            .any(|part| !part.starts_with(|c: char| c.is_ascii_alphanumeric()));
+    }
+    let source = parts.next().unwrap_or_default();
+    let is_read_only =
+        parts.clone().skip(1).any(|options| options.split(',').any(|option| option == "ro"));
+    let is_harmless = !source.starts_with('/')
+        || is_read_only
+        || is_system_path(source)
+        || written.split(':').next() == Some(source);
+    source.is_empty() || parts.any(str::is_empty) || !is_harmless
 }
 
 /// Returns true if a path begins with the variable of the home directory or the working directory.

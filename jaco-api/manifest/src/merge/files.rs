@@ -35,6 +35,9 @@ impl Merge<'_, '_, '_> {
                     continue;
                 }
             };
+            if spec.files.iter().any(|file| file.target == target && file.source == source) {
+                continue;
+            }
             if !targets.insert(target.clone()) {
                 let problem = format!("`{name}` has two mounts at `{}`", cut(&target));
                 self.refuse(usage, path, &problem);

@@ -175,7 +175,7 @@ impl<'a> Merge<'a, '_, '_> {
         let mut more: BTreeMap<&str, Vec<(NetworkName, &str)>> = BTreeMap::new();
         for (name, draft) in &self.compose.services {
             let Some((_, spec)) = services.get(name) else { continue };
-            for link in &draft.links {
+            for link in draft.links.iter().chain(&draft.external_links) {
                 let Some(alias) = &link.alias else { continue };
                 let common = spec.networks.iter().map(|a| (a.network.clone(), alias.as_str()));
                 more.entry(&link.service).or_default().extend(common);

@@ -112,12 +112,10 @@ impl<'a> Merge<'a, '_, '_> {
     /// Returns the services that are deployed. As in Compose, a service with a profile is disabled unless it is named.
     /// Here `services` and `routes` in jaco.yaml name it.
     fn enabled(&mut self) -> BTreeSet<&'a str> {
-        let routed: BTreeSet<&str> =
-            self.jaco.routes.iter().filter_map(|r| Some(r.service.as_ref()?.0.as_str())).collect();
+        let in_jaco = self.jaco.list_named_services();
         let mut out = BTreeSet::new();
         for (name, draft) in &self.compose.services {
-            let named =
-                self.overrides.contains_key(name.as_str()) || routed.contains(name.as_str());
+            let named = in_jaco.contains(name.as_str());
             let is_unbuilt = !draft.profiles.is_empty() && draft.spec.image == UNBUILT_IMAGE;
             if named && is_unbuilt && self.rights_beyond.is_none() {
                 let message =
@@ -165,6 +163,9 @@ impl<'a> Merge<'a, '_, '_> {
             let mut schedule =
                 self.schedule(name, draft, &path, &storage, completed.contains(name.as_str()));
             storage.describe(&mut schedule);
+            schedule
+                .set_bound_ports(&Vec::from_iter(draft.bound_ports.iter().map(|(port, _)| *port)));
+            self.warn_about_engine_names(name, draft, &path);
             schedule.networks = spec.networks.iter().map(|a| a.network.clone()).collect();
             schedule.endpoint = self.endpoint(name, draft, &path, &schedule);
             self.files(name, draft, &path, &mut spec, &mut schedule);
@@ -185,9 +186,17 @@ impl<'a> Merge<'a, '_, '_> {
         }
         self.check_dependencies();
         self.check_published();
-        self.check_shared_names();
+        self.check_shared_names(&document.networks);
         document.routes = self.routes();
-        self.note_rights(&document);
+        if let Some((first, _)) = document.services.values_mut().next() {
+            compose.pages.iter().for_each(|(name, html)| first.set_page(name, html));
+        }
+        match &compose.preview {
+            Some(preview) => {
+                super::preview::isolate(&mut document, &preview.spec, self.jaco, self.report)
+            }
+            None => self.note_rights(&document),
+        }
         document
     }
 

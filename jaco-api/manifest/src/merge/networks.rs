@@ -98,10 +98,12 @@ impl Merge<'_, '_, '_> {
 
 impl Merge<'_, '_, '_> {
     /// Reports two keys for the same shared network, because a container would be attached to it twice.
-    pub(super) fn check_shared_names(&mut self) {
+    pub(super) fn check_shared_names(&mut self, used: &BTreeMap<NetworkName, NetworkSpec>) {
         let mut known: BTreeMap<NetworkName, &NetworkName> = BTreeMap::new();
         for (key, (spec, mark)) in &self.compose.networks {
-            let Some(name) = spec.shared_name() else { continue };
+            let Some(name) = spec.shared_name().filter(|_| used.contains_key(key)) else {
+                continue;
+            };
             if let Some(other) = known.insert(name.clone(), key) {
                 self.report.within(&format!("networks.{key}"), |report| {
                     let message = format!("`{other}` already refers to the network `{name}`");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Merge, proxy, unknown_service};
+use super::{Merge, unknown_service};
 use crate::{
     compose::SharedNamespace,
     report::{Mark, cut},
@@ -10,20 +10,25 @@ use crate::{
 };
 use jaco_model::{
     error::ErrorCode,
-    model::{Password, RouteOptions, RouteSpec, ServiceName, TlsMode},
+    model::{Password, RouteSpec, ServiceName, TlsMode},
 };
 
 impl Merge<'_, '_, '_> {
     /// Returns the routes in the order of the manifest.
     pub(super) fn routes(&mut self) -> Vec<RouteSpec<Password>> {
         let mut out: Vec<RouteSpec<Password>> = Vec::new();
-        let mut tls_of: BTreeMap<String, TlsMode> = BTreeMap::new();
+        let mut tls_of: BTreeMap<String, String> = BTreeMap::new();
         let mut lines: BTreeMap<(String, String), u32> = BTreeMap::new();
         let jaco = self.jaco;
         for (index, draft) in jaco.routes.iter().enumerate().filter(|(_, d)| !d.broken) {
             let path = format!("routes[{index}]");
             let route = self.route(draft, &path);
             let (domain, prefix, tls) = self.identity(draft);
+            let tls = if draft.extras.passthrough.is_some() {
+                "passthrough".to_owned()
+            } else {
+                shown(&tls)
+            };
             let at = draft.domain.as_ref().map_or(draft.mark, |d| d.1);
             self.jaco_report.within(&path, |report| {
                 let key = (domain.clone(), prefix.clone());
@@ -39,10 +44,8 @@ impl Merge<'_, '_, '_> {
                 let first = tls_of.entry(domain.clone()).or_insert_with(|| tls.clone());
                 if *first != tls {
                     let message = format!(
-                        "`tls` differs between the routes of {}: {} and {}",
-                        if domain.is_empty() { "the catch-all" } else { &domain },
-                        shown(first),
-                        shown(&tls)
+                        "`tls` differs between the routes of {}: {first} and {tls}",
+                        if domain.is_empty() { "the catch-all" } else { &domain }
                     );
                     let mark = draft.tls.as_ref().map_or(at, |t| t.1);
                     let hint = Some("set the same `tls` for all routes of a domain".to_owned());
@@ -53,57 +56,6 @@ impl Merge<'_, '_, '_> {
         }
         self.web_ports(&mut out);
         out
-    }
-
-    /// Adds a catch-all route for a service that publishes port 80 or 443. The ingress uses these ports on every node,
-    /// so they cannot be published. Skips services with routes in jaco.yaml.
-    fn web_ports(&mut self, routes: &mut Vec<RouteSpec<Password>>) {
-        let compose = self.compose;
-        let mut taken = routes.iter().any(|r| r.domain.is_empty() && r.path == "/");
-        for (name, draft) in &compose.services {
-            let by_port =
-                |requested| draft.web_ports.iter().find(|(p, _)| p.published == Some(requested));
-            let Some((port, mark)) = by_port(80).or_else(|| by_port(443)) else { continue };
-            if !self.enabled.contains(name.as_str()) {
-                continue;
-            }
-            let target = port.target;
-            let routed = self.jaco.routes.iter().filter_map(|r| r.service.as_ref());
-            let is_routed = routed.into_iter().any(|(service, _)| service == name.as_str());
-            let hint = match proxy::replaced_by_ingress(draft) {
-                true => proxy::PROXY_HINT.to_owned(),
-                false => format!(
-                    "name the domain in jaco.yaml: `routes: [{{domain: shop.example, service: {name}, port: {target}}}]`"
-                ),
-            };
-            if is_routed {
-                continue;
-            }
-            let adds = !taken;
-            self.report.within(&format!("services.{name}.ports"), |report| {
-                let published = port.published.unwrap_or_default();
-                let message = match adds {
-                    true => format!(
-                        "the ingress answers on ports 80 and 443 of every node: requests for any domain go to `{name}`, port {target}"
-                    ),
-                    false => format!(
-                        "port {published} belongs to the ingress, and another route already matches every domain"
-                    ),
-                };
-                report.warn(*mark, message, Some(hint));
-            });
-            if adds {
-                taken = true;
-                routes.push(RouteSpec {
-                    domain: String::new(),
-                    path: "/".to_owned(),
-                    service: name.clone(),
-                    port: target,
-                    tls: TlsMode::Off,
-                    options: RouteOptions::default(),
-                });
-            }
-        }
     }
 
     /// Returns domain, path and effective TLS setting. The default without a domain is `off`, because no certificate
@@ -118,7 +70,6 @@ impl Merge<'_, '_, '_> {
 
     fn route(&mut self, draft: &RouteDraft, path: &str) -> Option<RouteSpec<Password>> {
         let (domain, prefix, tls) = self.identity(draft);
-        let file = self.report.file();
         if let (TlsMode::Auto, Some((_, mark)), true) = (&tls, &draft.tls, domain.is_empty()) {
             self.jaco_report.within(&format!("{path}.tls"), |report| {
                 let message = "no certificate can be obtained for a route without a domain";
@@ -126,21 +77,51 @@ impl Merge<'_, '_, '_> {
             });
         }
         let (service, mark) = draft.service.as_ref()?;
-        self.jaco_report.within(&format!("{path}.service"), |report| {
-            if !self.compose.service_names.contains(service) {
-                unknown_service(service, *mark, self.compose, file, report);
+        self.check_target(service, *mark, path);
+        if let Some(auth) = &draft.extras.auth {
+            if auth.deployment.is_none() {
+                self.check_target(auth.service.as_str(), draft.mark, &format!("{path}.auth"));
             }
-        });
-        self.check_reachable(service, *mark, path);
-        self.check_cron_route(service, *mark, path);
+            let mut ports =
+                self.compose.services.get(service.as_str()).into_iter().flat_map(|s| &s.ports);
+            if let Some((_, at)) =
+                ports.find(|(port, _)| port.published.is_some() && Some(port.target) == draft.port)
+            {
+                let message =
+                    format!("this port reaches `{service}` without the route's authentication");
+                self.report.within(&format!("services.{service}.ports"), |r| {
+                    r.warn(*at, message, Some("remove it".to_owned()))
+                });
+            }
+        }
+        let (mut options, mut extras) = (draft.options.clone(), draft.extras.clone());
+        if let Some(to) = &mut extras.passthrough {
+            let mut ports =
+                self.compose.services.get(&to.service).into_iter().flat_map(|s| &s.web_ports);
+            to.proxy_protocol = ports
+                .find(|(port, _)| port.target == to.port)
+                .and_then(|(port, _)| port.proxy_protocol);
+        }
+        options.replace_extras(&extras);
         Some(RouteSpec {
             domain,
             path: prefix,
             service: ServiceName::new(service).ok()?,
             port: draft.port?,
             tls,
-            options: draft.options.clone(),
+            options,
         })
+    }
+
+    /// Checks that the ingress can send requests to a service.
+    fn check_target(&mut self, service: &str, mark: Mark, path: &str) {
+        self.jaco_report.within(&format!("{path}.service"), |report| {
+            if !self.compose.service_names.contains(service) {
+                unknown_service(service, mark, self.compose, self.report.file(), report);
+            }
+        });
+        self.check_reachable(service, mark, path);
+        self.check_cron_route(service, mark, path);
     }
 
     fn check_reachable(&mut self, service: &str, mark: Mark, path: &str) {

@@ -135,8 +135,8 @@ impl Merge<'_, '_, '_> {
             && order != update.order
         {
             self.report.within(&format!("{path}.deploy.rollback_config.order"), |r| {
-                let message = "`order` of `rollback_config` must match `order` of `update_config`";
-                r.error_hint(mark, message, "remove it, or set `update_config.order`");
+                let message = "`order` of `rollback_config` has no effect: a rollback has the order of an update";
+r.warn(mark, message, Some("set `update_config.order`".to_owned()));
             });
         }
         let failure_action = given.failure_action.unwrap_or(FailureAction::Pause);
@@ -284,7 +284,9 @@ impl Merge<'_, '_, '_> {
         if let Some((_, mark)) = own.and_then(|o| o.replicas) {
             self.jaco_report.within("services", |r| r.error(mark, message));
         } else if let Some((_, mark)) = deploy.replicas.or(deploy.scale) {
-            self.report.within(&format!("{path}.deploy.replicas"), |r| r.error(mark, message));
+            self.report.within(&format!("{path}.deploy.replicas"), |r| {
+                r.notice(mark, "replicas", "a global service has one replica on each node")
+            });
         }
     }
 
@@ -295,11 +297,24 @@ impl Merge<'_, '_, '_> {
         let compose = self.compose;
         // Entries with a reported port. Other ports of the same range have the same cause.
         let mut reported = BTreeSet::new();
+        let mut bound = BTreeMap::new();
         for (name, draft) in &compose.services {
             // Published ports of a sidecar were reported.
             let shared = draft.joins.iter().any(|j| j.shared == SharedNamespace::Network);
             if shared || !self.enabled.contains(name.as_str()) {
                 continue;
+            }
+            for (port, mark) in &draft.bound_ports {
+                let owner = *bound.entry((port.address, port.protocol)).or_insert(name);
+                if owner != name && reported.insert((mark.file, mark.start)) {
+                    self.report.within(&format!("services.{name}.ports"), |r| {
+                        r.warn(
+                            *mark,
+                            format!("{port} already leads to `{owner}`"),
+                            Some("choose another port".to_owned()),
+                        )
+                    });
+                }
             }
             for (port, mark) in draft.ports.iter().chain(&draft.web_ports) {
                 let Some(published) = port.published else { continue };
@@ -328,7 +343,9 @@ impl Merge<'_, '_, '_> {
 /// containers.
 fn labels(deploy: &DeployDraft, storage: &Storage) -> BTreeMap<String, String> {
     let mut labels = deploy.labels.clone();
-    labels.retain(|label, _| !ServiceSchedule::is_storage_label(label));
+    labels.retain(|label, _| {
+        !ServiceSchedule::is_storage_label(label) && !ServiceSchedule::is_ingress_label(label)
+    });
     if !storage.mounted.is_empty() {
         labels.extend([ServiceSchedule::mounted_label(&storage.mounted)]);
     }

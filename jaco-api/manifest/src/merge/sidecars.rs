@@ -111,8 +111,9 @@ impl<'a> Merge<'a, '_, '_> {
         for (key, mark) in &draft.network_attributes {
             let reason = "the service uses the network of another one";
             self.report.within(&format!("services.{name}.{key}"), |report| match *key {
-                "expose" => report.notice(*mark, "expose", reason),
-                "container_name" => report.notice(*mark, "container_name", reason),
+                "expose" | "container_name" | "domainname" | "dns_search" | "dns_opt" => {
+                    report.notice(*mark, key, reason)
+                }
                 "networks" => {
                     let message = "`networks` and `network_mode` exclude each other";
                     report.error_hint(*mark, message, format!("set it in `{main}`"));
@@ -306,6 +307,7 @@ fn share(
             SharedNamespace::Network => {
                 sharing.network = true;
                 spec.expose.clear();
+                (spec.domainname, spec.dns_search, spec.dns_opt) = Default::default();
             }
             SharedNamespace::Ipc => {
                 sharing.ipc = true;

@@ -12,7 +12,7 @@ use crate::{
     values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::Password;
+use jaco_model::model::{Password, PasswordScheme};
 
 /// Limit of the entries in a list of addresses.
 const MAX_BLOCKS: usize = 1000;
@@ -21,9 +21,8 @@ const MAX_USERS: usize = 1000;
 /// Limit of the length of a user name or password.
 const MAX_CHARS: usize = 255;
 
-/// Prefixes of hashed passwords in the files of other servers.
-const HASH_PREFIXES: [&str; 8] =
-    ["$2a$", "$2b$", "$2y$", "$apr1$", "$5$", "$6$", "$argon2", "{SHA}"];
+/// Prefixes of the hashes that the ingress cannot check.
+const UNKNOWN_HASHES: [&str; 3] = ["$5$", "$6$", "$argon2"];
 
 /// Decodes an address or block of addresses, or a list of them.
 pub(super) fn blocks(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<IpNet> {
@@ -126,11 +125,26 @@ fn password(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Password> {
         report.error(node.mark, message);
         return None;
     }
-    if HASH_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) {
-        let message = format!("the password of {} is a hash", report.subject());
-        let hint = "write the password itself: the cluster stores it encrypted";
+    if is_unusable_hash(text) {
+        let message =
+            format!("the password of {} is an incomplete or unsupported hash", report.subject());
+        let hint =
+            "create one with `htpasswd -nB` and a cost up to 14, or write the password itself";
         report.error_hint(node.mark, message, hint);
         return None;
     }
     Some(Password(text.to_owned()))
+}
+
+fn is_unusable_hash(text: &str) -> bool {
+    let parts: Vec<&str> = text.split('$').skip(2).collect();
+    match (PasswordScheme::from_hash(text), &parts[..]) {
+        (None, _) => UNKNOWN_HASHES.iter().any(|prefix| text.starts_with(prefix)),
+        (Some(PasswordScheme::Bcrypt), [cost, rest]) => {
+            !matches!(cost.parse(), Ok(4..=14_u8)) || rest.len() != 53
+        }
+        (Some(PasswordScheme::Apr1), [salt, digest]) => salt.len() > 8 || digest.len() != 22,
+        (Some(PasswordScheme::Sha1), _) => text.len() != 33,
+        _ => true,
+    }
 }

@@ -84,7 +84,7 @@ static CHANGES: Schema<ChangesDraft> = Schema {
             },
         ),
         accepted("remove", "Names of headers to remove.", |c, n, r| {
-            remove(n, &mut c.changes, r);
+            c.changes.remove = names(n, r);
         }),
     ],
 };
@@ -156,7 +156,7 @@ fn set(
     }
 }
 
-fn remove(node: &YamlNode, changes: &mut HeaderChanges, report: &mut ProblemList<'_>) {
+pub(super) fn names(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String> {
     let mut names = BTreeSet::new();
     let one = |item: &YamlNode, report: &mut ProblemList<'_>| {
         let Some(text) = values::text(item, report) else { return };
@@ -172,8 +172,9 @@ fn remove(node: &YamlNode, changes: &mut HeaderChanges, report: &mut ProblemList
         }
         _ => values::items(node, report, one),
     }
-    changes.remove = names.into_iter().collect();
-    values::at_most(&mut changes.remove, MAX_HEADERS, node, report);
+    let mut names = Vec::from_iter(names);
+    values::at_most(&mut names, MAX_HEADERS, node, report);
+    names
 }
 
 /// Checks the name of a header and returns it in lower case.

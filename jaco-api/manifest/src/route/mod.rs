@@ -4,8 +4,9 @@
 //! service exists.
 
 mod access;
+mod auth;
 mod headers;
-mod place;
+pub(super) mod place;
 mod rate;
 mod redirect;
 
@@ -15,7 +16,10 @@ use super::{
     values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::{Password, RouteOptions, RouteProtocol, Span, Stickiness, TlsMode};
+use jaco_model::model::{
+    NO_ROUTE_TIMEOUT, Password, RouteExtras, RouteOptions, RouteProtocol, Span, Stickiness,
+    TlsMode, TlsPassthrough,
+};
 
 /// Limit of `timeout`.
 const MAX_TIMEOUT: Span = Span::secs(86_400);
@@ -30,6 +34,8 @@ pub(super) struct RouteDraft {
     pub(super) path: Option<String>,
     pub(super) tls: Option<(TlsMode, Mark)>,
     pub(super) options: RouteOptions<Password>,
+    pub(super) extras: RouteExtras,
+    http_port: Option<u16>,
     /// True if a part is invalid. Then checks that depend on it are skipped.
     pub(super) broken: bool,
 }
@@ -51,7 +57,7 @@ static ROUTE: Schema<RouteDraft> = Schema {
             o.service = values::some_text(n, r).map(|s| (s, n.mark))
         }),
         accepted("port", "Port in the container. Required.", |o, n, r| {
-            o.port = values::integer(n, 1..=65_535, r).and_then(|p| u16::try_from(p).ok());
+            o.port = port(n, r);
         }),
         accepted(
             "path",
@@ -62,9 +68,19 @@ static ROUTE: Schema<RouteDraft> = Schema {
             },
         ),
         accepted(
+            "exact_path",
+            "`true` matches only `path` itself, and nothing below it.",
+            |o, n, r| o.extras.exact_path = values::boolean(n, r).unwrap_or_default(),
+        ),
+        accepted(
             "tls",
-            "`auto` (obtains a certificate), `off`, or the name of an imported certificate.",
+            "`auto` (obtains a certificate), `off`, `passthrough` (the service terminates TLS on `port`), or the name of an imported certificate.",
             |o, n, r| o.tls = place::tls(n, r).map(|t| (t, n.mark)),
+        ),
+        accepted(
+            "http_port",
+            "With `tls: passthrough`, the port that gets plain HTTP; default: plain HTTP is redirected to HTTPS.",
+            |o, n, r| o.http_port = port(n, r),
         ),
         accepted(
             "protocol",
@@ -95,7 +111,7 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "timeout",
-            "Response timeout, such as 30s; default 60s, at most 24h.",
+            "Response timeout, such as 30s (at most 24h), or `off`; default 60s.",
             |o, n, r| o.options.timeout = timeout(n, r),
         ),
         accepted(
@@ -113,8 +129,18 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "basic_auth",
-            "HTTP basic authentication: `{name: password}`. Passwords are stored encrypted.",
+            "HTTP basic authentication: `{name: password}`. A password may be a hash of `htpasswd` (bcrypt, MD5 or SHA-1). Passwords are stored encrypted.",
             |o, n, r| o.options.basic_auth = access::users(n, r),
+        ),
+        accepted(
+            "auth",
+            "Forward authentication: a service that must approve each request.",
+            |o, n, r| o.extras.auth = auth::decode(n, r),
+        ),
+        accepted(
+            "allow_preflight",
+            "`true` lets CORS preflight requests pass `basic_auth` and `auth`.",
+            |o, n, r| o.extras.allow_preflight = values::boolean(n, r).unwrap_or_default(),
         ),
         accepted(
             "rate_limit",
@@ -148,6 +174,7 @@ pub(super) fn describe() -> impl Iterator<Item = Supported> {
         .chain(redirect::REDIRECT.describe())
         .chain(headers::describe())
         .chain(rate::RATE.describe())
+        .chain(auth::AUTH.describe())
 }
 
 /// Decodes a route.
@@ -161,7 +188,48 @@ pub(super) fn route(node: &YamlNode, report: &mut ProblemList<'_>) -> RouteDraft
         }
     }
     warn_about_ignored(node, &route, report);
+    match (&route.tls, route.http_port) {
+        (Some((TlsMode::Imported(word), mark)), _) if word == "passthrough" => {
+            route.tls = Some((TlsMode::Off, *mark));
+            pass_tls_through(node, &mut route, report);
+        }
+        (_, Some(_)) => {
+            report.error_hint(node.mark, "`http_port` needs `tls: passthrough`", "use `port`")
+        }
+        _ => {}
+    }
     route
+}
+
+/// Makes `port` the TLS port of a route, and refuses the options that need to see its requests.
+fn pass_tls_through(node: &YamlNode, route: &mut RouteDraft, report: &mut ProblemList<'_>) {
+    const POSSIBLE: [&str; 8] =
+        ["domain", "service", "port", "http_port", "tls", "allow", "deny", "rate_limit"];
+    let others = node
+        .entries()
+        .iter()
+        .filter(|entry| !POSSIBLE.contains(&&*entry.key) && !entry.value.is_null());
+    for entry in others.filter(|entry| (&*entry.key, entry.value.as_text()) != ("path", Some("/")))
+    {
+        let message = format!(
+            "`{}` cannot work with `tls: passthrough`: the ingress does not see the requests",
+            super::report::cut(&entry.key)
+        );
+        report.error_hint(entry.mark, message, "configure it in the service, or write `tls: auto`");
+    }
+    let service = route.service.as_ref().and_then(|(name, _)| name.parse().ok());
+    let redirects_http = route.http_port.is_none();
+    route.extras.passthrough = service.zip(route.port).map(|(service, port)| TlsPassthrough {
+        service,
+        port,
+        proxy_protocol: None,
+        redirects_http,
+    });
+    route.port = route.http_port.or(route.port);
+}
+
+fn port(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<u16> {
+    values::integer(node, 1..=65_535, report).and_then(|port| u16::try_from(port).ok())
 }
 
 /// Warns about options without effect.
@@ -184,9 +252,12 @@ fn warn_about_ignored(node: &YamlNode, route: &RouteDraft, report: &mut ProblemL
 }
 
 fn timeout(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Span> {
+    if node.as_text().is_some_and(|text| ["off", "false"].contains(&&*text.to_ascii_lowercase())) {
+        return Some(NO_ROUTE_TIMEOUT);
+    }
     let span = values::duration(node, report)?;
     if !(Span(1)..=MAX_TIMEOUT).contains(&span) {
-        return values::wrong(node, "a time from 1ms to 24h", report);
+        return values::wrong(node, "a time from 1ms to 24h, or `off`", report);
     }
     Some(span)
 }

@@ -13,7 +13,7 @@ const MAX_DOMAIN_BYTES: usize = 253;
 const MAX_PATH_BYTES: usize = 1024;
 
 /// Decodes a domain and returns it in lower case. Empty and `*` match every domain.
-pub(super) fn domain(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
+pub(crate) fn domain(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
     let text = values::text(node, report)?;
     let domain = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
     if domain.is_empty() || domain == "*" {
@@ -61,7 +61,7 @@ fn is_name(domain: &str, also: &[u8]) -> bool {
 }
 
 /// Decodes a path prefix and removes a slash at its end.
-pub(super) fn path(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
+pub(crate) fn path(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
     let path = values::text(node, report)?;
     if let Some(prefix) = pattern(path) {
         let message =
@@ -110,7 +110,7 @@ fn pattern(path: &str) -> Option<String> {
 }
 
 /// Decodes the TLS setting. The name of an imported certificate is its domain.
-pub(super) fn tls(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<TlsMode> {
+pub(crate) fn tls(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<TlsMode> {
     let text = values::text(node, report)?;
     match text {
         "auto" => Some(TlsMode::Auto),

@@ -78,7 +78,10 @@ pub(crate) fn pairs(
             }
         }
         Value::List(_) => items(node, report, |item, report| {
-            let Some(item_text) = text(item, report) else { return };
+            // An optional variable may leave an empty entry.
+            let Some(item_text) = text(item, report).filter(|text| !text.is_empty()) else {
+                return;
+            };
             let (key, value) = match item_text.split_once('=') {
                 Some((key, value)) => (key, Some(value.to_owned())),
                 None => (item_text, None),

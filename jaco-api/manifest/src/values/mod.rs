@@ -39,13 +39,9 @@ pub(super) fn some_text(node: &YamlNode, report: &mut ProblemList<'_>) -> Option
 
 /// Decodes a boolean in any form of YAML 1.1.
 pub(super) fn boolean(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<bool> {
-    match node.as_text()? {
-        "true" | "True" | "TRUE" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" | "y" | "Y" => {
-            Some(true)
-        }
-        "false" | "False" | "FALSE" | "no" | "No" | "NO" | "off" | "Off" | "OFF" | "n" | "N" => {
-            Some(false)
-        }
+    match &*node.as_text()?.to_ascii_lowercase() {
+        "true" | "yes" | "on" | "y" => Some(true),
+        "false" | "no" | "off" | "n" => Some(false),
         _ => None,
     }
     .or_else(|| wrong(node, "true or false", report))
@@ -57,7 +53,12 @@ pub(super) fn integer(
     range: RangeInclusive<i64>,
     report: &mut ProblemList<'_>,
 ) -> Option<i64> {
-    let number = node.as_text().and_then(|t| t.trim().parse::<i64>().ok());
+    let number = node.as_text().and_then(|text| {
+        let text = text.trim().replace('_', "");
+        text.strip_prefix("0x")
+            .map_or_else(|| text.parse(), |hex| i64::from_str_radix(hex, 16))
+            .ok()
+    });
     match number {
         Some(n) if range.contains(&n) => Some(n),
         _ => {

@@ -89,6 +89,50 @@ impl YamlNode {
         matches!(&self.value, Value::Scalar(s) if s.is_null())
     }
 
+    /// Returns the entries of a mapping, and none for any other value.
+    pub(super) fn entries(&self) -> &[MappingEntry] {
+        if let Value::Map(entries) = &self.value { entries } else { &[] }
+    }
+
+    /// Returns the items of a list, and none for any other value.
+    pub(super) fn items(&self) -> &[Self] {
+        if let Value::List(items) = &self.value { items } else { &[] }
+    }
+
+    /// Converts JSON into a tree whose values all have one position.
+    pub(super) fn from_json(mark: Mark, json: &serde_json::Value) -> Self {
+        use serde_json::Value as Json;
+        let entry = |(key, value): (&String, _)| MappingEntry {
+            key: key.clone(),
+            mark,
+            value: Self::from_json(mark, value),
+        };
+        match json {
+            Json::Null => Self::null(mark),
+            Json::String(text) => Self::text(mark, text),
+            Json::Array(items) => Self::new(
+                mark,
+                Value::List(items.iter().map(|item| Self::from_json(mark, item)).collect()),
+            ),
+            Json::Object(entries) => {
+                Self::new(mark, Value::Map(entries.iter().map(entry).collect()))
+            }
+            Json::Bool(_) | Json::Number(_) => Self::text(mark, json.to_string()),
+        }
+    }
+
+    /// Sets a key of a mapping to a text.
+    pub(super) fn set_text(&mut self, key: &str, text: String) {
+        self.take(key);
+        if let Value::Map(entries) = &mut self.value {
+            entries.push(MappingEntry {
+                key: key.to_owned(),
+                mark: self.mark,
+                value: Self::text(self.mark, text),
+            });
+        }
+    }
+
     /// Returns the text of a scalar that is not null.
     pub(super) fn as_text(&self) -> Option<&str> {
         match &self.value {

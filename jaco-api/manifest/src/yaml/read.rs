@@ -17,6 +17,8 @@ pub(crate) const MAX_BYTES: usize = 4 << 20;
 pub(crate) const MAX_NODES: usize = 500_000;
 /// Limit of the nesting.
 const MAX_DEPTH: usize = 64;
+/// Limit of the documents in one compose file.
+const MAX_DOCUMENTS: usize = 32;
 /// Number of bytes of a string that count as one more value.
 const BYTES_PER_NODE: usize = 64;
 
@@ -94,7 +96,8 @@ pub(crate) fn read_file(
         nodes: 0,
         root: None,
     };
-    let mut documents = 0;
+    let mut documents = Vec::new();
+    let most = if matches!(tags, Tags::Merging) { MAX_DOCUMENTS } else { 1 };
     for next in Parser::new_from_str_with_options(text, options) {
         let (event, span) = match next {
             Ok(next) => next,
@@ -104,13 +107,17 @@ pub(crate) fn read_file(
             }
         };
         if let Event::DocumentStart(..) = event {
-            documents += 1;
-            if documents > 1 {
+            documents.extend(builder.root.take());
+            if documents.len() >= most {
                 let mark = builder.mark(&span);
                 builder.report.coded(
                     ErrorCode::ParseFailed,
                     mark,
-                    "the file contains more than one document",
+                    if most == 1 {
+                        "the file contains more than one document".to_owned()
+                    } else {
+                        format!("the file contains more than {most} documents")
+                    },
                     Some("remove the `---` line, or split the file".to_owned()),
                 );
                 return None;
@@ -121,7 +128,11 @@ pub(crate) fn read_file(
         }
     }
     let start = Mark { line: 1, column: 1, file, ..Mark::default() };
-    Some(builder.root.unwrap_or_else(|| YamlNode::null(start)))
+    let earlier = documents.into_iter().filter(|document| !document.is_null());
+    let merged = earlier
+        .chain(builder.root)
+        .reduce(|base, next| crate::fold::merge_documents(base, next, report));
+    Some(merged.unwrap_or_else(|| YamlNode::null(start)))
 }
 
 /// Checks the size of a file, and that it contains no control characters.

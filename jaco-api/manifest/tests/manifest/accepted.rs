@@ -532,14 +532,15 @@ fn a_missing_file_of_variables_is_one_problem() {
 }
 
 #[test]
-fn a_port_for_the_host_alone_is_left_out() {
+fn a_port_for_the_host_alone_is_not_opened_to_others() {
     let out = resolved(
         NAME,
         "services: {db: {image: d, ports: ['127.0.0.1:5432:5432', '[::1]:1:1', '5433:5432']}}\n",
         &Memory::default(),
     );
     assert_eq!(out.document.services["db"].0.ports.len(), 1);
-    assert_eq!(out.warnings.len(), 2);
+    assert_eq!(out.document.services["db"].0.bound_ports().len(), 2);
+    assert_eq!(out.warnings, []);
 }
 
 #[test]

@@ -51,16 +51,17 @@ fn it_says_what_happens_and_what_may_stand_below() {
     );
     let attach = &explain("services.attach").unwrap()[0];
     assert!(matches!(attach.treatment, Treatment::Ignored { .. }), "{attach:?}");
-    let links = serde_json::to_value(explain("external_links").unwrap()).unwrap();
+    let provider = serde_json::to_value(explain("services.provider").unwrap()).unwrap();
     assert_eq!(
-        links,
+        provider,
         serde_json::json!([{
             "file": "compose",
-            "path": "services.*.external_links",
-            "about": "Names of containers outside of the project.",
+            "path": "services.*.provider",
+            "about": "External tool on the client that provides the service.",
             "support": "refused",
-            "reason": "is not supported: containers of other deployments have no fixed name",
-            "instead": "attach both services to a network with `external: true`, where their names resolve"
+            "reason": "would run a program on the client",
+            "instead": "run it as a service with an `image`",
+            "keys": ["type", "options"]
         }])
     );
 }

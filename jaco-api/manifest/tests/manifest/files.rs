@@ -160,11 +160,16 @@ fn mistakes_are_found_where_they_are() {
             4,
             "declare it under the top-level `secrets`",
         ),
-        ("", "secrets: {a: {}}", 5, "jaco secret set"),
-        ("", "secrets: {a: {file: ./missing}}", 5, "does not exist"),
-        ("", "secrets: {a: {environment: MISSING}}", 5, "is not set"),
-        ("", "secrets: {a: {external: true, content: x}}", 5, "external and has a content"),
-        ("", "secrets: {a: {driver: vault, external: true}}", 5, "Swarm"),
+        ("secrets: [a]", "secrets: {a: {}}", 5, "jaco secret set"),
+        ("secrets: [a]", "secrets: {a: {file: ./missing}}", 5, "does not exist"),
+        ("secrets: [a]", "secrets: {a: {environment: MISSING}}", 5, "is not set"),
+        (
+            "secrets: [a]",
+            "secrets: {a: {external: true, content: x}}",
+            5,
+            "external and has a content",
+        ),
+        ("secrets: [a]", "secrets: {a: {driver: vault, external: true}}", 5, "Swarm"),
         (
             "secrets: [{source: a, uid: www-data}]",
             "secrets: {a: {content: x}}",
@@ -243,7 +248,7 @@ fn an_empty_content_is_a_content() {
 
 #[test]
 fn a_content_is_given_once() {
-    let text = "services: {a: {image: b}}\nconfigs: {c: {content: x, file: ./f}}\n";
+    let text = "services: {a: {image: b, configs: [c]}}\nconfigs: {c: {content: x, file: ./f}}\n";
     let files = Bytes(BTreeMap::from([("./f", b"y".to_vec())]));
     let found = resolve(&jaco(NAME), &compose(text), &files).expect_err("two contents");
     assert_eq!(found.len(), 1, "{found:?}");

@@ -121,9 +121,6 @@ fn wrong_hooks_and_ages_are_refused() {
         ("quotes", "pre_stop: [{command: sh -c 'echo}]"),
         ("variables", "pre_stop: [{command: a, environment: ['=x', A=1, A=2]}]"),
         ("too many", &format!("pre_stop: [{many}]")),
-        ("refresh alone", "pull_policy: refresh"),
-        ("an age alone", "pull_refresh_after: 1h"),
-        ("an age that nobody asks for", "pull_policy: daily\n    pull_refresh_after: 1h"),
         ("no age", "pull_policy: refresh\n    pull_refresh_after: soon"),
         ("an age without a unit", "pull_policy: refresh\n    pull_refresh_after: 60"),
         ("no time at all", "pull_policy: refresh\n    pull_refresh_after: 0s"),
@@ -138,4 +135,16 @@ fn wrong_hooks_and_ages_are_refused() {
         let _ = writeln!(out, "=== {title} ===\n{}", render(&found, false));
     }
     insta::with_settings!({ omit_expression => true }, { insta::assert_snapshot!(out) });
+}
+
+#[test]
+fn an_age_and_a_policy_that_do_not_match_get_a_warning() {
+    for attributes in [
+        "pull_policy: refresh",
+        "pull_refresh_after: 1h",
+        "pull_policy: daily\n    pull_refresh_after: 1h",
+    ] {
+        let found = resolve(&jaco(NAME), &compose(&text(attributes)), &Memory::default()).unwrap();
+        assert!(render(&found.warnings, false).contains("has no effect"), "{attributes}");
+    }
 }

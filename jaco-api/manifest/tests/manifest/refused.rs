@@ -72,7 +72,11 @@ fn files_that_are_no_yaml() {
         ("no comma", NAME, "services: {web: {expose: [1 2, \"3\" \"4\"]}}\n"),
         ("no brace", NAME, "services: {web: {image: a]}\n"),
         ("an anchor with a typo", NAME, "x-a: &common {}\nservices: {web: {<<: *comon}}\n"),
-        ("several documents", NAME, "services: {}\n---\nservices: {}\n"),
+        (
+            "several documents",
+            "deployment: a\n---\ndeployment: b\n",
+            "services: {web: {image: a}}\n"
+        ),
         (
             "duplicate keys",
             "deployment: a\ndeployment: b\n",
@@ -241,7 +245,7 @@ fn the_top_of_a_compose_file() {
         ),
         (
             "networks",
-            "services: {web: {image: a}}\nnetworks: {a: {external: true}, b: {ipam: {}}, c: {driver: macvlan}, d: {driver: overlay}, e: {enable_ipv6: true}, f: text}\n"
+            "services: {web: {image: a, networks: [c, f]}}\nnetworks: {a: {external: true}, b: {ipam: {}}, c: {driver: macvlan}, d: {driver: overlay}, e: {enable_ipv6: true}, f: text}\n"
         ),
         ("unknown dependency", "services: {web: {image: a, depends_on: [dbb]}, db: {image: d}}\n"),
         (

@@ -67,3 +67,38 @@ pub(crate) fn problems(jaco_text: &str, compose_text: &str) -> Vec<Diagnostic> {
         Err(problems) => problems,
     }
 }
+
+/// Returns the messages and hints of all problems, and whether one is an error.
+pub(crate) fn report(jaco_text: &str, compose_text: &str) -> (String, bool) {
+    let found = problems(jaco_text, compose_text);
+    let lines = found.iter().map(|problem| {
+        format!("{}; {}\n", problem.message, problem.hint.as_deref().unwrap_or_default())
+    });
+    (
+        lines.collect(),
+        found.iter().any(|problem| problem.severity == jaco_manifest::Severity::Error),
+    )
+}
+
+#[track_caller]
+pub(crate) fn assert_error(jaco_text: &str, compose_text: &str, phrase: &str) {
+    let (text, failed) = report(jaco_text, compose_text);
+    assert!(
+        failed && text.contains(phrase),
+        "{jaco_text}{compose_text}\nlacks the error {phrase:?}:\n{text}"
+    );
+}
+
+#[track_caller]
+pub(crate) fn assert_warning(jaco_text: &str, compose_text: &str, phrase: &str) {
+    let (text, failed) = report(jaco_text, compose_text);
+    assert!(
+        !failed && text.contains(phrase),
+        "{jaco_text}{compose_text}\nlacks the warning {phrase:?}:\n{text}"
+    );
+}
+
+/// Returns a compose file whose service `web` has these keys. `rest` continues the mapping of services.
+pub(crate) fn web_with(keys: &str, rest: &str) -> String {
+    format!("services:\n  web: {{image: 'app:1', {keys}}}\n{rest}\n")
+}

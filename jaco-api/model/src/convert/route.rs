@@ -47,7 +47,9 @@ impl TryFrom<pb::Route> for model::RouteSpec<Hidden> {
 }
 
 impl From<model::RouteOptions<Hidden>> for pb::RouteOptions {
-    fn from(o: model::RouteOptions<Hidden>) -> Self {
+    fn from(mut o: model::RouteOptions<Hidden>) -> Self {
+        let none = model::RouteExtras::default();
+        let extras = Some(o.replace_extras(&none)).filter(|extras| *extras != none);
         let texts = |nets: Vec<IpNet>| nets.iter().map(ToString::to_string).collect();
         Self {
             strip_path: o.strip_path,
@@ -74,6 +76,7 @@ impl From<model::RouteOptions<Hidden>> for pb::RouteOptions {
             }),
             allow: texts(o.allow),
             deny: texts(o.deny),
+            extras: extras.and_then(|extras| serde_json::to_string(&extras).ok()),
             compress: o.compress,
             protocol: match o.protocol {
                 model::RouteProtocol::Http => pb::RouteProtocol::Unspecified,
@@ -87,7 +90,7 @@ impl TryFrom<pb::RouteOptions> for model::RouteOptions<Hidden> {
     type Error = InvalidMessage;
     fn try_from(o: pb::RouteOptions) -> Result<Self, InvalidMessage> {
         let unknown = |field: &'static str| move |e| InvalidMessage::new(field, e);
-        Ok(Self {
+        let mut options = Self {
             strip_path: o.strip_path,
             redirect_to: o.redirect_to.map(|to| model::RedirectSpec {
                 url: to.url,
@@ -118,7 +121,13 @@ impl TryFrom<pb::RouteOptions> for model::RouteOptions<Hidden> {
                 pb::RouteProtocol::Unspecified => model::RouteProtocol::Http,
                 pb::RouteProtocol::H2c => model::RouteProtocol::H2c,
             },
-        })
+        };
+        if let Some(json) = o.extras {
+            options.replace_extras(
+                &serde_json::from_str(&json).map_err(|e| InvalidMessage::new("extras", e))?,
+            );
+        }
+        Ok(options)
     }
 }
 

@@ -28,11 +28,22 @@ pub enum ResourceKind {
     Certificate,
     /// An image, without its tag.
     Image,
+    /// A service that authenticates the requests of routes, such as `sso/authelia`.
+    Auth,
+    /// A port on one address. It has an owner, but cannot be shared.
+    Port,
 }
 
 impl ResourceKind {
-    const ALL: [Self; 5] =
-        [Self::Volume, Self::Network, Self::Domain, Self::Certificate, Self::Image];
+    const ALL: [Self; 7] = [
+        Self::Volume,
+        Self::Network,
+        Self::Domain,
+        Self::Certificate,
+        Self::Image,
+        Self::Auth,
+        Self::Port,
+    ];
 
     /// Returns the stable name.
     #[must_use]
@@ -43,6 +54,8 @@ impl ResourceKind {
             Self::Domain => "domain",
             Self::Certificate => "certificate",
             Self::Image => "image",
+            Self::Auth => "auth",
+            Self::Port => "port",
         }
     }
 }
@@ -81,7 +94,7 @@ impl fmt::Display for ResourceName {
 pub struct InvalidResourceName;
 
 impl InvalidResourceName {
-    const EXPECTED: &str = "a comma-separated list of <kind>:<name>, such as network:proxy; the kinds are volume, network, domain, certificate and image";
+    const EXPECTED: &str = "a comma-separated list of <kind>:<name>, such as network:proxy; the kinds are volume, network, domain, certificate, image and auth";
 }
 
 impl FromStr for ResourceName {
@@ -192,7 +205,10 @@ impl AccessSettings {
             }
             _ => {
                 let parse = |item: &str| {
-                    item.parse().map_err(|_| invalid(item, InvalidResourceName::EXPECTED))
+                    item.parse()
+                        .ok()
+                        .filter(|name: &ResourceName| name.kind != ResourceKind::Port)
+                        .ok_or_else(|| invalid(item, InvalidResourceName::EXPECTED))
                 };
                 next.shared_resources = items.map(parse).collect::<Result<_, _>>()?;
             }

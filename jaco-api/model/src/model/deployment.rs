@@ -40,6 +40,8 @@ impl NetworkSpec {
     /// The label of a shared network. Its value is the name of the network in the cluster, which every
     /// deployment on it uses.
     pub const SHARED_LABEL: &str = "jaco.io/shared";
+    /// The label of an external network that is the private network of another deployment, such as `infra/default`.
+    pub const JOINED_LABEL: &str = "jaco.io/joins";
 
     /// The label that lets the containers of a network reach every port of their host.
     pub const HOST_ACCESS_LABEL: &str = "jaco.io/host-access";
@@ -54,6 +56,13 @@ impl NetworkSpec {
     #[must_use]
     pub fn shared_name(&self) -> Option<NetworkName> {
         self.labels.get(Self::SHARED_LABEL).and_then(|name| NetworkName::new(name).ok())
+    }
+
+    /// Returns the private network that it joins, with the deployment of that network.
+    #[must_use]
+    pub fn joined_network(&self) -> Option<(DeploymentName, NetworkName)> {
+        let (deployment, network) = self.labels.get(Self::JOINED_LABEL)?.split_once('/')?;
+        deployment.parse().ok().zip(network.parse().ok())
     }
 
     /// Returns the name of the network in the engine: `jaco_<deployment>_<network>`.

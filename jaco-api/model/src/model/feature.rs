@@ -66,6 +66,10 @@ features! {
         AccessRules,
         /// An automatic rollback leaves services that write data at their new version.
         DataPreservingRollbacks,
+        /// Deployments can be previews, or in maintenance.
+        DeploymentModes,
+        /// Routes have extras and hashed passwords, ports can be bound to one address, and networks can join private ones.
+        ExtendedIngress,
         /// A deployment that is created in a restored cluster counts its revisions from 1.
         FreshRevisions,
         /// Nodes keep their usage and the logs of removed containers, and the cluster sends notifications.

@@ -38,12 +38,15 @@ mod node;
 mod node_network;
 mod observation;
 mod platform;
+mod preview;
 mod registry;
 mod replica;
 mod resource;
 mod route;
+mod route_extras;
 mod sealed;
 mod service;
+mod service_ingress;
 mod serving;
 mod settings;
 mod sidecar;
@@ -126,6 +129,7 @@ pub use node_network::{
 };
 pub use observation::{Health, Observation, Reason, ReplicaReport, ReplicaState, Report};
 pub use platform::{canonical_architecture, runs_on};
+pub use preview::PreviewSpec;
 pub use registry::{RegistryLogin, RegistryPath};
 pub use replica::{Preparation, Replica, ReplicaEvent, Volume};
 pub use resource::{PortSummary, VolumeSummary};
@@ -133,11 +137,15 @@ pub use route::{
     HeaderChanges, HeaderRules, Hidden, Password, RedirectSpec, RequestRate, RouteOptions,
     RouteProtocol, RouteSpec, Stickiness, TlsMode,
 };
+pub use route_extras::{
+    ForwardAuth, NO_ROUTE_TIMEOUT, PasswordScheme, RouteExtras, TlsPassthrough,
+};
 pub use sealed::Sealed;
 pub use service::{
     DependencyCondition, EndpointMode, FailureAction, Mode, Placement, Protocol, ProxyProtocol,
     PublishedPort, RestartCondition, RestartPolicy, ServiceSchedule, UpdateConfig, UpdateOrder,
 };
+pub use service_ingress::{BoundPort, DEFAULT_PAGE, MAINTENANCE_PAGE};
 pub use serving::{
     Listener, NodeRoutes, RouteDetail, RouteMatch, ServedDomain, ServedRoute, ServedUpstream,
     StoredRoute, StoredRoutes,

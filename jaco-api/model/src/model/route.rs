@@ -94,8 +94,8 @@ pub struct RouteOptions<P = Sealed> {
     /// Responds with a redirect instead of forwarding the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub redirect_to: Option<RedirectSpec>,
-    /// Changes of headers.
-    #[serde(skip_serializing_if = "super::container::is_default")]
+    /// Changes of headers. They also store the [`extras`](Self::extras).
+    #[serde(flatten, with = "super::route_extras")]
     pub headers: HeaderRules,
     /// Timeout from the last byte of the request to the head of the response.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -6,8 +6,8 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{self, Checked, Diagnostic, PathProposal, Severity, Source, StorageRequest},
     model::{
-        Actor, DeploymentName, Digest, Feature, ManifestDocument, Principal, Sealed, ServiceName,
-        ServiceSchedule, Timestamp,
+        Actor, DeploymentName, Digest, Feature, ManifestDocument, PreviewSpec, Principal, Sealed,
+        ServiceName, ServiceSchedule, Timestamp,
     },
     pb,
 };
@@ -16,7 +16,7 @@ use prost::Message as _;
 use super::{
     StorageFacts, document_of, file,
     gate::{self, Effect, Proposal},
-    permit_change, sealing, shared,
+    permit_change, reach, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
@@ -39,6 +39,7 @@ pub struct Admitted {
     pub(super) found: Option<(Vec<VolumeRecord>, Digest)>,
     /// The services of inactive profiles, which are stored for one-off tasks.
     pub(crate) inactive: Option<InactiveServices>,
+    preview: Option<PreviewSpec>,
 }
 
 impl Admitted {
@@ -51,6 +52,7 @@ impl Admitted {
                 volumes,
                 basis,
                 inactive: self.inactive,
+                preview: self.preview,
             })),
             None => Command::ApplyDeployment(Box::new(self.command)),
         }
@@ -130,6 +132,10 @@ impl<'a> RequestedManifest<'a> {
             return Err(combine_errors(proposed.warnings.into_iter().chain(problems).collect()));
         }
         permit_change(who, &proposed.document.deployment)?;
+        state.check_preview(
+            &proposed.document.deployment,
+            storage.preview.as_ref().map(|preview| &preview.spec),
+        )?;
         Ok(Self { sources: (jaco, compose), proposed, storage })
     }
 
@@ -214,6 +220,15 @@ impl<'a> RequestedManifest<'a> {
         };
         let schedules = document.services.iter_mut().map(|(name, (schedule, _))| (name, schedule));
         bind_to_volumes(state, deployment, schedules);
+        warnings.extend(reach::complete(
+            state,
+            who,
+            &mut document,
+            &self.storage.external_networks,
+        ));
+        if let Some(preview) = &self.storage.preview {
+            warnings.extend(gate::review_preview(state, facts, &document, preview)?);
+        }
         let proposal = Proposal {
             document: &without_kept_paths(&document, proposed, in_force.as_ref()),
             active: in_force.as_ref(),
@@ -248,6 +263,7 @@ impl<'a> RequestedManifest<'a> {
             moved_images: BTreeMap::new(),
             found,
             inactive: None,
+            preview: self.storage.preview.clone().map(|preview| preview.spec),
         })
     }
 }

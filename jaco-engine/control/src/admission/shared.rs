@@ -3,7 +3,7 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
-    model::{FailoverPolicy, Feature, ManifestDocument, NetworkName},
+    model::{FailoverPolicy, Feature, ManifestDocument, NetworkName, PasswordScheme, RouteExtras},
 };
 
 use super::OUTDATED_NODES_HINT;
@@ -68,16 +68,30 @@ pub(super) fn refuse_unknown_to_members(
         return Err(ApiError::new(ErrorCode::ValidationFailed, message)
             .with("hint", "add nodes, or use only `copy`"));
     }
+    let has_extras = document.routes.iter().map(|route| &route.options).any(|options| {
+        options.extras() != RouteExtras::default()
+            || options
+                .basic_auth
+                .values()
+                .any(|password| PasswordScheme::from_hash(&password.0).is_some())
+    });
     let needs = [
+        (has_extras, Feature::ExtendedIngress, "all options of these routes"),
         (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
         (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),
         (has_copies, Feature::VolumeTransfers, "copies of volumes"),
     ];
-    let Some((.., what)) =
-        needs.iter().find(|(is_used, feature, _)| *is_used && !state.supports(*feature))
-    else {
+    needs
+        .iter()
+        .filter(|(is_used, ..)| *is_used)
+        .try_for_each(|(_, feature, what)| require_feature(state, *feature, what))
+}
+
+/// Fails with `version_mismatch` unless all nodes support a feature.
+pub(crate) fn require_feature(state: &State, feature: Feature, what: &str) -> Result<(), ApiError> {
+    if state.supports(feature) {
         return Ok(());
-    };
+    }
     let message = format!("some nodes run a version that does not support {what}");
     Err(ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT))
 }

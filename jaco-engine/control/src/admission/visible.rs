@@ -54,7 +54,14 @@ impl VisibleDeployments {
                 if protocol == "udp" { Protocol::Udp } else { Protocol::Tcp },
             )
         });
-        owner.is_none_or(|owner| self.includes(owner))
+        let bound = || {
+            state
+                .bound_ports()
+                .into_iter()
+                .find(|(.., port)| port.to_string() == name)
+                .map(|(owner, ..)| owner)
+        };
+        owner.or_else(|| name.contains(':').then(bound)?).is_none_or(|owner| self.includes(owner))
     }
 
     /// Returns whether a finding of the doctor names neither a network, a replica nor a port of another deployment.

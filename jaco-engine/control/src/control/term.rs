@@ -11,8 +11,8 @@ use super::{
     driver::{Task, TaskStatus, drive},
     former_hosts::FormerHosts,
     tasks::{
-        Announce, CronTask, FormerMembers, KeyRotation, Liveness, MembersTask, Rebalance, Schedule,
-        ScheduledBackups, Subnets,
+        Announce, CronTask, FormerMembers, KeyRotation, Liveness, MembersTask, PreviewExpiry,
+        Rebalance, Schedule, ScheduledBackups, Subnets,
     },
 };
 
@@ -126,6 +126,7 @@ fn start_tasks(
     tasks.start(CronTask::new(propose.clone(), clock.clone()));
     tasks.start(Rebalance::new(propose.clone(), clock.clone(), sampler));
     tasks.start(Subnets::new(sessions.clone(), propose.clone(), clock.clone()));
+    tasks.start(PreviewExpiry { propose: propose.clone(), clock: clock.clone() });
     tasks.start(KeyRotation::new(options.keys.clone()));
     if let Some(backups) = backups.cloned() {
         let (propose, clock, state) = (propose.clone(), clock.clone(), options.state.clone());

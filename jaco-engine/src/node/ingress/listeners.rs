@@ -32,10 +32,20 @@ pub(super) struct OpenListeners {
     /// Open listeners for routes.
     http: BTreeSet<&'static str>,
     stop_http: CancellationToken,
-    ports: BTreeMap<(u16, Protocol), (Port, DropGuard)>,
+    ports: BTreeMap<SocketKey, (Port, DropGuard)>,
     /// Failed listeners with their last error.
     failed: BTreeMap<String, String>,
+    awaits_address: bool,
     tasks: JoinSet<()>,
+}
+
+/// Names a published port: `5432/tcp`, or `127.0.0.1:5432/tcp` on one address.
+fn name_listener(SocketKey { address, protocol, .. }: SocketKey) -> String {
+    if address.ip().is_unspecified() {
+        port_name((address.port(), protocol))
+    } else {
+        format!("{address}/{protocol}")
+    }
 }
 
 impl OpenListeners {
@@ -46,6 +56,7 @@ impl OpenListeners {
             stop_http: CancellationToken::new(),
             ports: BTreeMap::new(),
             failed: BTreeMap::new(),
+            awaits_address: false,
             tasks: JoinSet::new(),
         }
     }
@@ -94,6 +105,11 @@ impl OpenListeners {
         self.failed.is_empty()
     }
 
+    /// Returns whether a port is bound to an address that this host does not have.
+    pub(super) fn awaits_address(&self) -> bool {
+        self.awaits_address
+    }
+
     /// Waits until a listener has ended.
     pub(super) async fn wait_for_end(&mut self) {
         if self.tasks.join_next().await.is_none() {
@@ -102,18 +118,19 @@ impl OpenListeners {
     }
 
     /// Opens, updates and closes published ports. When a port closes, its open connections may finish first.
-    pub(super) fn set_ports(&mut self, targets: BTreeMap<(u16, Protocol), Target>) {
+    pub(super) fn set_ports(&mut self, targets: BTreeMap<SocketKey, Target>) {
         self.ports.retain(|key, _| {
             let is_published = targets.contains_key(key);
             if !is_published {
-                self.sockets.release(SocketKey::published(*key));
+                self.sockets.release(*key);
             }
             is_published
         });
         self.failed.retain(|name, _| {
             HTTP_LISTENERS.contains(&name.as_str())
-                || targets.keys().any(|key| *name == port_name(*key))
+                || targets.keys().any(|key| *name == name_listener(*key))
         });
+        self.awaits_address = false;
         for (key, target) in targets {
             if let Some((port, _)) = self.ports.get(&key) {
                 port.set(target);
@@ -121,29 +138,28 @@ impl OpenListeners {
             }
             let (port, stop) = (Port::new(target, Bounds::default()), CancellationToken::new());
             let (serving, stopped) = (port.clone(), stop.clone());
-            let socket_key = SocketKey::published(key);
-            match key.1 {
-                Protocol::Tcp => {
-                    let listener = self.sockets.listen_tcp(socket_key);
-                    let Some(listener) = self.record_result(port_name(key), listener) else {
-                        continue;
-                    };
-                    self.tasks.spawn(async move { serving.serve_tcp(listener, stopped).await });
-                }
-                Protocol::Udp => {
-                    let socket = self.sockets.bind_udp(socket_key);
-                    let Some(socket) = self.record_result(port_name(key), socket) else { continue };
-                    self.tasks.spawn(async move { serving.serve_udp(socket, stopped).await });
-                }
+            let started = match key.protocol {
+                Protocol::Tcp => self.sockets.listen_tcp(key).map(|listener| {
+                    self.tasks.spawn(async move { serving.serve_tcp(listener, stopped).await })
+                }),
+                Protocol::Udp => self.sockets.bind_udp(key).map(|socket| {
+                    self.tasks.spawn(async move { serving.serve_udp(socket, stopped).await })
+                }),
+            };
+            if started.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::AddrNotAvailable)
+            {
+                self.awaits_address = true;
+                self.failed.remove(&name_listener(key));
+            } else if self.record_result(name_listener(key), started).is_some() {
+                self.ports.insert(key, (port, stop.drop_guard()));
             }
-            self.ports.insert(key, (port, stop.drop_guard()));
         }
     }
 
     /// Publishes the status of all listeners, with the error of those that failed.
     pub(super) fn publish_status(&self, node_ingress: &NodeIngress) {
         let http = self.http.iter().map(|name| (*name).to_owned());
-        let open = http.chain(self.ports.keys().map(|key| port_name(*key)));
+        let open = http.chain(self.ports.keys().map(|key| name_listener(*key)));
         let mut listeners: ListenerErrors = open.map(|name| (name, None)).collect();
         listeners.extend(self.failed.iter().map(|(name, why)| (name.clone(), Some(why.clone()))));
         node_ingress.listeners.send_if_modified(|current| replace_if_different(current, listeners));

@@ -5,6 +5,7 @@
 
 mod certificates;
 mod listeners;
+mod policies;
 mod report;
 mod route_options;
 mod routes;
@@ -43,6 +44,8 @@ use certificates::cache_certificates;
 const COALESCE_DELAY: Duration = Duration::from_millis(20);
 /// Pause before failed listeners, certificates and passwords are retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Pause before a port is tried again whose address this host lacks. A VPN or a failover may add it.
+const ADDRESS_RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Time that a mesh in this process has to start before the node accepts clients.
 const MESH_START_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -166,9 +169,11 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
         let is_complete = listeners.is_complete()
             && !applied.lacks_certificate
             && !applied.passwords.lacks_data_key();
+        let awaits_address = listeners.awaits_address();
         let retry = async {
             match is_complete {
                 false => sleep(RETRY_DELAY).await,
+                true if awaits_address => sleep(ADDRESS_RETRY_DELAY).await,
                 true => std::future::pending().await,
             }
         };
@@ -219,11 +224,12 @@ impl IngressTask {
         let https = self.https.is_some();
         let serves_tls = |domain: &str| https && is_secured(domain);
         let passwords = &mut applied.passwords;
-        let config = build_ingress_config(&newest, self.meshed, serves_tls, answers, passwords);
+        let mut config = build_ingress_config(&newest, self.meshed, serves_tls, answers, passwords);
+        let policies = policies::build_policies(&newest, &mut config, self.meshed);
         if applied.passwords.lacks_data_key() && !lacked_a_key {
             tracing::error!("cannot decrypt passwords of routes yet: their users cannot log in");
         }
-        for left_out in self.node_ingress.ingress.set(config) {
+        for left_out in self.node_ingress.ingress.set_with_policies(config, policies) {
             tracing::warn!(domain = left_out.domain, path = left_out.path, reason = %left_out.reason,
                 "cannot serve a route");
         }
@@ -265,9 +271,10 @@ async fn wait_for_mesh(mut controllers: MeshControllerWatch) {
 
 /// Tells if the newest configuration is applied. The index of its state does not count.
 fn is_applied(newest: &ServedFrontends, applied: Option<&ServedFrontends>) -> bool {
-    let ServedFrontends { frontends, earlier_ports } = newest;
+    let ServedFrontends { frontends, earlier_ports, extras } = newest;
     applied.is_some_and(|applied| {
         *earlier_ports == applied.earlier_ports
+            && *extras == applied.extras
             && *frontends == Frontends { index: frontends.index, ..applied.frontends.clone() }
     })
 }

@@ -13,6 +13,7 @@ use jaco_ingress::{
 use super::route_options::{RoutePasswords, convert_options};
 use crate::{
     assignment::{Entrance, ServedFrontends},
+    node::sockets::SocketKey,
     state::Published,
 };
 
@@ -64,21 +65,34 @@ pub(crate) fn http01_answers(
 pub(crate) fn build_port_targets(
     served: &ServedFrontends,
     meshed: bool,
-) -> BTreeMap<(u16, Protocol), Target> {
+) -> BTreeMap<SocketKey, Target> {
     let ports = served.frontends.ports.iter().map(|(key, port)| {
-        let idle = match key.1 {
+        let upstreams =
+            upstreams(served, &Entrance::Port(key.0, key.1), &port.backends, port.target, meshed);
+        (SocketKey::published(*key), port.proxy_protocol, upstreams)
+    });
+    let bound = served.extras.bound_ports.iter().map(|(port, backends)| {
+        (
+            SocketKey::bound(port.address, port.protocol),
+            port.proxy_protocol,
+            list_reachable(served, backends, meshed),
+        )
+    });
+    let targets = ports.chain(bound).map(|(key, proxy_protocol, upstreams)| {
+        let idle = match key.protocol {
             Protocol::Tcp => Target::TCP_IDLE,
             Protocol::Udp => Target::UDP_IDLE,
         };
-        let upstreams =
-            upstreams(served, &Entrance::Port(key.0, key.1), &port.backends, port.target, meshed);
-        let proxy_header = port.proxy_protocol.map(|version| match version {
-            ProxyProtocol::V1 => ProxyHeader::V1,
-            ProxyProtocol::V2 => ProxyHeader::V2,
-        });
-        (*key, Target { upstreams, idle, proxy_header })
+        (key, Target { upstreams, idle, proxy_header: proxy_protocol.map(convert_proxy_protocol) })
     });
-    ports.collect()
+    targets.collect()
+}
+
+pub(super) fn convert_proxy_protocol(version: ProxyProtocol) -> ProxyHeader {
+    match version {
+        ProxyProtocol::V1 => ProxyHeader::V1,
+        ProxyProtocol::V2 => ProxyHeader::V2,
+    }
 }
 
 fn upstreams(
@@ -90,8 +104,19 @@ fn upstreams(
 ) -> Vec<Upstream> {
     let earlier_port =
         |backend: &Backend| served.earlier_ports.get(entrance)?.get(&backend.replica).copied();
-    let upstream = |backend: &Backend| Upstream {
-        address: SocketAddr::new(backend.address, earlier_port(backend).unwrap_or(port)),
+    let with_ports =
+        backends.iter().map(|backend| (backend.clone(), earlier_port(backend).unwrap_or(port)));
+    list_reachable(served, &Vec::from_iter(with_ports), meshed)
+}
+
+/// Returns the backends that this node can reach, each at its port.
+pub(super) fn list_reachable(
+    served: &ServedFrontends,
+    backends: &[(Backend, u16)],
+    meshed: bool,
+) -> Vec<Upstream> {
+    let upstream = |(backend, port): &(Backend, u16)| Upstream {
+        address: SocketAddr::new(backend.address, *port),
         replica: backend.replica.clone(),
         node: backend.node.clone(),
         local: backend.node == served.frontends.node,
@@ -143,7 +168,7 @@ mod tests {
             routes: vec![FrontRoute { deployment: parse("shop"), spec, backends }],
             ports: [((5353, Protocol::Udp), port)].into(),
         };
-        ServedFrontends { frontends, earlier_ports: BTreeMap::new() }
+        ServedFrontends { frontends, earlier_ports: BTreeMap::new(), extras: Default::default() }
     }
 
     #[test]
@@ -163,7 +188,7 @@ mod tests {
         assert_eq!(addresses(&found.routes[0].upstreams), [local.clone(), remote]);
         assert_eq!(addresses(&config_with(false).routes[0].upstreams), [local]);
         let ports = build_port_targets(&frontends(), false);
-        let port = &ports[&(5353, Protocol::Udp)];
+        let port = &ports[&SocketKey::published((5353, Protocol::Udp))];
         assert_eq!(addresses(&port.upstreams), [("10.244.0.2:53".to_owned(), true)]);
         assert_eq!((port.idle, port.proxy_header), (Target::UDP_IDLE, None));
     }
@@ -177,7 +202,8 @@ mod tests {
         {
             let asking = FrontPort { proxy_protocol: Some(version), ..port.clone() };
             served.frontends.ports = [((6379, Protocol::Tcp), asking)].into();
-            let target = &build_port_targets(&served, true)[&(6379, Protocol::Tcp)];
+            let target =
+                &build_port_targets(&served, true)[&SocketKey::published((6379, Protocol::Tcp))];
             assert_eq!((target.idle, target.proxy_header), (Target::TCP_IDLE, Some(header)));
         }
     }

@@ -64,7 +64,7 @@ impl<S: SocketStore + ?Sized> SocketStore for Arc<S> {
 
 /// Identifies a socket of this node. Two parts of the node never have the same key: they would share one socket, and each
 /// would get a part of the clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SocketKey {
     pub(crate) purpose: &'static str,
     pub(crate) protocol: Protocol,
@@ -79,7 +79,12 @@ impl SocketKey {
 
     /// Returns the key of a published port.
     pub(crate) fn published((port, protocol): (u16, Protocol)) -> Self {
-        Self { purpose: "port", protocol, address: all_addresses(port) }
+        Self::bound(all_addresses(port), protocol)
+    }
+
+    /// Returns the key of a port that is published on one address.
+    pub(crate) fn bound(address: SocketAddr, protocol: Protocol) -> Self {
+        Self { purpose: "port", protocol, address }
     }
 
     /// Returns the key of a socket for the DNS queries of containers.

@@ -3,7 +3,7 @@
 //! An update may change the service or the port that a route leads to. Each replica is therefore reached as its own revision
 //! defines it.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, net::SocketAddr};
 
 use jaco_model::model::{
     Backend, DeploymentName, Intent, NodeCondition, Protocol, Replica, ReplicaState, Revision,
@@ -19,6 +19,10 @@ pub enum Entrance {
     Route(String, String),
     /// A published port.
     Port(u16, Protocol),
+    /// A port on one address.
+    Bound(SocketAddr, Protocol),
+    /// The TLS connections that a domain passes through.
+    Tls(String),
 }
 
 impl Entrance {
@@ -34,6 +38,8 @@ impl fmt::Display for Entrance {
         match self {
             Self::Route(domain, path) => write!(f, "route {domain}{path}"),
             Self::Port(port, _) => write!(f, "published port {port}"),
+            Self::Bound(address, _) => write!(f, "published port {address}"),
+            Self::Tls(domain) => write!(f, "TLS passthrough of {domain}"),
         }
     }
 }
@@ -55,7 +61,10 @@ pub fn list_retargeted<'a>(old: &'a Revision, new: &'a Revision) -> Vec<Retarget
     let old = list_destinations(old);
     let changed = list_destinations(new).into_iter().filter_map(|(entrance, to)| {
         let from = *old.get(&entrance)?;
-        let is_tcp = matches!(entrance, Entrance::Route(..) | Entrance::Port(_, Protocol::Tcp));
+        let is_tcp = !matches!(
+            entrance,
+            Entrance::Port(_, Protocol::Udp) | Entrance::Bound(_, Protocol::Udp)
+        );
         (is_tcp && from != to).then_some(RetargetedEntrance { entrance, from, to })
     });
     changed.collect()
@@ -72,7 +81,19 @@ fn list_destinations(revision: &Revision) -> Destinations<'_> {
             Some((Entrance::Port(port.published?, port.protocol), (service, port.target)))
         })
     });
-    routes.chain(ports).collect()
+    let bound = revision.services.iter().flat_map(|(service, planned)| {
+        let ports = planned.schedule.bound_ports().into_iter();
+        ports
+            .map(move |port| (Entrance::Bound(port.address, port.protocol), (service, port.target)))
+    });
+    let tls = revision.routes.iter().filter_map(|route| {
+        let to = route.options.extras().passthrough?;
+        Some((
+            Entrance::Tls(route.domain.clone()),
+            (revision.services.get_key_value(&to.service)?.0, to.port),
+        ))
+    });
+    routes.chain(ports).chain(bound).chain(tls).collect()
 }
 
 /// Finds the backends of one deployment.
@@ -123,14 +144,30 @@ impl<'a> BackendFinder<'a> {
                 replicas.iter().filter(|r| r.id.service == *service).map(|r| (&r.id, (*r, port))),
             );
         }
-        let any_healthy =
-            found.values().any(|(r, _)| r.is_running() && backend(state, r).is_some());
-        let used = found.into_values().filter(|(replica, _)| {
-            let is_fallback = replica.intent == Intent::Run && !any_healthy;
-            replica.observed.state == ReplicaState::Running || is_fallback
-        });
-        used.filter_map(|(replica, port)| Some((backend(state, replica)?, port))).collect()
+        select(state, &Vec::from_iter(found.into_values()))
     }
+}
+
+/// Returns the backends of a service that has no entrance of its own.
+pub(super) fn find_in_service(
+    state: &State,
+    deployment: &DeploymentName,
+    service: &ServiceName,
+    port: u16,
+) -> Vec<(Backend, u16)> {
+    select(
+        state,
+        &Vec::from_iter(state.replicas_of_service(deployment, service).map(|r| (&**r, port))),
+    )
+}
+
+fn select(state: &State, found: &[(&Replica, u16)]) -> Vec<(Backend, u16)> {
+    let any_healthy = found.iter().any(|(r, _)| r.is_running() && backend(state, r).is_some());
+    let used = found.iter().filter(|(replica, _)| {
+        let is_fallback = replica.intent == Intent::Run && !any_healthy;
+        replica.observed.state == ReplicaState::Running || is_fallback
+    });
+    used.filter_map(|(replica, port)| Some((backend(state, replica)?, *port))).collect()
 }
 
 /// Returns a replica as a backend if its container has an address and its node is not down.

@@ -8,11 +8,13 @@ mod tests;
 
 use std::{cell::LazyCell, collections::BTreeMap};
 
+use ipnet::IpNet;
 use jaco_model::model::{
-    Backend, FrontPort, FrontRoute, Frontends, NodeId, ReplicaId, ServiceName,
+    Backend, BoundPort, DeploymentName, FrontPort, FrontRoute, Frontends, NodeId, ReplicaId,
+    ServiceName,
 };
 
-use super::backends::{BackendFinder, Entrance};
+use super::backends::{BackendFinder, Entrance, find_in_service};
 use crate::state::State;
 
 /// The frontends of a node, with the exceptions that an update causes.
@@ -22,6 +24,23 @@ pub struct ServedFrontends {
     pub frontends: Frontends,
     /// The container ports of the replicas that listen on another port than the active revision says.
     pub earlier_ports: BTreeMap<Entrance, BTreeMap<ReplicaId, u16>>,
+    /// What [`Frontends`] has no field for.
+    pub extras: FrontendExtras,
+}
+
+/// The rest of a node's ingress configuration. Each backend comes with its container port.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FrontendExtras {
+    /// The replicas that authenticate the requests of a route.
+    pub auth: BTreeMap<Entrance, Vec<(Backend, u16)>>,
+    /// The replicas that terminate TLS, by domain.
+    pub tls: BTreeMap<String, Vec<(Backend, u16)>>,
+    /// The ports on single addresses.
+    pub bound_ports: Vec<(BoundPort, Vec<(Backend, u16)>)>,
+    /// The deployments in maintenance, with the clients that still reach them.
+    pub maintenance: BTreeMap<DeploymentName, Vec<IpNet>>,
+    /// The HTML of the deployments' pages, by name.
+    pub pages: BTreeMap<DeploymentName, BTreeMap<String, String>>,
 }
 
 /// Derives the routes and published ports of `node` from the state. Returns `None` if the node is not a member.
@@ -35,6 +54,14 @@ pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
 pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> {
     let mut earlier_ports = BTreeMap::new();
     let own = state.node(node)?;
+    let mut extras = FrontendExtras::default();
+    for (deployment, service, port) in state.bound_ports() {
+        let entrance = Entrance::Bound(port.address, port.protocol);
+        extras.bound_ports.push((
+            port,
+            BackendFinder::new(state, deployment).find(&entrance, service, port.target),
+        ));
+    }
     let mut frontends = Frontends {
         node: own.name.clone(),
         index: state.index(),
@@ -52,12 +79,38 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
             earlier_ports.extend((!earlier.is_empty()).then_some((entrance, earlier)));
             found.into_iter().map(|(backend, _)| backend).collect()
         };
+        extras.maintenance.extend(
+            state
+                .maintenance(&deployment.name)
+                .map(|allowed| (deployment.name.clone(), allowed.clone())),
+        );
         for spec in &revision.routes {
+            let options = spec.options.extras();
+            if let Some(auth) = options.auth {
+                let owner = auth.deployment.as_ref().unwrap_or(&deployment.name);
+                extras.auth.insert(
+                    Entrance::from_route(spec),
+                    find_in_service(state, owner, &auth.service, auth.port),
+                );
+            }
+            if let Some(to) = options.passthrough {
+                extras.tls.insert(
+                    spec.domain.clone(),
+                    finder.find(&Entrance::Tls(spec.domain.clone()), &to.service, to.port),
+                );
+            }
             let (deployment, spec) = (deployment.name.clone(), spec.clone());
             let backends = backends(Entrance::from_route(&spec), &spec.service, spec.port);
             frontends.routes.push(FrontRoute { deployment, spec, backends });
         }
         for (service, planned) in &revision.services {
+            for (name, html) in planned.schedule.pages() {
+                extras
+                    .pages
+                    .entry(deployment.name.clone())
+                    .or_default()
+                    .insert(name.to_owned(), html.to_owned());
+            }
             for port in &planned.schedule.ports {
                 let Some(published) = port.published else { continue };
                 let front = FrontPort {
@@ -78,5 +131,5 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
     frontends
         .routes
         .sort_by(|a, b| (&a.spec.domain, &a.spec.path).cmp(&(&b.spec.domain, &b.spec.path)));
-    Some(ServedFrontends { frontends, earlier_ports })
+    Some(ServedFrontends { frontends, earlier_ports, extras })
 }

@@ -36,7 +36,7 @@ pub use compat::*;
 pub use content::Content;
 pub use draining::{DrainRequest, DrainingReplicas, has_clients, is_published};
 pub use fence::{fence, fence_jobs};
-pub use frontends::{ServedFrontends, frontends, served_frontends};
+pub use frontends::{FrontendExtras, ServedFrontends, frontends, served_frontends};
 pub use name_servers::{NameServers, name_servers};
 pub use network_config::node_network_config;
 

@@ -93,9 +93,11 @@ fn merge_shared_networks(
     state: &State,
     networks: &mut BTreeMap<NetworkId, NodeNetwork>,
 ) -> BTreeSet<NetworkId> {
-    let mut shared: BTreeMap<NetworkName, Vec<NetworkId>> = BTreeMap::new();
+    let mut shared: BTreeMap<String, Vec<NetworkId>> = BTreeMap::new();
     for id in networks.keys() {
-        if let Some(name) = spec(state, id).and_then(NetworkSpec::shared_name) {
+        if let Some(name) =
+            spec(state, id).map(|spec| state.name_network(&id.deployment, &id.network, spec))
+        {
             shared.entry(name).or_default().push(id.clone());
         }
     }

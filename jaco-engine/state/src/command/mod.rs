@@ -17,6 +17,7 @@ mod file;
 mod generation;
 mod join;
 mod key;
+mod modes;
 mod monitoring;
 mod node;
 mod placing;
@@ -59,6 +60,7 @@ pub(crate) use generation::binds_added_volumes;
 pub(crate) use join::add_member;
 pub use join::{AdmitNode, IssueJoinToken};
 pub use key::{ReserveKey, RotateKey};
+pub use modes::UpdateMode;
 pub use monitoring::UpdateMonitoring;
 pub use node::{LabelNode, RemoveNode, SetAvailability, UpdateNode};
 pub use reconcile::{Action, Reconcile, RolloutEnd};
@@ -217,6 +219,8 @@ commands! {
     RemoveCopy(RemoveCopy),
     /// Changes the notifications or the filling disks.
     UpdateMonitoring(Box<UpdateMonitoring>),
+    /// Changes the maintenance or the lifetime of a deployment.
+    UpdateMode(Box<UpdateMode>),
 }
 
 /// The result of applying a command.

@@ -40,6 +40,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         copies,
         volume_backups,
         monitoring,
+        modes,
         data_losses,
         inventoried_nodes,
         owners,
@@ -87,6 +88,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(volumes_left_at, &other.volumes_left_at)
         && is_same(transfers, &other.transfers)
         && *monitoring == other.monitoring
+        && is_same(modes, &other.modes)
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)
         && is_same(data_losses, &other.data_losses)

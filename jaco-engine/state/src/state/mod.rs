@@ -16,12 +16,14 @@ mod history;
 mod incarnation;
 mod index;
 mod listeners;
+mod modes;
 mod monitoring;
 mod node_names;
 mod owners;
 mod rollout;
 pub mod row;
 mod runs;
+mod shared;
 pub mod snapshot;
 mod subnets;
 mod table;
@@ -50,6 +52,8 @@ pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};
+pub(crate) use modes::DeploymentMode;
+pub use modes::PreviewLease;
 pub use monitoring::{MonitoringState, StoredTarget};
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
@@ -154,6 +158,8 @@ pub struct State {
     pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
+    /// The deployments that are in maintenance or are previews.
+    pub(crate) modes: Table<DeploymentName, DeploymentMode>,
     /// Data that operators have given up, by service.
     pub(crate) data_losses: Table<(DeploymentName, ServiceName), DataLoss>,
     /// The nodes whose volumes from before they joined are recorded.

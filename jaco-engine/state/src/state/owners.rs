@@ -40,7 +40,10 @@ pub(crate) fn list_claims(
 }
 
 fn claims_of(revision: &Revision) -> BTreeSet<ResourceName> {
-    list_claims(&revision.networks, &revision.routes)
+    let mut claims = list_claims(&revision.networks, &revision.routes);
+    let ports = revision.services.values().flat_map(|planned| planned.schedule.bound_ports());
+    claims.extend(ports.map(|port| port.to_resource()));
+    claims
 }
 
 /// Returns whether a list of globs covers a deployment name. An empty list covers every name, an invalid glob none.

@@ -97,6 +97,7 @@ fn message(state: &State) -> pb::Snapshot {
         copies,
         volume_backups,
         monitoring,
+        modes,
         data_losses,
         inventoried_nodes,
         owners,
@@ -152,6 +153,7 @@ fn message(state: &State) -> pb::Snapshot {
         replica_volumes: rows(replica_volumes),
         transfers: write_named(transfers),
         monitoring: monitoring.write(),
+        modes: write_named(modes),
         copies: write_named(copies),
         volume_backups: write_named(volume_backups),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
@@ -249,6 +251,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         })?,
         transfers: read_named("transfer", m.transfers)?,
         monitoring: Arc::new(value("monitoring", Row::read(m.monitoring))?),
+        modes: read_named("mode", m.modes)?,
         copies: read_named("copy", m.copies)?,
         volume_backups: read_named("backup of a volume", m.volume_backups)?,
         volumes_left_at: table(

@@ -89,6 +89,11 @@ fn full() -> State {
     let status = jaco_model::model::VolumeBackupStatus::new(transfer.volumes[0].clone());
     s.state.volume_backups.put(status.volume.name.clone(), Arc::new(status));
     Arc::make_mut(&mut s.state.monitoring).filling_disks.insert(NodeId(1), Default::default());
+    let preview = Some(super::PreviewLease { of: name("base"), expires_at: Timestamp(9) });
+    s.state.modes.put(
+        name("shop"),
+        Arc::new(super::DeploymentMode { maintenance: Some(Vec::new()), preview }),
+    );
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));

@@ -30,6 +30,12 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
         })
         .collect();
     let (shown, reason) = overall(state, row, &services);
+    let maintenance = state.maintenance(&row.name).map(|_| "in maintenance".to_owned());
+    let preview = state
+        .preview(&row.name)
+        .map(|lease| format!("preview of {} until {}", lease.of, lease.expires_at));
+    let notes = [maintenance, reason, listeners::why_unbound(state, row), preview];
+    let reason = notes.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"));
     DeploymentStatus {
         name: row.name.clone(),
         revision: row.revision,

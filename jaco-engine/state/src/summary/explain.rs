@@ -196,7 +196,7 @@ impl Explainer<'_> {
                 units::count(status.restarts as usize, "restart")
             )),
             ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting => {
-                Some(format!("{id} gets traffic once it has started and is healthy"))
+                Some(format!("{id} counts as running once it has started and is healthy"))
             }
             ReplicaState::Updating => {
                 Some(format!("{id} is replaced by revision {}", self.deployment.revision))

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{Deployment, NodeCondition, TlsMode};
+use jaco_model::model::{Deployment, NodeCondition};
 
 use crate::state::{State, port_name};
 
@@ -12,7 +12,20 @@ const MAX_SHOWN: usize = 3;
 /// Returns the ports that the deployment needs and nodes cannot open, with the reasons. Returns `None` if there are
 /// none.
 pub(super) fn why_closed(state: &State, row: &Deployment) -> Option<String> {
-    let needed = needed_listeners(state, row);
+    describe_closed(state, &needed_listeners(state, row))
+}
+
+/// Describes the closed ports that a deployment binds to one address. They do not degrade it, because the loopback address of
+/// some nodes may have other users.
+pub(super) fn why_unbound(state: &State, row: &Deployment) -> Option<String> {
+    let services = state.revision_in_force(&row.name)?.services.values();
+    describe_closed(
+        state,
+        &services.flat_map(|s| s.schedule.bound_ports()).map(|port| port.to_string()).collect(),
+    )
+}
+
+fn describe_closed(state: &State, needed: &BTreeSet<String>) -> Option<String> {
     let mut closed = Vec::new();
     for node in state.nodes().filter(|node| node.condition != NodeCondition::Down) {
         let listeners = state.closed_listeners_of(node.id).into_iter().flatten();
@@ -38,7 +51,7 @@ pub(super) fn needed_listeners(state: &State, row: &Deployment) -> BTreeSet<Stri
     if !revision.routes.is_empty() {
         names.insert("http".to_owned());
     }
-    if revision.routes.iter().any(|route| route.tls != TlsMode::Off) {
+    if revision.routes.iter().any(|route| route.has_https()) {
         names.insert("https".to_owned());
     }
     names

@@ -13,16 +13,15 @@ pub fn networks(state: &State) -> Vec<NetworkSummary> {
     for deployment in state.deployments() {
         let Some(revision) = state.revision_in_force(&deployment.name) else { continue };
         for (network, spec) in &revision.networks {
-            let shared = spec.shared_name();
-            let is_own = shared.is_none();
-            let name = shared
-                .map_or_else(|| format!("{}/{network}", deployment.name), |name| name.to_string());
+            let name = state.name_network(&deployment.name, network, spec);
+            let is_own = name.contains('/');
             let summary = found.entry((is_own, name.clone())).or_insert_with(|| NetworkSummary {
                 name,
                 shared: !is_own,
                 services: Vec::new(),
                 nodes: Vec::new(),
             });
+            summary.shared |= spec.shared_name().is_some();
             let services = revision.services.iter();
             let services =
                 services.filter(|(_, s)| s.schedule.own_networks().any(|n| n == network));

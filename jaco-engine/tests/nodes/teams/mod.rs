@@ -2,6 +2,7 @@
 
 mod markers;
 mod owners;
+mod reach;
 mod secrets;
 mod table;
 mod tokens;

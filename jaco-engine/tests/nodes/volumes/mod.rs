@@ -6,6 +6,7 @@ mod hazards;
 mod locating;
 mod moves;
 mod paths;
+mod previews;
 mod tasks;
 mod writers;
 

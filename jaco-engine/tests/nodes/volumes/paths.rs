@@ -254,3 +254,31 @@ fn can_deliver_files() -> bool {
     }
     is_root
 }
+
+#[tokio::test]
+async fn a_path_that_variables_derive_from_the_project_is_relative_unless_it_already_runs() {
+    let site = Site::start(&["a"]).await;
+    let compose =
+        |source: &str| format!("services: {{db: {{image: 'pg:15', volumes: ['{source}:/db']}}}}");
+    let read = |project: &Project| {
+        project.write(".env", "ROOT=${PWD}\nDATA=$ROOT/data\n");
+        Manifest::options()
+            .variable("PWD", project.path.to_str().unwrap())
+            .read(&project.path)
+            .unwrap()
+    };
+    for (name, source) in [("a", "${PWD:-.}/data"), ("b", "${UNSET:-$PWD/data}"), ("c", "${DATA}")]
+    {
+        let project = Project::new(name, &compose(source));
+        deploy(&site.laptop, &read(&project)).await;
+        assert_eq!(site.storage(&format!("{name}/db"), "/db").1, format!("jaco_{name}_dir.data"));
+    }
+    // Earlier versions took such a path for one of the nodes.
+    let old = Project::new("old", "");
+    old.write("compose.yaml", &compose(&format!("{}/data", old.path.display())))
+        .deploy(&site.local())
+        .await;
+    assert!(
+        !deploy(&site.local(), &read(old.write("compose.yaml", &compose("${DATA}")))).await.changed
+    );
+}

@@ -1,6 +1,7 @@
 //! Accepts client connections, limits them, detects their protocol and drains them when the listener stops.
 
 mod http1;
+mod passthrough;
 
 use std::{
     convert::Infallible,
@@ -261,7 +262,7 @@ impl HttpServer {
         }
     }
 
-    /// Identifies the peer and detects HTTP/2. Returns `None` if the connection was refused, failed or only served a
+    /// Identifies the peer and detects HTTP/2. Returns `None` if the connection was refused, failed, was passed through or only served a
     /// TLS-ALPN-01 challenge.
     async fn accept_client(
         &self,
@@ -307,6 +308,13 @@ impl HttpServer {
                 Some((AcceptedStream::Plain(stream), peer, http2))
             }
             Transport::Tls(config) => {
+                if self.shared.live.load().passes_tls {
+                    let name = run_within(limits.handshake_time, stream.peek_server_name()).await?;
+                    if let Some(route) = self.find_passthrough(&name) {
+                        self.pass_through(route, stream, peer);
+                        return None;
+                    }
+                }
                 let acceptor = TlsAcceptor::from(Arc::clone(config));
                 let stream = run_within(limits.handshake_time, acceptor.accept(stream)).await?;
                 // The handshake was the complete answer to the CA.

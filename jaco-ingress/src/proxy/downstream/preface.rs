@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use crate::proxy::proxy_header::{self, HeaderScan};
 
 const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const MAX_HELLO_BYTES: usize = 64 << 10;
 
 /// A stream whose first bytes were already read. Reading it returns these bytes first.
 pub(crate) struct PrefixedStream<S> {
@@ -72,6 +73,28 @@ impl<S: AsyncRead + AsyncWrite + Unpin> PrefixedStream<S> {
 
     async fn read_more(&mut self) -> io::Result<bool> {
         Ok(self.inner.read_buf(&mut self.buffer).await? > 0)
+    }
+
+    /// Reads the TLS ClientHello without consuming it. Returns its server name, which is empty if it has none or is malformed.
+    pub(crate) async fn peek_server_name(&mut self) -> io::Result<String> {
+        let (mut acceptor, mut parsed) = (rustls::server::Acceptor::default(), 0);
+        while parsed < MAX_HELLO_BYTES {
+            if parsed == self.buffer.len() {
+                self.buffer.reserve(2048);
+                if !self.read_more().await? {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+            }
+            let length = acceptor.read_tls(&mut &self.buffer[parsed..])?;
+            match acceptor.accept() {
+                Ok(Some(hello)) => {
+                    return Ok(hello.client_hello().server_name().unwrap_or_default().to_owned());
+                }
+                Ok(None) if length > 0 => parsed += length,
+                _ => break,
+            }
+        }
+        Ok(String::new())
     }
 
     /// Removes the PROXY protocol header, if there is one, and returns its source address. Returns `None` if there is

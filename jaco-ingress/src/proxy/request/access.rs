@@ -107,14 +107,18 @@ impl AccessControl {
     }
 }
 
-fn is_authorized(known: &[[u8; 32]], headers: &HeaderMap) -> bool {
-    let given = headers
+/// Returns the `name:password` that a request offers.
+pub(super) fn read_credentials(headers: &HeaderMap) -> Option<Vec<u8>> {
+    headers
         .get(header::AUTHORIZATION)
         .and_then(|value| value.to_str().ok())
         .and_then(|value| value.split_once(' '))
         .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("basic"))
-        .and_then(|(_, pair)| STANDARD.decode(pair.trim()).ok());
-    let Some(given) = given else { return false };
+        .and_then(|(_, pair)| STANDARD.decode(pair.trim()).ok())
+}
+
+fn is_authorized(known: &[[u8; 32]], headers: &HeaderMap) -> bool {
+    let Some(given) = read_credentials(headers) else { return false };
     let given: [u8; 32] = Sha256::digest(given).into();
     known.iter().fold(0, |found, known| found | known.ct_eq(&given).unwrap_u8()) == 1
 }

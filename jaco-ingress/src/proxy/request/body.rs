@@ -105,6 +105,7 @@ struct LimitedBody {
     /// The longest pause before the response starts.
     timeout: Option<Duration>,
     timer: Option<Pin<Box<Sleep>>>,
+    drops_trailers: bool,
     /// The stream on which the body is sent, if the upstream speaks HTTP/2.
     _stream: Option<Http2StreamGuard>,
 }
@@ -136,8 +137,14 @@ impl RequestBody {
             remaining,
             timeout,
             timer: None,
+            drops_trailers: false,
             _stream: None,
         })))
+    }
+
+    /// Leaves the trailers out, because some servers read them as headers.
+    pub(crate) fn drop_trailers(&mut self) {
+        self.0.iter_mut().for_each(|body| body.drops_trailers = true);
     }
 
     /// Counts a stream as open until this body is dropped.
@@ -172,6 +179,7 @@ impl LimitedBody {
                 None
             }
             Some(Err(_)) => Some(Err(self.progress.fail(BodyFault::Broken))),
+            Some(Ok(frame)) if self.drops_trailers && frame.is_trailers() => None,
             Some(Ok(frame)) => {
                 self.progress.record_activity();
                 let length = frame.data_ref().map_or(0, |data| data.len() as u64);

@@ -2,11 +2,14 @@
 //! [`upstream::forward`] sends the request to a replica.
 
 pub(super) mod access;
+mod auth;
 pub(super) mod authority;
 pub(super) mod body;
 pub(super) mod compress;
 pub(super) mod forwarded;
+pub(super) mod hashes;
 pub(super) mod headers;
+mod policy;
 pub(super) mod response;
 pub(super) mod upgrade;
 
@@ -23,12 +26,11 @@ use http::{
 };
 use http_body::Body as _;
 use hyper::{body::Incoming, upgrade::OnUpgrade};
-use tokio::time::Instant;
 
 use self::{
     authority::{INVALID_HOST, RequestAuthority},
     body::RequestBody,
-    forwarded::{ClientInfo, ForwardingContext, ForwardingHeaders},
+    forwarded::{ClientInfo, ForwardingContext},
     response::{ProxyRefusal, RequestRecord, ResponseBody, redirect, text_response},
     upgrade::ProtocolUpgrade,
 };
@@ -54,7 +56,6 @@ pub(super) async fn handle_request(
     stream: Option<StreamGuard>,
     request: Request<Incoming>,
 ) -> Response<ResponseBody> {
-    let began = Instant::now();
     let (head, body) = request.into_parts();
     // Boxed because it is moved often.
     let head = Box::new(head);
@@ -71,32 +72,27 @@ pub(super) async fn handle_request(
                 forwarded::resolve_client(&head.headers, peer.address.ip(), peer.secure, |ip| {
                     limits.trusts(ip)
                 });
-            let mut record = Box::new(RequestRecord {
-                route: Arc::clone(&route),
-                began,
-                client: client.address,
-                authority,
-                request: head,
-                forwarding_headers: ForwardingHeaders::default(),
-                replica: None,
-                // This status is logged if the client disconnects before there is a response.
-                status: StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
-                bytes: 0,
-            });
+            let mut record = Box::new(RequestRecord::new(&route, client.address, authority, head));
             let context = RequestContext { server: &server, peer: &peer, client };
-            let result = match context.plan(&route, body, &mut record) {
-                Ok(RequestPlan::Respond(response)) => Ok(*response),
-                Ok(RequestPlan::Forward { mut outbound, gzip }) => {
-                    upstream::forward(&server, &route, &mut outbound, &mut record).await.map(
-                        |response| {
-                            let method = &record.request.method;
-                            finish_response(&server, &route, method, gzip, response)
-                        },
-                    )
+            let mut response = if !client.secure && route.requires_https {
+                redirect_to_https(
+                    &record.authority,
+                    context.https_port(&record.authority),
+                    &record.request.uri,
+                )
+            } else if let Some(policy) = &route.policy {
+                // Boxed: otherwise every request would reserve memory that few requests need.
+                Box::pin(context.serve_with_policy(&route, policy, body, &mut record)).await
+            } else {
+                let admitted = route.access.check(client.address, &record.request.headers);
+                match admitted.and_then(|()| context.plan(&route, body, &mut record)) {
+                    Ok(plan) => context
+                        .respond(&route, plan, &mut record)
+                        .await
+                        .unwrap_or_else(ProxyRefusal::response),
+                    Err(refusal) => refusal.response(),
                 }
-                Err(refusal) => Err(refusal),
             };
-            let mut response = result.unwrap_or_else(ProxyRefusal::response);
             record.status = response.status();
             response.body_mut().attach_record(record);
             response
@@ -137,11 +133,18 @@ fn match_request(
     };
     let path = normal(path);
     let live = server.shared.live.load();
-    if let Some(token) = path.strip_prefix(CHALLENGE_PREFIX) {
-        let challenge = live.config.challenges.get(token).ok_or(ProxyRefusal::NoChallenge)?;
-        return Ok(MatchedRequest::Challenge(Box::new(challenge_response(challenge))));
+    let route = live.find_route(&authority.host, &path);
+    match path.strip_prefix(CHALLENGE_PREFIX).map(|token| live.config.challenges.get(token)) {
+        Some(Some(answer)) => {
+            return Ok(MatchedRequest::Challenge(Box::new(challenge_response(answer))));
+        }
+        // A service that terminates TLS obtains its own certificates.
+        Some(None) if !route.is_some_and(|route| route.passes_tls()) => {
+            return Err(ProxyRefusal::NoChallenge);
+        }
+        _ => {}
     }
-    let route = live.table.find(&authority.host, &path).ok_or(ProxyRefusal::NoRoute)?;
+    let route = route.ok_or(ProxyRefusal::NoRoute)?;
     Ok(MatchedRequest::Route(Arc::clone(route), authority))
 }
 
@@ -169,20 +172,30 @@ enum RequestPlan {
 }
 
 impl RequestContext<'_> {
+    async fn respond(
+        &self,
+        route: &LiveRoute,
+        mut plan: RequestPlan,
+        record: &mut RequestRecord,
+    ) -> Result<Response<ResponseBody>, ProxyRefusal> {
+        match plan {
+            RequestPlan::Respond(response) => Ok(*response),
+            RequestPlan::Forward { ref mut outbound, gzip } => {
+                let response = upstream::forward(self.server, route, outbound, record).await?;
+                Ok(finish_response(self.server, route, &record.request.method, gzip, response))
+            }
+        }
+    }
+
+    /// Prepares a request that has passed all checks of access.
     fn plan(
-        self,
+        &self,
         route: &LiveRoute,
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Result<RequestPlan, ProxyRefusal> {
         let options = &*route.options;
         let head = &mut record.request;
-        if !self.client.secure && route.requires_https {
-            let port = self.https_port(&record.authority);
-            let response = redirect_to_https(&record.authority, port, &head.uri);
-            return Ok(RequestPlan::Respond(Box::new(response)));
-        }
-        route.access.check(self.client.address, &head.headers)?;
         if let Some(to) = &options.redirect {
             let path = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
             let path = if to.keep_path { path } else { "" };
@@ -211,7 +224,10 @@ impl RequestContext<'_> {
         let is_grpc =
             protocol == UpstreamProtocol::H2c && headers::is_grpc(&record.request.headers);
         let pause = (!is_grpc).then_some(limits.body_time);
-        let body = RequestBody::new(body, options.max_body, pause);
+        let mut body = RequestBody::new(body, options.max_body, pause);
+        if route.policy.as_ref().is_some_and(|policy| policy.identity_headers.is_some()) {
+            body.drop_trailers();
+        }
         let outbound = Outbound {
             target,
             repeatable: record.request.method.is_idempotent()

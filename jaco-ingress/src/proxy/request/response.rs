@@ -146,6 +146,28 @@ pub(crate) struct RequestRecord {
     pub(crate) bytes: u64,
 }
 
+impl RequestRecord {
+    pub(crate) fn new(
+        route: &Arc<LiveRoute>,
+        client: std::net::IpAddr,
+        authority: Arc<RequestAuthority>,
+        request: Box<Parts>,
+    ) -> Self {
+        Self {
+            route: Arc::clone(route),
+            began: Instant::now(),
+            client,
+            authority,
+            request,
+            forwarding_headers: ForwardingHeaders::default(),
+            replica: None,
+            // This status is logged if the client disconnects before there is a response.
+            status: StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
+            bytes: 0,
+        }
+    }
+}
+
 impl Drop for RequestRecord {
     fn drop(&mut self) {
         let took = self.began.elapsed();
@@ -268,6 +290,9 @@ pub(crate) enum ProxyRefusal {
     Unreachable,
     Broken,
     TimedOut,
+    /// The service that authenticates the request gave no answer.
+    NoAuth,
+    Maintenance,
 }
 
 impl From<BodyFault> for ProxyRefusal {
@@ -291,7 +316,7 @@ impl ProxyRefusal {
             Self::TooMany => StatusCode::TOO_MANY_REQUESTS,
             Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
-            Self::NoReplica => StatusCode::SERVICE_UNAVAILABLE,
+            Self::NoReplica | Self::NoAuth | Self::Maintenance => StatusCode::SERVICE_UNAVAILABLE,
             Self::Unreachable | Self::Broken => StatusCode::BAD_GATEWAY,
             Self::TimedOut => StatusCode::GATEWAY_TIMEOUT,
         }
@@ -309,6 +334,8 @@ impl ProxyRefusal {
             Self::TooLarge => "the request body is too large",
             Self::TooSlow => "timed out while reading the request body",
             Self::NoReplica => "no healthy replica",
+            Self::NoAuth => "the authentication service is unavailable",
+            Self::Maintenance => "down for maintenance",
             Self::Unreachable => "cannot connect to the replica",
             Self::Broken => "invalid or incomplete response from the replica",
             Self::TimedOut => "the replica did not respond in time",
@@ -319,7 +346,10 @@ impl ProxyRefusal {
         let mut response = text_response(self.status(), self.message());
         let headers = response.headers_mut();
         match self {
-            Self::NoReplica | Self::TooMany => {
+            Self::Maintenance => {
+                headers.insert(header::RETRY_AFTER, HeaderValue::from_static("60"));
+            }
+            Self::NoReplica | Self::NoAuth | Self::TooMany => {
                 headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
             }
             Self::Unauthorized => {

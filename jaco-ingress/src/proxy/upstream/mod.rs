@@ -39,7 +39,7 @@ use super::{
 };
 use crate::route::{Sticky, UpstreamProtocol};
 
-/// The largest number of replicas that are tried for one request.
+/// The largest number of replicas that are tried for one request or connection.
 const MAX_REPLICAS: usize = 3;
 /// The largest number of retries with one replica after it had closed an idle connection.
 const MAX_STALE_RETRIES: usize = 2;
@@ -64,6 +64,31 @@ struct FailedAttempt {
     /// True if the request can be sent to another replica.
     retryable: bool,
     refusal: ProxyRefusal,
+}
+
+impl endpoint::UpstreamReplicas {
+    /// Opens a TCP connection to one of the replicas. Calls `on_error` for each one that cannot be reached.
+    pub(crate) async fn connect(
+        &self,
+        timeout: Duration,
+        on_error: impl Fn(),
+    ) -> Option<(tokio::net::TcpStream, InFlight)> {
+        let mut tried = Vec::new();
+        while tried.len() < MAX_REPLICAS {
+            let (_, in_flight) = self.choose(&tried)?;
+            match in_flight.0.dial(timeout).await {
+                Ok(stream) => return Some((stream, in_flight)),
+                Err(error) => {
+                    on_error();
+                    let (upstream, reason) =
+                        (in_flight.0.address, &error as &dyn std::error::Error);
+                    tracing::debug!(%upstream, reason, "cannot connect to the replica");
+                    tried.push(upstream);
+                }
+            }
+        }
+        None
+    }
 }
 
 /// Sends the request to a replica of the route and returns its response.

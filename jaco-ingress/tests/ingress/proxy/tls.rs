@@ -13,7 +13,11 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use crate::proxy::support::{TestSite, config, echo, route, route_to};
 
-async fn connect(site: &TestSite, roots: &RootCertStore, alpn: &[u8]) -> TlsStream<TcpStream> {
+pub(super) async fn connect(
+    site: &TestSite,
+    roots: &RootCertStore,
+    alpn: &[u8],
+) -> TlsStream<TcpStream> {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .expect("versions")
@@ -26,7 +30,7 @@ async fn connect(site: &TestSite, roots: &RootCertStore, alpn: &[u8]) -> TlsStre
 }
 
 /// Returns the transport of a listener, with the roots that verify its certificate.
-fn self_signed() -> (Transport, RootCertStore) {
+pub(super) fn self_signed() -> (Transport, RootCertStore) {
     let made = rcgen::generate_simple_self_signed(vec!["a.test".into()]).expect("a certificate");
     let key = rustls_pki_types::PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

@@ -192,6 +192,11 @@ pub(crate) const ALL: &[Elsewhere] = &[
         "the_first_pause_before_a_restart_is_the_one_of_the_policy",
     ),
     // Names and ports.
+    by(
+        &["services.*.external_links"],
+        "jaco-api/manifest/tests/manifest/tolerated.rs",
+        "external_links_and_a_network_mode_name_what_they_can",
+    ),
     by(&["services.*.links"], ACCEPTED, "links_name_their_target_on_common_networks"),
     by(
         &[

@@ -63,6 +63,8 @@ fn every_accepted_attribute_is_shown_by_a_test() {
         "the headers of a route",
         "changes of headers",
         "a redirect",
+        "the authentication of a route",
+        "the options of previews",
         "a rate limit",
     ];
     let shown: BTreeSet<&str> = rows().flat_map(|r| r.of).copied().collect();

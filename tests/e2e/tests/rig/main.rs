@@ -41,8 +41,9 @@ use fleet::{
     daemon_restarts, data, deleted_images, doctor, draining, hostile, image_stores, images,
     incarnations, instruments, issuers, jobs, joining, leadership, membership, minority,
     monitoring, months, networks, non_members, operators, ordinary, outages, own_certificates,
-    ports, power, private_images, protocols, recovery, rejoining, route_options, secrecy, sidecars,
-    singleton, spread, tags, teams, updates, upgrades, volumes, week, wire, zero_downtime,
+    own_proxies, ports, power, private_images, protocols, recovery, rejoining, route_options,
+    secrecy, sidecars, singleton, spread, tags, teams, updates, upgrades, volumes, week, wire,
+    zero_downtime,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -114,6 +115,8 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::postgres_fails_over_under_load,
     data::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
     data::backups_and_restores_survive_crashes_and_full_disks,
+    data::five_previews_run_beside_production_and_expire,
+    own_proxies::own_proxies_labels_and_authentication_work_on_every_node,
     data::the_dump_recipes_work_both_ways,
     monitoring::a_browser_visits_every_page_and_performs_every_action,
     monitoring::a_lost_node_causes_two_mails_and_an_alert,

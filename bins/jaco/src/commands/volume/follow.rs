@@ -19,7 +19,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 const START_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Returns a function that shows a transfer as a bar on a terminal, and as occasional lines elsewhere.
-pub(super) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<> {
+pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<> {
     let bar = if out.draws { ProgressBar::no_length() } else { ProgressBar::hidden() }
         .with_finish(ProgressFinish::AndClear);
     bar.set_style(

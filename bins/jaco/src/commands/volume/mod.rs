@@ -2,7 +2,7 @@
 
 mod archives;
 mod backups;
-mod follow;
+pub(crate) mod follow;
 pub(crate) mod transfers;
 
 use clap::Subcommand;

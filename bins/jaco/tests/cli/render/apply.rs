@@ -48,6 +48,32 @@ async fn apply_prints_its_revision_at_commit() {
 }
 
 #[tokio::test]
+async fn a_preview_prints_its_urls_and_its_lifetime() {
+    let (fake, stack) = (shop(), Stack::new());
+    let routes = "deployment: shop\nroutes: [{domain: shop.example, service: web, port: 80}]";
+    std::fs::write(stack.manifest(), routes).unwrap();
+    let apply = ["apply", &stack.manifest(), "--preview", "pr-42", "--ttl", "2h", "-o", "json"];
+    let text = jaco(&fake, &apply[..6]).await;
+    assert_eq!(stdout(&text), "Applied revision: 1\nhttps://pr-42.shop.example\n");
+    assert!(text.contains("shop-pr-42") && text.contains("with its volumes in 2h"), "{text}");
+    let value: serde_json::Value =
+        serde_json::from_str(stdout(&jaco(&fake, &apply).await)).unwrap();
+    assert_eq!(value["urls"], serde_json::json!(["https://pr-42.shop.example"]));
+}
+
+#[tokio::test]
+async fn maintenance_says_how_to_end_it() {
+    let fake = shop();
+    let text = jaco(&fake, &["maintenance", "shop", "ON", "--allow", "192.0.2.7"]).await;
+    assert!(text.contains("until `jaco maintenance shop off`"), "{text}");
+    jaco(&fake, &["maintenance", "shop", "off"]).await;
+    assert_eq!(
+        fake.calls(),
+        [r#"maintenance shop true ["192.0.2.7"]"#, "maintenance shop false []"]
+    );
+}
+
+#[tokio::test]
 async fn apply_says_which_services_it_replaces() {
     let (fake, stack) = (shop(), Stack::new());
     let difference = |subject: &str, effect: Option<&str>| pb::Difference {

@@ -1,10 +1,10 @@
-//! Tests `jaco validate --print`.
+//! Tests `jaco validate`.
 
 use clap::Parser as _;
 use jaco_cli::{cli::Cli, dial::Environment, output::Output};
 use serde_json::Value;
 
-use super::{Buffer, NOW, apply::Stack, printed};
+use super::{Buffer, NOW, apply::Stack, printed, stdout};
 
 async fn validate(manifest: &str, options: &[&str]) -> String {
     let cli = Cli::try_parse_from([&["jaco", "validate", manifest], options].concat()).unwrap();
@@ -47,10 +47,47 @@ configs: {c: {content: x}}
     // The second round reads the printed document.
     for _ in 0..2 {
         let json: Value =
-            serde_json::from_str(&validate(&manifest, &["--print", "-o", "json"]).await).unwrap();
+            serde_json::from_str(stdout(&validate(&manifest, &["--print", "-o", "json"]).await))
+                .unwrap();
         let web = &json["services"]["web"];
         assert_eq!([0, 1, 2].map(|i| &web["configs"][i]["mode"]), ["0400", "0440", "0600"]);
         assert_eq!(web["volumes"][0]["tmpfs"]["mode"], 0o1777);
-        stack.with(&validate(&manifest, &["--print"]).await);
+        stack.with(stdout(&validate(&manifest, &["--print"]).await));
+    }
+}
+
+#[tokio::test]
+async fn print_also_says_what_an_apply_uses() {
+    let stack = Stack::new();
+    let manifest = stack.with(
+        "services: {db: {image: a, ports: ['127.0.0.1:81:80'], volumes: ['data:/data', './out:/out']}}\nvolumes: {data: {}}",
+    );
+    let text = validate(&manifest, &["--print"]).await;
+    let (document, plan) = text.split_once("[stderr]").expect(&text);
+    assert!(document.contains("name: shop_data"), "{text}");
+    for line in [
+        "mount db:/data: the volume jaco_shop_data",
+        "mount db:/out: the volume",
+        "port 127.0.0.1:81/tcp: db:80",
+    ] {
+        assert!(plan.contains(line), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_valid_file_that_would_not_run_gets_a_warning() {
+    let stack = Stack::new();
+    std::fs::create_dir(stack.path("data")).unwrap();
+    std::fs::write(stack.path("data/db.bin"), vec![1; 17 << 20]).unwrap();
+    for (service, expected) in [
+        ("volumes: ['./config.yaml:/config.yaml']", ["would fail", "config.yaml"]),
+        ("volumes: ['./data:/data']", ["would fail", "16 MiB"]),
+        ("profiles: [tools]", ["nothing runs", "--profile"]),
+    ] {
+        let manifest = stack.with(&format!("services: {{app: {{image: a, {service}}}}}"));
+        let text = validate(&manifest, &[]).await;
+        assert_eq!(stdout(&text), "shop is valid\n");
+        assert!(expected.iter().all(|part| text.contains(part)), "{text}");
+        assert!(!text.contains("empty volumes"), "{text}");
     }
 }

@@ -16,16 +16,13 @@ pub(super) const NETWORK: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "network_mode",
-        "`none`: no network. `service:<name>` or `container:<name>`: joins another service's network as its sidecar. `host`: the node's network, which requires `allow-privileged`.",
+        "`none`: no network. `service:<name>` or `container:<name>`: a sidecar in that service's network. `host`: the node's network, which requires `allow-privileged`. Otherwise, a shared network.",
         attach::network_mode,
     ),
     accepted(
         "ports",
-        "Ports that every node opens for the service: `8080:80[/udp]`, or the long form. Port 80 becomes a route for every domain; the ingress serves 443.",
-        |s, n, r| {
-            let all = ports::decode(n, r).into_iter();
-            (s.web_ports, s.ports) = all.partition(|(port, _)| ports::is_ingress_port(port));
-        },
+        "Ports that every node opens for the service: `[address:]8080:80[/udp]`, or the long form. Ports 80 and 443 get the domains that no route claims.",
+        ports::decode,
     ),
     accepted(
         "expose",
@@ -40,7 +37,7 @@ pub(super) const NETWORK: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "extra_hosts",
-        "Extra entries for `/etc/hosts`: a list of `host=address`, or a mapping. Through `host-gateway`, containers reach only DNS and the ingress, unless the network has the label `jaco.io/host-access`.",
+        "Extra entries for `/etc/hosts`: a list of `host=address`, or a mapping. `host-gateway` opens the node's ports to the service's networks if the caller has `allow-privileged`.",
         |s, n, r| s.spec.extra_hosts = host::extra_hosts(n, r),
     ),
     accepted(

@@ -17,7 +17,7 @@ const PATH: &str = "jaco.io/storage.path.";
 const FILE: &str = "jaco.io/storage.file.";
 
 impl ServiceSchedule {
-    pub(super) fn labels_below(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
+    pub(crate) fn labels_below(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
         let labels = self.service_labels.iter();
         labels.filter_map(move |(label, value)| Some((label.strip_prefix(prefix)?, value.as_str())))
     }

@@ -4298,6 +4298,12 @@ pub struct Snapshot {
     /// Notifications and filling disks as JSON; empty if there are none.
     #[prost(bytes = "vec", tag = "81")]
     pub monitoring: ::prost::alloc::vec::Vec<u8>,
+    /// Maintenance and previews as JSON, by deployment.
+    #[prost(btree_map = "string, bytes", tag = "82")]
+    pub modes: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::vec::Vec<u8>,
+    >,
 }
 /// The definition of a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5024,7 +5030,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 60"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -5119,6 +5125,8 @@ pub mod log_entry {
         RemoveCopy(super::RemoveCopy),
         #[prost(message, tag = "57")]
         UpdateMonitoring(super::UpdateMonitoring),
+        #[prost(message, tag = "58")]
+        UpdateMode(super::UpdateMode),
         #[prost(message, tag = "60")]
         Tick(super::Tick),
     }
@@ -5345,6 +5353,9 @@ pub struct ApplyWithVolumes {
     pub basis: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "4")]
     pub inactive: ::core::option::Option<InactiveServicesRow>,
+    /// As JSON; absent unless the deployment is a preview.
+    #[prost(bytes = "vec", optional, tag = "5")]
+    pub preview: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5748,6 +5759,13 @@ pub mod log_outcome {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpdateMonitoring {
     /// JSON.
+    #[prost(bytes = "vec", tag = "1")]
+    pub change: ::prost::alloc::vec::Vec<u8>,
+}
+/// Changes the maintenance or the lifetime of a deployment.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateMode {
+    /// As JSON.
     #[prost(bytes = "vec", tag = "1")]
     pub change: ::prost::alloc::vec::Vec<u8>,
 }

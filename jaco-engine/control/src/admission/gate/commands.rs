@@ -61,6 +61,7 @@ pub(crate) fn permit_command(
         Command::StartTransfer(_) | Command::AdvanceTransfer(_) | Command::RemoveCopy(_) => Ok(()),
         Command::InitCluster(_)
         | Command::UpdateMonitoring(_)
+        | Command::UpdateMode(_)
         | Command::UpdateNode(_)
         | Command::IssueJoinToken(_)
         | Command::AdmitNode(_)

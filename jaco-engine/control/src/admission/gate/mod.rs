@@ -7,6 +7,7 @@
 mod commands;
 mod exceptions;
 mod owners;
+mod previews;
 mod refusal;
 mod resources;
 #[cfg(test)]
@@ -25,7 +26,9 @@ use jaco_api::{
         ServiceName,
     },
 };
+pub(super) use owners::is_protected;
 use owners::{Owner, Owners};
+pub(super) use previews::review_preview;
 use resources::{Resource, list_resources};
 
 use super::{StorageFacts, covers, shared::refuse_taken_routes};
@@ -164,7 +167,7 @@ fn warn_about_accident(state: &State, proposal: Proposal<'_>, found: &Use) -> Op
             (!is_external && !is_mounted)
                 .then_some("remove `name` from the volume to get a new one")?
         }
-        (_, ResourceKind::Network) => {
+        (_, ResourceKind::Network) if !name.name.contains('/') => {
             let is_external = external_networks.iter().any(|key| key.as_str() == name.name);
             (!is_external).then_some(
                 "remove `name` from the network to get a new one, or declare it `external: true`",

@@ -55,7 +55,9 @@ impl<'a> Owners<'a> {
                 self.find_for_volume(name, own, specs.any(|s| s.external && s.engine_name == *name))
             }
             Resource::Share(address) => self.find_for_share(address, own),
-            Resource::Claim(name) => self.find_for_claim(name, document),
+            // A private network and an authentication service are named after their deployment.
+            Resource::Claim(name) => by_name(name.name.split_once('/'))
+                .unwrap_or_else(|| self.find_for_claim(name, document)),
             Resource::Image(name) => by_name(name.split_once('.')).unwrap_or(Owner::Nobody),
             Resource::ImageId(_) => Owner::Host,
             Resource::SentFile(digest) => match &self.facts.sent_files {
@@ -67,7 +69,7 @@ impl<'a> Owners<'a> {
                 .file(id)
                 .map_or(Owner::Nobody, |file| Owner::Deployments(file.deployments.clone())),
             Resource::Privilege { .. } => Owner::Privileged,
-            Resource::Port(port) if self.is_protected(*port) => Owner::Privileged,
+            Resource::Port(port) if is_protected(self.state, *port) => Owner::Privileged,
             // The state machine refuses a port of another deployment to every caller.
             Resource::Port(_) => Owner::Nobody,
         };
@@ -158,16 +160,6 @@ impl<'a> Owners<'a> {
             (None, _) => Owner::Nobody,
         }
     }
-
-    fn is_protected(&self, port: u16) -> bool {
-        let settings = self.state.access_settings();
-        let is_of_cluster = self.state.nodes().any(|node| {
-            let mesh = node.facts.mesh.iter().map(|mesh| mesh.endpoint);
-            mesh.chain([node.facts.api_addr, node.facts.raft_addr]).any(|own| own.port() == port)
-        });
-        settings.protected_ports.iter().any(|range| range.contains(&port))
-            || (settings.protects_cluster_ports && is_of_cluster)
-    }
 }
 
 /// Returns the deployment that the first part of a name stands for, whether or not it exists yet.
@@ -186,4 +178,15 @@ fn prefer_other<'n>(
 fn wildcard_of(name: &ResourceName) -> Option<ResourceName> {
     let (_, parent) = name.name.split_once('.').filter(|_| name.kind == ResourceKind::Domain)?;
     Some(ResourceName::new(ResourceKind::Domain, &format!("*.{parent}")))
+}
+
+/// Returns whether the hosts or the cluster need a port.
+pub(in crate::admission) fn is_protected(state: &State, port: u16) -> bool {
+    let settings = state.access_settings();
+    let is_of_cluster = state.nodes().any(|node| {
+        let mesh = node.facts.mesh.iter().map(|mesh| mesh.endpoint);
+        mesh.chain([node.facts.api_addr, node.facts.raft_addr]).any(|own| own.port() == port)
+    });
+    settings.protected_ports.iter().any(|range| range.contains(&port))
+        || (settings.protects_cluster_ports && is_of_cluster)
 }

@@ -25,7 +25,7 @@ pub(super) enum Resource {
     Volume { name: String, writes: bool },
     /// A share of a network file system, by its address.
     Share(String),
-    /// A network with a name in the cluster, the domain of a route, or an imported certificate.
+    /// A network of several deployments, the domain of a route, an imported certificate, or an authentication service.
     Claim(ResourceName),
     /// An image of no registry, by its name without the tag.
     Image(String),
@@ -85,14 +85,24 @@ pub(super) fn list_resources(
     };
     for (service, (schedule, container)) in services {
         let joined = schedule.networks.iter().filter_map(|key| networks.get(key));
-        let claims = joined.filter_map(NetworkSpec::shared_name);
+        let private = joined
+            .clone()
+            .filter_map(NetworkSpec::joined_network)
+            .map(|(owner, network)| format!("{owner}/{network}"));
+        let claims =
+            joined.filter_map(NetworkSpec::shared_name).map(|name| name.to_string()).chain(private);
         let claims = claims.map(|name| claim(ResourceKind::Network, name.as_str()));
         for resource in claims.chain(list_in_schedule(schedule)).chain(list_in_container(container))
         {
             add(resource, service);
         }
     }
-    for RouteSpec { domain, path: _, service, port: _, tls, options: _ } in routes {
+    for RouteSpec { domain, path: _, service, port: _, tls, options } in routes {
+        if let Some(auth) = options.extras().auth
+            && let Some(owner) = auth.deployment
+        {
+            add(claim(ResourceKind::Auth, &format!("{owner}/{}", auth.service)), service);
+        }
         add(claim(ResourceKind::Domain, domain), service);
         match tls {
             TlsMode::Imported(name) => add(claim(ResourceKind::Certificate, name), service),

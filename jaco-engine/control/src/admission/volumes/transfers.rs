@@ -4,7 +4,8 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
         CopyConsistency, DeploymentName, Feature, Node, NodeName, Principal, TransferKind,
-        VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer, shares_data,
+        VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer,
+        key_of_directory, shares_data,
     },
 };
 
@@ -324,6 +325,10 @@ impl<'a> TransferPlanner<'a> {
                 .volume
                 .name
                 .clone(),
+            // The directories of a preview are always volumes.
+            None if key.starts_with(['.', '~']) && self.state.preview(&deployment).is_some() => {
+                VolumeSpec::engine_name(&deployment, &key_of_directory(key))
+            }
             None => VolumeSpec::engine_name(&deployment, &VolumeName::new(key).ok()?),
         };
         let is_free = self.state.volume_records_named(&name).next().is_none();

@@ -4,6 +4,7 @@ pub(super) mod apply;
 mod closed_ports;
 pub(super) mod host_paths;
 mod jobs;
+pub(super) mod modes;
 pub(super) mod port_reports;
 
 use std::sync::Arc;

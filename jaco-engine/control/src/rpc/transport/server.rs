@@ -7,7 +7,8 @@ use hyper_util::rt::TokioIo;
 use jaco_api::pb::{
     self, audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
-    contents_server::ContentsServer, deploy_server::DeployServer, exec_server::ExecServer,
+    contents_server::ContentsServer, deploy_server::DeployServer,
+    deployment_modes_server::DeploymentModesServer, exec_server::ExecServer,
     files_server::FilesServer, images_server::ImagesServer, join_server::JoinServer,
     logs_server::LogsServer, monitoring_server::MonitoringServer, networks_server::NetworksServer,
     nodes_server::NodesServer, notifications_server::NotificationsServer,
@@ -88,6 +89,9 @@ impl Server {
             )))
             .add_service(MonitoringServer::new(monitoring::MonitoringService(Arc::clone(&api))))
             .add_service(NotificationsServer::new(monitoring::MonitoringService(Arc::clone(&api))))
+            .add_service(DeploymentModesServer::new(deployments::modes::ModeService(Arc::clone(
+                &api,
+            ))))
             .add_service(TasksServer::new(tasks::TaskService(Arc::clone(&api))))
             .add_service(ExecServer::new(exec::ExecService(Arc::clone(&api))))
             .add_service(FilesServer::new(files::FileService(Arc::clone(&api))))

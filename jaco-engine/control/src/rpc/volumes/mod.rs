@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node, NodeId, Principal, VolumeDetails, VolumeState},
+    model::{Feature, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState},
     pb::{self, resources_server},
 };
 use tonic::{Request, Response, Status};
@@ -125,7 +125,22 @@ impl resources_server::Resources for ResourceService {
         let mut ports = summary::ports(&state);
         ports.retain(|port| visible.includes(&port.deployment));
         let ports = ports.into_iter().map(Into::into).collect();
-        Ok(Response::new(pb::ListPortsResponse { ports }))
+        let bound =
+            state.bound_ports().into_iter().filter(|(deployment, ..)| visible.includes(deployment));
+        let bound = bound.map(|(deployment, service, bound)| {
+            let port = PortSummary {
+                port: bound.address.port(),
+                protocol: bound.protocol,
+                deployment: deployment.clone(),
+                service: service.clone(),
+                target: bound.target,
+            };
+            pb::BoundPortSummary {
+                address: bound.address.ip().to_string(),
+                port: Some(port.into()),
+            }
+        });
+        Ok(Response::new(pb::ListPortsResponse { ports, bound: bound.collect() }))
     }
 }
 

@@ -171,6 +171,7 @@ fn commands() -> Vec<Command> {
     };
     let all = vec![
         Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
+            preview: jaco_model::model::PreviewSpec::new(name("shop"), "pr-1", Span::secs(9)).ok(),
             apply: stack.clone(),
             volumes: vec![record.clone()],
             basis: Digest::of(b"basis"),
@@ -197,6 +198,7 @@ fn commands() -> Vec<Command> {
             event: crate::command::TransferEvent::Fail("full".to_owned()),
         }),
         crate::command::UpdateMonitoring::Resolve("node/a".to_owned()).into(),
+        crate::command::UpdateMode::Maintain(name("shop"), Some(Vec::new())).into(),
         Command::RemoveCopy(crate::command::RemoveCopy { id: "c".to_owned() }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
@@ -368,10 +370,11 @@ fn commands() -> Vec<Command> {
             Command::AdvanceTransfer(_) => 39,
             Command::RemoveCopy(_) => 40,
             Command::UpdateMonitoring(_) => 41,
+            Command::UpdateMode(_) => 42,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 43, "one of each command");
+    assert_eq!(kinds.len(), 44, "one of each command");
     all
 }
 

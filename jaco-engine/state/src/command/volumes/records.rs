@@ -9,18 +9,22 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        AuditKind, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId, Replica,
-        ReplicaState, TransferKind, VolumeRef, VolumeTransfer, volume_location,
+        AuditKind, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
+        PreviewSpec, Replica, ReplicaState, TransferKind, VolumeRef, VolumeTransfer,
+        volume_location,
     },
     pb,
 };
 
 use super::data_loss;
 use crate::{
-    command::{ApplyDeployment, Outcome, delete, placing, rejection::Rejection, volumes},
+    command::{
+        ApplyDeployment, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
+        volumes,
+    },
     state::{
         InactiveServices, State, Transaction, VolumeRecord, key_in_revision, list_claims, payload,
-        row::{Row, digest, optional, required},
+        row::{Row, digest, from_json, json, optional, required},
     },
 };
 
@@ -38,6 +42,8 @@ pub struct ApplyWithVolumes {
     pub basis: Digest,
     /// The services of inactive profiles.
     pub inactive: Option<InactiveServices>,
+    /// The preview that the deployment is, if any.
+    pub preview: Option<PreviewSpec>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -89,6 +95,7 @@ impl ApplyWithVolumes {
             );
             return Err(Rejection::conflict(message).with(STORAGE_CHANGED, true));
         }
+        renew_lease(tx, &self.apply.deployment, self.preview.as_ref())?;
         for record in &self.volumes {
             check_node(tx.view(), record.volume.node)?;
             tx.put_volume_record(record.clone());
@@ -351,6 +358,7 @@ impl Row for ApplyWithVolumes {
             volumes: write_rows(&self.volumes),
             basis: self.basis.0.to_vec(),
             inactive: self.inactive.as_ref().map(Row::write),
+            preview: self.preview.as_ref().map(json),
         }
     }
     fn read(m: pb::ApplyWithVolumes) -> Result<Self, InvalidMessage> {
@@ -359,6 +367,7 @@ impl Row for ApplyWithVolumes {
             volumes: read_rows(m.volumes)?,
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
+            preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
         })
     }
 }

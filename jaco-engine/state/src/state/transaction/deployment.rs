@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jaco_model::model::{Deployment, DeploymentName, Revision};
 
 use super::Transaction;
-use crate::state::{InactiveServices, index::Claims};
+use crate::state::{DeploymentMode, InactiveServices, index::Claims};
 
 impl Transaction<'_> {
     /// Adds or replaces a deployment. The revision that it names must be added before.
@@ -39,10 +39,43 @@ impl Transaction<'_> {
             self.remove_event(replica, sequence);
         }
         self.put_inactive_services(name, None);
+        self.edit_mode(name, |mode| mode.maintenance = None);
+        if self.state.volumes_of(name).next().is_none() {
+            self.end_preview(name);
+        }
         self.forget_failures(name);
         self.forget_data_losses(name);
         self.changed.remove(name);
         self.removed_from.remove(name);
+    }
+
+    /// Changes the mode of a deployment.
+    pub(crate) fn edit_mode(
+        &mut self,
+        name: &DeploymentName,
+        edit: impl FnOnce(&mut DeploymentMode),
+    ) {
+        let old =
+            self.state.modes.find(name).map(|mode| DeploymentMode::clone(mode)).unwrap_or_default();
+        let mut new = old.clone();
+        edit(&mut new);
+        if new == old {
+            return;
+        }
+        if new == DeploymentMode::default() {
+            self.state.modes.remove(name);
+        } else {
+            self.state.modes.put(name.clone(), Arc::new(new));
+        }
+        self.changed.extend(self.state.deployment(name).map(|row| row.name.clone()));
+    }
+
+    /// Forgets a preview, together with the copies of its volumes.
+    pub(crate) fn end_preview(&mut self, name: &DeploymentName) {
+        if self.state.preview(name).is_some() {
+            self.edit_mode(name, |mode| mode.preview = None);
+            self.update_copies(|copy| copy.volumes.iter().any(|volume| volume.deployment != *name));
+        }
     }
 
     /// Replaces the inactive services of a deployment.

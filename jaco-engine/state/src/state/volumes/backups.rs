@@ -22,6 +22,7 @@ impl State {
     /// Returns the rules for a volume's backups, with the cluster's schedule as the default.
     pub fn backup_policy(&self, volume: &VolumeRef) -> BackupPolicy {
         let mut policy = self.own_policy(volume).backup.unwrap_or_default();
+        policy.is_off |= self.preview(&volume.deployment).is_some();
         if policy.schedule.is_none() && !policy.is_off {
             policy.schedule.clone_from(&self.backup_settings().volume_schedule);
         }

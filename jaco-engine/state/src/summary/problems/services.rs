@@ -85,7 +85,8 @@ impl DeploymentCheck<'_> {
             symptom.origin = Some(root).filter(|root| *root != symptom.problem.id);
         }
         let mut found = Vec::from_iter(self.check_rollout());
-        for route in status.routes.iter().filter(|route| route.options.redirect_to.is_none()) {
+        let served = status.routes.iter().filter(|_| self.state.maintenance(name).is_none());
+        for route in served.filter(|route| route.options.redirect_to.is_none()) {
             if let Some(cause) =
                 services.get(&route.service).filter(|symptom| symptom.problem.is_critical)
             {

@@ -35,6 +35,7 @@ pub(crate) mod operators;
 pub(crate) mod ordinary;
 pub(crate) mod outages;
 pub(crate) mod own_certificates;
+pub(crate) mod own_proxies;
 mod peers;
 mod places;
 pub(crate) mod ports;

@@ -46,28 +46,34 @@ routes:
 /// The path at which the service returns the request.
 const MIRROR: &str = "/cgi-bin/mirror";
 
-struct Answer {
-    status: u16,
+pub(super) struct Answer {
+    pub(super) status: u16,
     head: String,
-    body: String,
+    pub(super) body: String,
 }
 
 impl Answer {
     /// Returns the value of a header.
-    fn header(&self, name: &str) -> Option<&str> {
+    pub(super) fn header(&self, name: &str) -> Option<&str> {
         let mut lines = self.head.lines().filter_map(|line| line.split_once(": "));
         lines.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
     }
 
     /// Returns a variable that the service has received.
-    fn variable(&self, name: &str) -> Option<&str> {
+    pub(super) fn variable(&self, name: &str) -> Option<&str> {
         let mut lines = self.body.lines().filter_map(|line| line.split_once('='));
         lines.find(|(key, _)| *key == name).map(|(_, value)| value.trim())
     }
 }
 
 /// Sends a request to a host. `lines` contains further headers, each with its line end.
-fn ask(at: Ipv4Addr, target: &str, host: &str, lines: &str, body: &str) -> Result<Answer, String> {
+pub(super) fn ask(
+    at: Ipv4Addr,
+    target: &str,
+    host: &str,
+    lines: &str,
+    body: &str,
+) -> Result<Answer, String> {
     let timeout = Duration::from_secs(5);
     let exchange = || -> std::io::Result<String> {
         let mut stream = TcpStream::connect_timeout(&SocketAddr::new(at.into(), 80), timeout)?;
@@ -92,7 +98,7 @@ fn ask(at: Ipv4Addr, target: &str, host: &str, lines: &str, body: &str) -> Resul
     })
 }
 
-fn mirror(at: Ipv4Addr, host: &str, lines: &str) -> Result<Answer, String> {
+pub(super) fn mirror(at: Ipv4Addr, host: &str, lines: &str) -> Result<Answer, String> {
     ask(at, &format!("GET {MIRROR}"), host, lines, "")
 }
 

@@ -19,6 +19,7 @@ mod nested;
 mod paths;
 mod placement;
 mod postgres;
+mod previews;
 mod project;
 mod tasks;
 mod testbed;
@@ -38,6 +39,7 @@ pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
+pub(crate) use previews::five_previews_run_beside_production_and_expire;
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
 pub(crate) use transfers::{

@@ -1,0 +1,60 @@
+//! The options that turn an apply into a preview.
+
+use std::time::Duration;
+
+use clap::Args;
+use jaco_api::model::{DeploymentName, PreviewSpec};
+use jaco_client::{Client, Manifest, ResolvedManifest};
+
+use super::complete;
+use crate::{cli::duration, commands::volume::follow::show_progress, error::Error, output::Output};
+
+/// The preview options of `jaco apply` and `jaco up`.
+#[derive(Debug, Args)]
+pub struct PreviewArgs {
+    /// Deploy a temporary, isolated copy named DEPLOYMENT-NAME, and print its URLs.
+    #[arg(long, value_name = "NAME")]
+    pub preview: Option<String>,
+    /// Delete the preview and its volumes this long after its last apply (default: 3d).
+    #[arg(long, value_name = "DURATION", requires = "preview", value_parser = duration)]
+    pub ttl: Option<Duration>,
+    /// Start a new preview on clones of this deployment's volumes.
+    #[arg(long, value_name = "DEPLOYMENT", requires = "preview", add = complete::deployments())]
+    pub data_from: Option<DeploymentName>,
+}
+
+impl PreviewArgs {
+    /// Turns a manifest into the preview, if there is one. Call it before images are built, which are named after the deployment.
+    pub(crate) fn convert(&self, mut manifest: Manifest) -> Result<Manifest, Error> {
+        if let Some(name) = &self.preview {
+            manifest.set_preview(name, self.ttl.unwrap_or(PreviewSpec::DEFAULT_TTL.to_std()))?;
+        }
+        Ok(manifest)
+    }
+
+    /// Carries out `--data-from`.
+    pub(crate) async fn clone_data(
+        &self,
+        manifest: &ResolvedManifest,
+        client: &Client,
+        out: &Output,
+    ) -> Result<(), Error> {
+        let (Some(source), name) = (&self.data_from, manifest.deployment()) else { return Ok(()) };
+        let Some(volumes) = client.clone_into_preview(source, manifest, show_progress(out)).await?
+        else {
+            out.say(&format!(
+                "{name} keeps its data. For new clones, first run `jaco delete {name} --volumes`."
+            ));
+            return Ok(());
+        };
+        match &volumes.cloned[..] {
+            [] => out.warn(&format!("{name} starts empty: it has none of the volumes of {source}")),
+            [one] => out.say(&format!("Cloned {one}.")),
+            all => out.say(&format!("Cloned {}, each at another instant.", all.join(", "))),
+        }
+        if !volumes.skipped.is_empty() {
+            out.warn(&format!("not cloned: {}; only the named volumes and relative directories that {name} mounts are", volumes.skipped.join(", ")));
+        }
+        Ok(())
+    }
+}

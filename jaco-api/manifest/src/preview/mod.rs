@@ -1,0 +1,206 @@
+//! Turns a manifest into a preview, which shares no storage, network, port or domain with any other deployment.
+//!
+//! The client marks the compose document, and both the client and the daemon then isolate it in the same way.
+
+mod routes;
+
+use std::collections::BTreeMap;
+
+use jaco_model::model::{
+    BindAllowlist, Digest, ManifestDocument, Mount, MountSource, NetworkSpec, PreviewSpec, TlsMode,
+    VolumeName, is_system_path,
+};
+
+pub use self::routes::list_preview_variables;
+use crate::{
+    compose::{ComposeDraft, MountDraft},
+    fields::{Schema, accepted},
+    host_rights,
+    jaco::JacoDraft,
+    name_rights,
+    report::{Mark, ProblemList, cut},
+    route::place,
+    values,
+    yaml::YamlNode,
+};
+
+/// Not an `x-` key, so that a daemon without previews refuses the document.
+const KEY: &str = "jaco-preview";
+const DEFAULT_LIMIT: u32 = 10;
+
+/// A manifest's request to run as a preview.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PreviewRequest {
+    /// Its name and lifetime.
+    pub spec: PreviewSpec,
+    /// The largest number of previews of the same deployment.
+    pub limit: u32,
+}
+
+/// `previews` of jaco.yaml.
+#[derive(Default)]
+pub(super) struct PreviewDraft {
+    domain: Option<String>,
+    tls: Option<TlsMode>,
+    limit: Option<u32>,
+}
+
+pub(super) static PREVIEWS: Schema<PreviewDraft> = Schema {
+    what: "the options of previews",
+    at: &["previews"],
+    extensions: false,
+    attributes: &[
+        accepted(
+            "domain",
+            "Parent domain of all previews: `shop-pr-42.<domain>`. Default: `pr-42.` before each route's domain.",
+            |p, n, r| {
+                p.domain = place::domain(n, r)
+                    .map(|domain| domain.trim_start_matches("*.").to_owned())
+                    .filter(|domain| !domain.is_empty());
+            },
+        ),
+        accepted(
+            "tls",
+            "`auto`, `off`, or the name of a wildcard certificate; default: as for the route.",
+            |p, n, r| p.tls = place::tls(n, r),
+        ),
+        accepted("limit", "Maximum number of previews; default 10.", |p, n, r| {
+            p.limit = values::count(n, 1000, r)
+        }),
+    ],
+};
+
+/// Marks a compose document as a preview.
+pub(super) fn attach(root: &mut YamlNode, spec: &PreviewSpec) {
+    root.set_text(KEY, serde_json::to_string(spec).expect("a preview has only string keys"));
+}
+
+/// Removes that mark, and returns what it says.
+pub(super) fn detach(
+    root: &mut YamlNode,
+    jaco: Option<&JacoDraft>,
+    report: &mut ProblemList<'_>,
+) -> Option<PreviewRequest> {
+    let (entry, jaco) = root.take(KEY).zip(jaco)?;
+    let sent =
+        entry.value.as_text().and_then(|json| serde_json::from_str::<PreviewSpec>(json).ok());
+    let spec = sent.and_then(|sent| PreviewSpec::new(sent.of, &sent.name, sent.ttl).ok());
+    let spec = spec.filter(|spec| jaco.deployment.as_ref() == Some(&spec.deployment));
+    if spec.is_none() {
+        report.error_hint(
+            entry.mark,
+            format!("`{KEY}` does not describe this deployment"),
+            "use `jaco apply --preview`",
+        );
+    }
+    Some(PreviewRequest { spec: spec?, limit: jaco.previews.limit.unwrap_or(DEFAULT_LIMIT) })
+}
+
+/// Gives a preview its own volumes instead of shared ones and of directories of the hosts.
+pub(super) fn isolate_storage(
+    jaco: &mut JacoDraft,
+    compose: &mut ComposeDraft,
+    report: &mut ProblemList<'_>,
+) {
+    if compose.preview.is_none() {
+        return;
+    }
+    jaco.volumes.clear();
+    let mut replaced = Vec::new();
+    for (key, volume) in &mut compose.volumes {
+        if volume.external || volume.name.is_some() || !volume.driver_opts.is_empty() {
+            replaced.push(key.to_string());
+        }
+        (volume.external, volume.name, volume.driver, volume.driver_opts) =
+            (false, None, String::new(), BTreeMap::new());
+    }
+    for draft in compose.services.values_mut().flat_map(|service| &mut service.mounts) {
+        if let MountSource::Bind { path, .. } = &draft.mount.source
+            && path.starts_with('/')
+            && !is_system_path(path)
+        {
+            let key = VolumeName::new(format!("host-{}", Digest::of(path.as_bytes()).short()))
+                .expect("a short digest is a valid name");
+            replaced.push(path.clone());
+            let mount = Mount {
+                read_only: draft.mount.read_only,
+                ..Mount::volume("", &draft.mount.target)
+            };
+            *draft =
+                MountDraft { key: Some(key.to_string()), ..MountDraft::new(draft.mark, mount) };
+            compose.volumes.entry(key).or_default();
+        }
+    }
+    note("gets its own volumes for", replaced, report);
+}
+
+/// Isolates the rest of a preview. Refuses access to the hosts, which would lead to other deployments.
+pub(super) fn isolate(
+    document: &mut ManifestDocument,
+    spec: &PreviewSpec,
+    jaco: &JacoDraft,
+    report: &mut ProblemList<'_>,
+) {
+    routes::rename(document, spec, jaco, report);
+    let variables = list_preview_variables(document, spec);
+    let [mut networks, mut ports, mut schedules]: [Vec<String>; 3] = Default::default();
+    for network in document.networks.values_mut() {
+        networks.extend(network.labels.remove(NetworkSpec::SHARED_LABEL));
+        network.labels.remove(NetworkSpec::JOINED_LABEL);
+        network.labels.insert(NetworkSpec::HOST_ACCESS_LABEL.to_owned(), "false".to_owned());
+    }
+    for (name, (schedule, container)) in &mut document.services {
+        ports.extend(
+            schedule
+                .ports
+                .iter_mut()
+                .filter_map(|port| port.published.take())
+                .map(|port| port.to_string()),
+        );
+        ports.extend(schedule.bound_ports().iter().map(|port| port.address.to_string()));
+        schedule.set_bound_ports(&[]);
+        if schedule.cron.is_some() {
+            schedule.replicas = 0;
+            schedules.push(name.to_string());
+        }
+        // A proxy that watches the engine would send it the requests of production.
+        container.labels.retain(|label, _| {
+            !["traefik.", "caddy"].iter().any(|proxy| label.to_ascii_lowercase().starts_with(proxy))
+        });
+        container.environment.remove("VIRTUAL_HOST");
+        container
+            .environment
+            .extend(variables.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+    }
+    note("gets its own networks for", networks, report);
+    note("does not publish", ports, report);
+    note("suspends the schedule of", schedules, report);
+    let rights = host_rights(document, &BindAllowlist::default());
+    if !rights.is_empty() {
+        let message =
+            format!("a preview cannot have access to the hosts: {}", name_rights(&rights));
+        report.error_hint(
+            Mark::default(),
+            message,
+            "remove it with `!reset` in an override file for previews",
+        );
+    }
+}
+
+fn note(change: &str, mut names: Vec<String>, report: &mut ProblemList<'_>) {
+    names.sort();
+    names.dedup();
+    if !names.is_empty() {
+        let shown: Vec<_> = names.iter().take(10).map(|name| format!("`{}`", cut(name))).collect();
+        report.warn(
+            Mark::default(),
+            format!(
+                "the preview {change} {}{}",
+                shown.join(", "),
+                if names.len() > shown.len() { " and more" } else { "" }
+            ),
+            None,
+        );
+    }
+}

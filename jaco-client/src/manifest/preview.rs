@@ -1,0 +1,115 @@
+//! Previews: isolated copies of a deployment that expire.
+
+use std::time::Duration;
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    manifest::list_preview_variables,
+    model::{
+        DeploymentName, PreviewSpec, VolumeKind, VolumeState, VolumeTransfer, key_of_directory,
+    },
+    pb::{self, deployment_modes_client::DeploymentModesClient},
+};
+
+use super::{Manifest, ResolvedManifest};
+use crate::{Client, Error, TransferOptions, call::request_id, retry::Idempotent};
+
+/// The result of [`Client::clone_into_preview`].
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClonedVolumes {
+    /// The ids of the volumes that were cloned, one after the other.
+    pub cloned: Vec<String>,
+    /// The ids of the others: anonymous and network volumes, single files, and volumes that the preview does not mount.
+    pub skipped: Vec<String>,
+}
+
+impl Manifest {
+    /// Turns the manifest into the preview `<deployment>-<name>`, which has its own volumes, networks and domains. The cluster
+    /// deletes it with its volumes when `ttl` has passed since it was last deployed.
+    ///
+    /// # Errors
+    /// `validation_failed` for an invalid name or lifetime, or if the manifest is invalid or cannot be isolated.
+    pub fn set_preview(&mut self, name: &str, ttl: Duration) -> Result<(), Error> {
+        let of = self.preview().map_or_else(|| self.deployment(), |spec| Ok(spec.of.clone()))?;
+        let (spec, mut preview) = (PreviewSpec::new(of, name, ttl.into())?, self.clone());
+        preview.set_deployment(&spec.deployment)?;
+        preview.options.preview = Some(spec.clone());
+        // The compose file can use the URLs, which are known only once it has been read.
+        let document = preview.check(&self.options.bind_allowlist)?.document;
+        preview.options.shell.extend(list_preview_variables(&document, &spec));
+        *self = preview;
+        Ok(())
+    }
+
+    /// Returns the preview that the manifest is, if any.
+    #[must_use]
+    pub fn preview(&self) -> Option<&PreviewSpec> {
+        self.options.preview.as_ref()
+    }
+}
+
+/// # Previews
+impl Client {
+    /// Clones the volumes of `source` for a preview that is about to be deployed. Each clone briefly pauses the volume's writers.
+    /// Returns `None` if the preview exists, because it then keeps its data.
+    ///
+    /// # Errors
+    /// `permission_denied` unless the caller may change both deployments; the errors of a dry run and of a transfer. What has been
+    /// cloned by then expires like the preview.
+    pub async fn clone_into_preview(
+        &self,
+        source: &DeploymentName,
+        manifest: &ResolvedManifest,
+        mut on_progress: impl FnMut(&VolumeTransfer),
+    ) -> Result<Option<ClonedVolumes>, Error> {
+        let spec = manifest.preview.as_ref().ok_or_else(|| {
+            ApiError::new(ErrorCode::ValidationFailed, "the manifest is not a preview")
+        })?;
+        self.deployment(source, None, false).await?;
+        if manifest.clone().diff(self, false).await?.revision > 0 {
+            return Ok(None);
+        }
+        let request = pb::ReservePreviewRequest {
+            of: spec.of.to_string(),
+            name: spec.name.clone(),
+            ttl_ms: spec.ttl.max(PreviewSpec::DEFAULT_TTL).0,
+            request_id: request_id(),
+        };
+        self.call(Idempotent::Yes, &request, |c, r| async move {
+            DeploymentModesClient::new(c).reserve_preview(r).await
+        })
+        .await?;
+        let (mut result, mut volumes) =
+            (ClonedVolumes::default(), self.volume_details(false).await?);
+        volumes.retain(|volume| {
+            volume.summary.deployment == *source
+                && !matches!(volume.state, VolumeState::Spare | VolumeState::Removing)
+        });
+        // A global service has the volume on every node.
+        volumes.dedup_by(|a, b| a.id == b.id);
+        for volume in volumes {
+            let key = volume.id.split_once('/').unwrap_or_default().1;
+            let is_mounted = match volume.kind {
+                VolumeKind::Named => manifest.volumes.contains(key),
+                VolumeKind::Directory | VolumeKind::HostPath => {
+                    !key.starts_with('/') && manifest.volumes.contains(&key_of_directory(key))
+                }
+                _ => false,
+            };
+            if is_mounted {
+                // On the same node, the placement of the same services allows it.
+                let options = TransferOptions {
+                    from: Some(volume.summary.node.clone()),
+                    ..TransferOptions::with_target(volume.summary.node)
+                };
+                let transfer = self
+                    .clone_volume(&volume.id, &format!("{}/{key}", spec.deployment), &options)
+                    .await?;
+                self.wait_for_transfer(&transfer.id, &mut on_progress).await?;
+            }
+            if is_mounted { &mut result.cloned } else { &mut result.skipped }.push(volume.id);
+        }
+        Ok(Some(result))
+    }
+}

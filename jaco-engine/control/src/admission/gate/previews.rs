@@ -1,0 +1,62 @@
+//! Keeps a preview away from the data and the requests of other deployments, whoever applies it.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    manifest::{Diagnostic, PreviewRequest},
+    model::{Feature, FileKind, ManifestDocument, ResourceKind},
+};
+
+use super::{
+    list_uses,
+    owners::{Owner, Owners},
+    refusal,
+    resources::Resource,
+};
+use crate::{
+    admission::{StorageFacts, require_feature},
+    state::State,
+};
+
+/// Checks a preview against the cluster, and returns the warnings. Reading its manifest has already isolated it, as far as that
+/// is possible without the state.
+pub(in crate::admission) fn review_preview(
+    state: &State,
+    facts: &StorageFacts,
+    document: &ManifestDocument,
+    PreviewRequest { spec, limit, .. }: &PreviewRequest,
+) -> Result<Vec<Diagnostic>, ApiError> {
+    require_feature(state, Feature::DeploymentModes, "previews")?;
+    let refuse =
+        |message: String, hint| Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
+    let siblings = state
+        .previews()
+        .filter(|(name, lease)| lease.of == spec.of && state.deployment(name).is_some());
+    if state.deployment(&spec.deployment).is_none() && siblings.count() >= *limit as usize {
+        return refuse(
+            format!("{} has reached its limit of {limit} previews", spec.of),
+            "delete one, or raise `previews.limit` in jaco.yaml",
+        );
+    }
+    let mut warnings = Vec::new();
+    for found in list_uses(&Owners::new(state, facts), document) {
+        let hint = match (&found.resource, &found.owner) {
+            (Resource::Volume { .. }, _) => "choose another name for the preview",
+            (Resource::Claim(name), _) if name.kind == ResourceKind::Domain => {
+                "choose another name, or set `previews.domain` in jaco.yaml"
+            }
+            (Resource::File(id), Owner::Deployments(globs))
+                if globs.is_empty() && id.kind == FileKind::Secret =>
+            {
+                let hint = "`jaco secret set --deployments` limits who may use it".to_owned();
+                warnings.push(Diagnostic::of_cluster(
+                    format!("the preview can read {}", found.resource),
+                    Some(hint),
+                ));
+                continue;
+            }
+            _ => continue,
+        };
+        return refuse(format!("a preview cannot use {}", refusal::describe(&found)), hint);
+    }
+    Ok(warnings)
+}

@@ -1,0 +1,76 @@
+//! `jaco.v1.DeploymentModes`.
+
+use std::{net::IpAddr, sync::Arc};
+
+use jaco_api::{
+    convert::{InvalidMessage, parse},
+    error::ApiError,
+    model::{DeploymentName, Feature, PreviewSpec, Principal, Span},
+    pb::{self, deployment_modes_server::DeploymentModes},
+};
+use tonic::{Request, Response, Status};
+
+use crate::{
+    admission,
+    command::UpdateMode,
+    rpc::{Api, transport::gate::caller},
+};
+
+const MAX_ALLOWED_RANGES: usize = 1000;
+
+pub(crate) struct ModeService(pub(crate) Arc<Api>);
+
+impl ModeService {
+    async fn submit(
+        &self,
+        who: &Principal,
+        deployment: &DeploymentName,
+        request_id: &str,
+        change: UpdateMode,
+    ) -> Result<Response<pb::SetModeResponse>, Status> {
+        admission::permit_change(who, deployment)?;
+        let (membership, state) = self.0.state()?;
+        admission::require_feature(&state, Feature::DeploymentModes, "maintenance or previews")?;
+        membership.submit(who, request_id, change.into()).await?;
+        Ok(Response::new(pb::SetModeResponse {}))
+    }
+}
+
+#[tonic::async_trait]
+impl DeploymentModes for ModeService {
+    async fn set_maintenance(
+        &self,
+        request: Request<pb::SetMaintenanceRequest>,
+    ) -> Result<Response<pb::SetModeResponse>, Status> {
+        let (who, message) = (caller(&request)?, request.into_inner());
+        let name: DeploymentName =
+            parse("deployment", &message.deployment).map_err(ApiError::from)?;
+        let ranges = message.allow.iter().map(|text| {
+            text.parse::<IpAddr>()
+                .map(|ip| ip.to_canonical().into())
+                .ok()
+                .or_else(|| text.parse().ok())
+        });
+        let allowed = ranges.collect::<Option<Vec<_>>>().filter(|all| all.len() <= MAX_ALLOWED_RANGES).ok_or_else(|| {
+            ApiError::from(InvalidMessage::new("allow", format!("must be up to {MAX_ALLOWED_RANGES} addresses or CIDR ranges, such as 10.0.0.0/8")))
+        })?;
+        let change = UpdateMode::Maintain(name.clone(), message.on.then_some(allowed));
+        self.submit(&who, &name, &message.request_id, change).await
+    }
+
+    async fn reserve_preview(
+        &self,
+        request: Request<pb::ReservePreviewRequest>,
+    ) -> Result<Response<pb::SetModeResponse>, Status> {
+        let (who, message) = (caller(&request)?, request.into_inner());
+        let of = parse("of", &message.of).map_err(ApiError::from)?;
+        let preview = PreviewSpec::new(of, &message.name, Span(message.ttl_ms))?;
+        self.submit(
+            &who,
+            &preview.deployment,
+            &message.request_id,
+            UpdateMode::Reserve(preview.clone()),
+        )
+        .await
+    }
+}

@@ -1,0 +1,137 @@
+//! Begins and ends maintenance, and the lifetime of previews.
+
+use ipnet::IpNet;
+use jaco_model::{
+    convert::InvalidMessage,
+    error::ApiError,
+    model::{AuditKind, DeploymentName, DeploymentPhase, PreviewSpec, Timestamp},
+    pb,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Command, DeleteDeployment, Outcome, content, delete::has_left_volumes, rejection::Rejection,
+};
+use crate::state::{
+    PreviewLease, State, Transaction, payload,
+    row::{Row, from_json, json},
+};
+
+/// A change of a deployment's mode.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UpdateMode {
+    /// Begins maintenance for all clients except these, or ends it.
+    Maintain(DeploymentName, Option<Vec<IpNet>>),
+    /// Starts the lifetime of a preview, which need not be applied yet.
+    Reserve(PreviewSpec),
+    /// Deletes a preview with its volumes, unless an apply has changed this time of expiry.
+    Expire(DeploymentName, Timestamp),
+}
+
+impl From<UpdateMode> for Command {
+    fn from(change: UpdateMode) -> Self {
+        Self::UpdateMode(Box::new(change))
+    }
+}
+
+impl UpdateMode {
+    pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        match self {
+            Self::Maintain(name, allowed) => {
+                content::find_deployment(tx.view(), name)?;
+                tx.edit_mode(name, |mode| mode.maintenance.clone_from(allowed));
+                let facts = [
+                    ("deployment", name.as_str()),
+                    ("key", "maintenance"),
+                    ("value", if allowed.is_some() { "on" } else { "off" }),
+                ];
+                tx.audit(
+                    AuditKind::SettingsChanged,
+                    payload(facts.map(|(key, value)| (key, value.to_owned()))),
+                );
+            }
+            Self::Reserve(preview) => renew_lease(tx, &preview.deployment, Some(preview))?,
+            Self::Expire(name, at) if !tx.view().list_expiries().any(|due| due == (*at, name)) => {}
+            Self::Expire(name, _)
+                if tx.view().deployment(name).is_some() || has_left_volumes(tx.view(), name) =>
+            {
+                return DeleteDeployment { deployment: name.clone(), volumes: true }.apply(tx);
+            }
+            Self::Expire(name, _) => tx.end_preview(name),
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+/// Starts the lifetime of a preview again. For an ordinary deployment, only checks that it is not a preview.
+pub(super) fn renew_lease(
+    tx: &mut Transaction<'_>,
+    name: &DeploymentName,
+    preview: Option<&PreviewSpec>,
+) -> Result<(), Rejection> {
+    check_kind(tx.view(), name, preview)?;
+    let lease = preview.map(|spec| PreviewLease {
+        of: spec.of.clone(),
+        expires_at: tx.at().after(spec.ttl.to_std()),
+    });
+    tx.edit_mode(name, |mode| mode.preview = lease);
+    Ok(())
+}
+
+fn check_kind(
+    state: &State,
+    name: &DeploymentName,
+    preview: Option<&PreviewSpec>,
+) -> Result<(), Rejection> {
+    let is_taken = || state.deployment(name).is_some() || state.volumes_of(name).next().is_some();
+    match (state.preview(name), preview) {
+        (None, Some(_)) if is_taken() => Err(Rejection::conflict(format!(
+            "{name} or its volumes exist, and it is not a preview"
+        ))
+        .hint("choose another name, because a preview is deleted with its volumes")),
+        (Some(PreviewLease { of, .. }), _) if preview.is_none_or(|spec| spec.of != *of) => {
+            Err(Rejection::conflict(format!("{name} is a preview of {of}")).hint(format!(
+                "apply {of} with `--preview`, or first run `jaco delete {name} --volumes`"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+impl State {
+    /// Checks that an apply turns neither a deployment into a preview, nor a preview into a deployment.
+    ///
+    /// # Errors
+    /// `conflict`.
+    pub fn check_preview(
+        &self,
+        name: &DeploymentName,
+        preview: Option<&PreviewSpec>,
+    ) -> Result<(), ApiError> {
+        check_kind(self, name, preview).map_err(|rejection| rejection.error)
+    }
+
+    /// Lists the times at which previews must be deleted. A preview outlives the transfers that fill its volumes.
+    pub fn list_expiries(&self) -> impl Iterator<Item = (Timestamp, &DeploymentName)> {
+        self.previews().map(|(name, lease)| (lease.expires_at, name)).filter(|(_, name)| {
+            let mut filled = self
+                .transfers()
+                .filter(|t| t.is_undecided())
+                .filter_map(|t| t.destination.as_ref());
+            filled.all(|volume| volume.deployment != **name)
+                && self
+                    .deployment(name)
+                    .is_none_or(|row| row.phase != DeploymentPhase::Deleting { volumes: true })
+        })
+    }
+}
+
+impl Row for UpdateMode {
+    type Message = pb::UpdateMode;
+    fn write(&self) -> pb::UpdateMode {
+        pb::UpdateMode { change: json(self) }
+    }
+    fn read(m: pb::UpdateMode) -> Result<Self, InvalidMessage> {
+        from_json("change", &m.change)
+    }
+}

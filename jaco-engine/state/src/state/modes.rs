@@ -1,0 +1,56 @@
+//! The states of a deployment that no revision contains: maintenance, and the lifetime of a preview.
+
+use ipnet::IpNet;
+use jaco_model::{
+    convert::InvalidMessage,
+    model::{DeploymentName, Timestamp},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    State,
+    row::{Row, from_json, json},
+};
+
+/// The mode of a deployment. An ordinary deployment has no row.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DeploymentMode {
+    pub(crate) maintenance: Option<Vec<IpNet>>,
+    pub(crate) preview: Option<PreviewLease>,
+}
+
+/// The claim of a preview to its name. It lasts as long as the preview or any of its volumes exists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PreviewLease {
+    /// The deployment whose manifest it runs.
+    pub of: DeploymentName,
+    /// The time at which it is deleted.
+    pub expires_at: Timestamp,
+}
+
+impl State {
+    /// Returns the clients that still reach a deployment in maintenance, or `None` if it is not in maintenance.
+    pub fn maintenance(&self, deployment: &DeploymentName) -> Option<&Vec<IpNet>> {
+        self.modes.find(deployment)?.maintenance.as_ref()
+    }
+
+    /// Returns the lease of a deployment that is a preview.
+    pub fn preview(&self, deployment: &DeploymentName) -> Option<&PreviewLease> {
+        self.modes.find(deployment)?.preview.as_ref()
+    }
+
+    /// Lists all previews.
+    pub fn previews(&self) -> impl Iterator<Item = (&DeploymentName, &PreviewLease)> {
+        self.modes.iter().filter_map(|(name, mode)| Some((name, mode.preview.as_ref()?)))
+    }
+}
+
+impl Row for DeploymentMode {
+    type Message = Vec<u8>;
+    fn write(&self) -> Vec<u8> {
+        json(self)
+    }
+    fn read(m: Vec<u8>) -> Result<Self, InvalidMessage> {
+        from_json("mode", &m)
+    }
+}

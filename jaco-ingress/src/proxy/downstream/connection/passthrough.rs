@@ -1,0 +1,50 @@
+//! Forwards TLS connections to the services that terminate them.
+
+use std::sync::{Arc, atomic::Ordering::Relaxed};
+
+use http::HeaderMap;
+use tokio::io::AsyncWriteExt as _;
+
+use super::{ClientStream, ConnectedPeer, HttpServer};
+use crate::{
+    proxy::{live::LiveRoute, run_tunnel, upstream::endpoint::TunnelGuard},
+    route::host_of,
+};
+
+impl HttpServer {
+    /// Returns the route that takes the TLS connections for a server name, if any.
+    pub(super) fn find_passthrough(&self, name: &str) -> Option<Arc<LiveRoute>> {
+        let live = self.shared.live.load();
+        live.table
+            .find(&host_of(name).unwrap_or_default(), "/")
+            .filter(|route| route.passes_tls())
+            .cloned()
+    }
+
+    /// Starts a tunnel from a client to a replica of such a route. A client that the route refuses is disconnected.
+    pub(super) fn pass_through(
+        &self,
+        route: Arc<LiveRoute>,
+        client: ClientStream,
+        peer: Arc<ConnectedPeer>,
+    ) {
+        let (shared, stop) = (Arc::clone(&self.shared), self.tunnels.stop.clone());
+        self.tunnels.tasks.spawn(async move {
+            let (address, limits) = (peer.address.ip().to_canonical(), &shared.limits);
+            let policy =
+                route.policy.as_ref().filter(|policy| !policy.rules.is_closed_to(address))?;
+            route.access.check(address, &HeaderMap::new()).ok()?;
+            let count_error = || _ = route.counters.upstream_errors.fetch_add(1, Relaxed);
+            let connecting =
+                policy.tls_replicas.as_ref()?.connect(limits.connect_time, count_error);
+            let (mut upstream, in_flight) = stop.kill.run_until_cancelled(connecting).await??;
+            let _tunnel = TunnelGuard::new(in_flight);
+            if let Some(header) = policy.rules.passthrough.as_ref()?.proxy_header {
+                upstream.write_all(&header.of(peer.address, peer.local_address)).await.ok()?;
+            }
+            // The tunnel may outlive many configurations.
+            drop(route);
+            run_tunnel(client, upstream, limits.tunnel_idle, false, &stop).await.ok()
+        });
+    }
+}

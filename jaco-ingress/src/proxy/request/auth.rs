@@ -1,0 +1,140 @@
+//! Forward authentication: asks another service about a request, and keeps clients from claiming an identity.
+
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll, Waker},
+    time::Duration,
+};
+
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
+use http_body::Body as _;
+
+use super::{
+    RequestContext,
+    body::RequestBody,
+    forwarded::{self, ForwardingContext},
+    headers,
+    response::{ProxyRefusal, RequestRecord, ResponseBody},
+};
+use crate::{
+    proxy::{
+        live::LiveRoute,
+        upstream::{self, Outbound},
+    },
+    route::{AuthEndpoint, UpstreamProtocol, normal},
+};
+
+const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Authentication services and their applications trust the headers that begin like this.
+const TRUSTED_PREFIXES: [&str; 9] = [
+    "remote-",
+    "x-auth-request-",
+    "x-authentik-",
+    "x-forwarded-",
+    "x-original-",
+    "x-real-ip",
+    "x-remote-",
+    "x-rewrite-url",
+    "x-webauth-",
+];
+
+/// Removes the headers with which a client could claim an identity: the `copied` ones and the usual ones. CGI and its heirs
+/// read `Remote_User` and `Remote.User` as `Remote-User`, so all punctuation counts as a hyphen.
+pub(super) fn remove_identity(map: &mut HeaderMap, copied: &[HeaderName]) {
+    let simplify =
+        |name: &HeaderName| name.as_str().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let copied: Vec<String> = copied.iter().map(simplify).collect();
+    // The forwarding headers are rewritten anyway, with the values of trusted proxies.
+    let claims = map.keys().filter(|name| !headers::is_forwarding_header(name)).filter(|name| {
+        let name = simplify(name);
+        copied.contains(&name) || TRUSTED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+    });
+    for name in claims.cloned().collect::<Vec<_>>() {
+        map.remove(name);
+    }
+}
+
+/// Returns whether a path needs no authentication. One that the application could read as another path always needs it.
+pub(super) fn is_exempt(auth: &AuthEndpoint, path: &str) -> bool {
+    let is_below = |prefix: &String| {
+        let rest = path.strip_prefix(prefix.trim_end_matches('/'));
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    auth.except.iter().any(is_below)
+        && normal(path).eq_ignore_ascii_case(path)
+        && !["..", "%25"].iter().any(|part| path.contains(part))
+}
+
+impl RequestContext<'_> {
+    /// Sends the head of a request to the service that authenticates it, and returns the response.
+    pub(super) async fn ask_auth(
+        &self,
+        auth: &AuthEndpoint,
+        route: &Arc<LiveRoute>,
+        asked: &RequestRecord,
+    ) -> Result<Response<ResponseBody>, ProxyRefusal> {
+        let (mut head, ()) =
+            Request::get(&auth.path).body(()).map_err(|_| ProxyRefusal::NoAuth)?.into_parts();
+        let (map, original) = (&mut head.headers, &asked.request);
+        map.clone_from(&original.headers);
+        headers::strip_hop_by_hop(map);
+        headers::join_cookies(map);
+        headers::remove_matching(map, |name| {
+            matches!(*name, header::CONTENT_LENGTH | header::TE | header::TRAILER)
+        });
+        // The service needs the credentials, even if it replaces them.
+        let mut copied = auth.copy_headers.clone();
+        copied.retain(|name| !matches!(*name, header::AUTHORIZATION | header::COOKIE));
+        remove_identity(map, &copied);
+        let uri = original.uri.path_and_query().map_or("/", |target| target.as_str());
+        for (name, value) in
+            [("x-forwarded-method", Method::as_str(&original.method)), ("x-forwarded-uri", uri)]
+        {
+            map.insert(
+                name,
+                HeaderValue::from_str(value)
+                    .map_err(|_| ProxyRefusal::BadRequest("invalid path"))?,
+            );
+        }
+        // Not even a trusted proxy may name another host than the one that has chosen the route.
+        let context = ForwardingContext {
+            peer: &forwarded::format_address(self.client.address),
+            trusted: false,
+            client: self.client,
+            authority: &asked.authority.raw,
+            prefix: None,
+            random: rand::random(),
+        };
+        let forwarding_headers = forwarded::write_forwarding_headers(map, &context);
+        let mut record =
+            RequestRecord::new(route, asked.client, Arc::clone(&asked.authority), Box::new(head));
+        record.forwarding_headers = forwarding_headers;
+        let mut outbound = Outbound {
+            target: None,
+            body: RequestBody::EMPTY,
+            repeatable: true,
+            progress: None,
+            upgrade: None,
+            protocol: UpstreamProtocol::Http1,
+            response_timeout: AUTH_TIMEOUT,
+            timers: self.peer.timers.clone(),
+        };
+        let result = upstream::forward(self.server, route, &mut outbound, &mut record).await;
+        record.status = result.as_ref().map_or_else(|refusal| refusal.status(), Response::status);
+        result.map_err(|_| ProxyRefusal::NoAuth)
+    }
+}
+
+/// Returns the headers of a response. Reads a body that has already arrived, so that its connection can be reused.
+pub(super) fn into_headers(response: Response<ResponseBody>) -> HeaderMap {
+    let (head, mut body) = response.into_parts();
+    for _ in 0..4 {
+        let frame = Pin::new(&mut body).poll_frame(&mut Context::from_waker(Waker::noop()));
+        if !matches!(frame, Poll::Ready(Some(Ok(_)))) {
+            break;
+        }
+    }
+    head.headers
+}

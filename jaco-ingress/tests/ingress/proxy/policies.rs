@@ -1,0 +1,304 @@
+//! Tests forward authentication, hashed passwords, maintenance, error pages and TLS passthrough.
+
+use std::net::SocketAddr;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use jaco_ingress::{
+    Limits, Transport,
+    route::{AuthEndpoint, Credential, PassthroughTarget, Route, RoutePolicy},
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::{
+    support::{
+        TestSite, closed_address, config, echo, listen, read_to_end, route, server, text, upstream,
+    },
+    tls::{connect, self_signed},
+};
+
+const SESSION: &str = "Cookie: session=ann\r\n";
+
+/// Serves routes, the first of which has a policy.
+async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
+    let (site, mut policy) = (TestSite::new(config([])).await, RoutePolicy::default());
+    change(&mut policy);
+    let key = (routes[0].domain.clone(), routes[0].path.clone());
+    assert_eq!(site.ingress.set_with_policies(config(routes), [(key, policy)].into()), []);
+    site
+}
+
+fn status(answer: &str) -> &str {
+    &answer[9..12]
+}
+
+/// Starts a service that approves one session, and tells everybody else what it was asked.
+async fn start_portal() -> SocketAddr {
+    server(|request| async move {
+        let mut response =
+            text(format!("{} {} {:?}", request.method(), request.uri(), request.headers()));
+        if request.headers().get("cookie").is_none_or(|cookie| cookie != "session=ann") {
+            *response.status_mut() = http::StatusCode::FOUND;
+        }
+        for (name, value) in
+            [("remote-user", "ann"), ("set-cookie", "renewed=1"), ("x-internal", "1")]
+        {
+            response.headers_mut().insert(name, http::HeaderValue::from_static(value));
+        }
+        response
+    })
+    .await
+}
+
+async fn serve_behind(portal: SocketAddr) -> TestSite {
+    let app = [echo("app").await];
+    let auth = AuthEndpoint {
+        upstreams: vec![upstream(portal, 9)],
+        path: "/verify?rd=1".to_owned(),
+        except: vec!["/api".to_owned()],
+        copy_headers: ["remote-user", "x-role"].map(http::HeaderName::from_static).into(),
+    };
+    serve(vec![route("a.test", "/", &app), route("open.test", "/", &app)], |policy| {
+        policy.auth = Some(auth)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn only_approved_requests_pass_and_keep_their_body() {
+    let site = serve_behind(start_portal().await).await;
+    let post = |lines| {
+        site.raw(format!("POST /a?b=c HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\nContent-Length: 2\r\n{lines}\r\nhi"))
+    };
+    let denied = post("").await;
+    for part in [
+        "302",
+        "GET /verify?rd=1",
+        r#"method": "POST""#,
+        r#"uri": "/a?b=c""#,
+        r#"forwarded-host": "a.test""#,
+    ] {
+        assert!(denied.contains(part), "{part} in {denied}");
+    }
+    let passed = post(SESSION).await;
+    assert!(
+        ["remote-user: ann", "set-cookie: renewed=1", "body 2 hi"]
+            .iter()
+            .all(|part| passed.contains(part))
+            && !passed.contains("x-internal"),
+        "{passed}"
+    );
+    assert_eq!(
+        status(&serve_behind(closed_address().await).await.get("a.test", "/", SESSION).await),
+        "503"
+    );
+}
+
+#[tokio::test]
+async fn no_spelling_of_an_identity_header_reaches_a_service() {
+    let site = serve_behind(start_portal().await).await;
+    let names = [
+        "Remote-User",
+        "REMOTE-GROUPS",
+        "X-Role",
+        "X-Forwarded-User",
+        "X-Forwarded-Uri",
+        "X-Forwarded-Host",
+        "X-Original-URL",
+        "X-Real-IP",
+    ];
+    for mark in ["-", "_", ".", "~", "*"] {
+        let forged: String =
+            names.iter().map(|name| format!("{}: forged\r\n", name.replace('-', mark))).collect();
+        for (host, path, session, expected) in [
+            ("a.test", "/", "", "302"),
+            ("a.test", "/", SESSION, "200"),
+            ("a.test", "/api", "", "200"),
+            ("open.test", "/", "", "200"),
+        ] {
+            let answer = site.get(host, path, &format!("{forged}{forged}{session}")).await;
+            assert!(status(&answer) == expected && !answer.contains("forged"), "{answer}");
+        }
+    }
+    let head = "POST / HTTP/1.1\r\nHost: a.test\r\nConnection: close, remote-user\r\nTransfer-Encoding: chunked\r\nTrailer: remote-user";
+    let answer = site
+        .raw(format!("{head}\r\n{SESSION}\r\n2\r\nhi\r\n0\r\nRemote-User: forged\r\n\r\n"))
+        .await;
+    assert!(
+        answer.contains("remote-user: ann")
+            && answer.contains("body 2 hi")
+            && !answer.contains("forged"),
+        "{answer}"
+    );
+}
+
+#[tokio::test]
+async fn an_exception_covers_only_unambiguous_paths() {
+    let site = serve_behind(start_portal().await).await;
+    for path in ["/api", "/api/a%2fb", "/api/x?next=../y"] {
+        assert_eq!(status(&site.get("a.test", path, "").await), "200", "{path}");
+    }
+    for path in [
+        "/apix",
+        "/api/../admin",
+        "/admin/../api",
+        "/api/%2e%2e/admin",
+        "/api/..;/admin",
+        "/api/..%2Fadmin",
+        "/api/%252e%252e/admin",
+        "/?/api",
+    ] {
+        assert_eq!(status(&site.get("a.test", path, "").await), "302", "{path}");
+    }
+}
+
+#[tokio::test]
+async fn hashed_passwords_are_checked_and_preflights_pass_on_request() {
+    // The hashes come from libxcrypt and OpenSSL.
+    let users = [
+        ("a", "s3cret", "$2y$04$abcdefghijklmnopqrstuuLZYjhNQAOdpbzt4WxWlUHjv1wsyH5DG"),
+        ("b", "s3cret", "$apr1$r31Vx9ab$NNyRBQzQKg.hxT/10Nbch/"),
+        (
+            "c",
+            "a-rather-long-password-of-more-than-16-bytes",
+            "$apr1$r31Vx9ab$SYJXazOVMUB76s26sT0fv0",
+        ),
+        ("d", "s3cret", "{SHA}/vNB+F2HQ559kaLUZbmHHvZrXpg="),
+    ];
+    let mut locked = route("a.test", "/", &[echo("app").await]);
+    locked.options.basic_auth = Some(Vec::new());
+    for (allow_preflight, preflight) in [(false, "401"), (true, "200")] {
+        let hashed = users.map(|(user, _, hash)| Credential {
+            user: user.to_owned(),
+            password: hash.to_owned().into(),
+        });
+        let site = serve(vec![locked.clone()], |policy| {
+            (policy.hashed_users, policy.allow_preflight) = (hashed.into(), allow_preflight)
+        })
+        .await;
+        for (user, password, hash) in users {
+            for (user, password, expected) in [
+                (user, password, "200"),
+                (user, password, "200"),
+                (user, hash, "401"),
+                (user, "", "401"),
+                ("eve", password, "401"),
+            ] {
+                let answer = site
+                    .get(
+                        "a.test",
+                        "/",
+                        &format!(
+                            "Authorization: Basic {}\r\n",
+                            STANDARD.encode(format!("{user}:{password}"))
+                        ),
+                    )
+                    .await;
+                assert!(
+                    status(&answer) == expected && !answer.contains("authorization"),
+                    "{user}:{password}: {answer}"
+                );
+            }
+        }
+        let cors = "Origin: https://b.test\r\nAccess-Control-Request-Method: PUT\r\n";
+        for (method, lines, expected) in
+            [("OPTIONS", cors, preflight), ("OPTIONS", "", "401"), ("GET", cors, "401")]
+        {
+            assert_eq!(status(&site.raw(format!("{method} / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n{lines}\r\n")).await), expected);
+        }
+    }
+}
+
+#[tokio::test]
+async fn maintenance_and_errors_have_pages() {
+    let dead = [closed_address().await];
+    for (allowed, replicas, expected, page) in [
+        ("10.0.0.0/8", &dead[..], "503", "<h1>Down for maintenance"),
+        ("127.0.0.1/32", &dead, "502", "<p>502"),
+        ("127.0.0.1/32", &[], "503", "<p>other"),
+    ] {
+        let site = serve(vec![route("a.test", "/", replicas)], |policy| {
+            policy.maintenance = Some(Vec::from_iter(allowed.parse().ok()));
+            policy.error_pages =
+                [(Some(http::StatusCode::BAD_GATEWAY), "<p>502".into()), (None, "<p>other".into())]
+                    .into();
+        });
+        let answer = site.await.get("a.test", "/", "").await;
+        assert!(
+            status(&answer) == expected && answer.contains(page) && answer.contains("text/html"),
+            "{answer}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_paths_below_an_exact_one_go_to_the_shorter_prefix() {
+    let routes = vec![
+        route("a.test", "/a/b", &[echo("exact").await]),
+        route("a.test", "/", &[echo("rest").await]),
+    ];
+    let site = serve(routes.clone(), |policy| policy.exact_path = true).await;
+    assert!(
+        site.get("a.test", "/a/b?c", "").await.contains("by exact")
+            && site.get("a.test", "/a/b/c", "").await.contains("by rest")
+    );
+    let site = serve(routes[1..].to_vec(), |policy| policy.exact_path = true).await;
+    assert_eq!(
+        [status(&site.get("a.test", "/", "").await), status(&site.get("a.test", "/x", "").await)],
+        ["200", "404"]
+    );
+}
+
+fn pass_to(address: SocketAddr) -> impl FnOnce(&mut RoutePolicy) {
+    move |policy| {
+        policy.passthrough = Some(PassthroughTarget {
+            upstreams: vec![upstream(address, 1)],
+            ..PassthroughTarget::default()
+        })
+    }
+}
+
+#[tokio::test]
+async fn tls_passes_through_unless_another_route_claims_the_domain() {
+    let ((ours, our_roots), (theirs, their_roots), app) =
+        (self_signed(), self_signed(), [echo("app").await]);
+    let own_proxy = TestSite::start(config([]), Limits::default(), theirs).await;
+    for (passed, claimed, roots) in [
+        ("", "b.test", &their_roots),
+        ("a.test", "", &their_roots),
+        ("", "a.test", &our_roots),
+        ("", "*.test", &our_roots),
+    ] {
+        let plain = serve(
+            vec![route(passed, "/", &app), route(claimed, "/x", &app)],
+            pass_to(own_proxy.address),
+        )
+        .await;
+        // The handshake succeeds only with the expected certificate.
+        connect(&TestSite::listen(plain.ingress.clone(), ours.clone()).await, roots, b"http/1.1")
+            .await;
+        let challenge = plain.get("a.test", "/.well-known/acme-challenge/theirs", "").await;
+        assert_eq!(challenge.contains("by app"), std::ptr::eq(roots, &their_roots), "{challenge}");
+    }
+}
+
+#[tokio::test]
+async fn passthrough_keeps_every_byte_and_respects_denied_clients() {
+    let mirror = listen(|mut stream| async move {
+        let mut bytes = [0; 9];
+        stream.read_exact(&mut bytes).await.expect("a greeting");
+        stream.write_all(&bytes).await.expect("an open connection");
+    })
+    .await;
+    for (denied, expected) in [("10.0.0.0/8", "not a TLS"), ("127.0.0.0/8", "")] {
+        let mut any = route("", "/", &[]);
+        any.options.deny.extend(denied.parse::<ipnet::IpNet>());
+        let transport: Transport = self_signed().0;
+        let mut stream =
+            TestSite::listen(serve(vec![any], pass_to(mirror)).await.ingress, transport)
+                .await
+                .connect()
+                .await;
+        stream.write_all(b"not a TLS").await.expect("an open connection");
+        assert_eq!(read_to_end(&mut stream).await, expected);
+    }
+}
