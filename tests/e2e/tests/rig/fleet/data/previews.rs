@@ -29,6 +29,12 @@ pub(crate) fn five_previews_run_beside_production_and_expire(fleet: &mut Fleet) 
         "\n  pgdata: {name: pgdata}\nnetworks: {default: {name: backend}}\n",
     )?;
     project.edit("${GREETING}", "${JACO_URL:-production}")?;
+    // Half of the load is POST requests.
+    project.files.edit(
+        "app/web.py",
+        "@app.get(\"/summary\")",
+        "@app.route(\"/summary\", methods=[\"GET\", \"POST\"])",
+    )?;
     let admin = testbed.laptop.with_engine(&fleet.engine(2));
     project.apply_with(&admin, &["--build", "--wait=240s"])?;
     let database = testbed.connect_database(&project)?;
