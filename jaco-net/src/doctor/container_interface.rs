@@ -86,7 +86,7 @@ impl ContainerInterface {
             ReceivedFrame::ArpReply { hardware, address } => {
                 (address == target).then_some(hardware)
             }
-            ReceivedFrame::Datagram { .. } => None,
+            _ => None,
         };
         self.exchange(&question, limit, owner).await
     }

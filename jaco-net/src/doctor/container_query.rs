@@ -63,7 +63,7 @@ pub async fn check_container_query(desired: &DesiredNetwork) -> Option<Finding> 
     None
 }
 
-fn ipv4_block(bridge: &Bridge) -> Option<(Ipv4Net, Ipv4Addr)> {
+pub(super) fn ipv4_block(bridge: &Bridge) -> Option<(Ipv4Net, Ipv4Addr)> {
     bridge.blocks.iter().find_map(|(block, gateway)| match (block, gateway) {
         (IpNet::V4(block), IpAddr::V4(gateway)) => Some((*block, *gateway)),
         _ => None,
@@ -101,25 +101,40 @@ async fn is_answered(
     block: Ipv4Net,
     gateway: Ipv4Addr,
 ) -> Result<Option<bool>, NetError> {
+    let (number, server) = (rand::random::<u16>(), SocketAddrV4::new(gateway, DNS_PORT));
+    let is_answer = |frame: ReceivedFrame<'_>| matches!(frame, ReceivedFrame::Datagram { source, content } if source == server && content.starts_with(&number.to_be_bytes()));
+    send_as_container(
+        bridge,
+        (block, gateway),
+        server,
+        &names::build_query(number),
+        ANSWER_TIMEOUT,
+        is_answer,
+    )
+    .await
+}
+
+/// Sends a datagram from a free address of a bridge, and returns whether a reply arrives. `None` if it cannot be sent.
+pub(super) async fn send_as_container(
+    bridge: &InterfaceName,
+    (block, gateway): (Ipv4Net, Ipv4Addr),
+    to: SocketAddrV4,
+    content: &[u8],
+    limit: Duration,
+    is_reply: impl Fn(ReceivedFrame<'_>) -> bool,
+) -> Result<Option<bool>, NetError> {
     let Some(interface) = ContainerInterface::connect(bridge).await? else { return Ok(None) };
     let Some(own) = interface.find_free_address(block).await? else { return Ok(None) };
     let found = interface.find_owner(own, gateway, GATEWAY_TIMEOUT).await?;
     let Some(hardware) = found else { return Ok(None) };
-    let number: u16 = rand::random();
-    let server = SocketAddrV4::new(gateway, DNS_PORT);
-    let query = datagram(
+    let frame = datagram(
         [interface.hardware(), hardware],
-        [SocketAddrV4::new(own, QUERY_PORT), server],
-        &names::build_query(number),
+        [SocketAddrV4::new(own, QUERY_PORT), to],
+        content,
     );
-    let is_answer = |frame: ReceivedFrame<'_>| match frame {
-        ReceivedFrame::Datagram { source, content } => {
-            (source == server && content.starts_with(&number.to_be_bytes())).then_some(())
-        }
-        ReceivedFrame::ArpReply { .. } => None,
-    };
-    let answer = interface.exchange(&query, ANSWER_TIMEOUT, is_answer).await?;
-    Ok(Some(answer.is_some()))
+    Ok(Some(
+        interface.exchange(&frame, limit, |frame| is_reply(frame).then_some(())).await?.is_some(),
+    ))
 }
 
 #[cfg(test)]

@@ -17,15 +17,25 @@ const ARP_REQUEST: [u8; 8] = [0, 1, 8, 0, 6, 4, 0, 1];
 const ARP_REPLY: [u8; 8] = [0, 1, 8, 0, 6, 4, 0, 2];
 const IP_HEADER_BYTES: usize = 20;
 const UDP: u8 = 17;
+const ICMP: u8 = 1;
 const UDP_HEADER_BYTES: usize = 8;
 
 /// A received frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReceivedFrame<'f> {
+    Icmp {
+        source: Ipv4Addr,
+    },
     /// The interface with this hardware address has the address.
-    ArpReply { hardware: HardwareAddress, address: Ipv4Addr },
+    ArpReply {
+        hardware: HardwareAddress,
+        address: Ipv4Addr,
+    },
     /// A UDP packet.
-    Datagram { source: SocketAddrV4, content: &'f [u8] },
+    Datagram {
+        source: SocketAddrV4,
+        content: &'f [u8],
+    },
 }
 
 impl<'f> ReceivedFrame<'f> {
@@ -39,6 +49,9 @@ impl<'f> ReceivedFrame<'f> {
                 let hardware: &HardwareAddress = sender.first_chunk()?;
                 let address = address_at(sender, hardware.len())?;
                 Some(Self::ArpReply { hardware: *hardware, address })
+            }
+            IPV4 if packet.get(9) == Some(&ICMP) => {
+                Some(Self::Icmp { source: address_at(packet, 12)? })
             }
             IPV4 if packet.get(9) == Some(&UDP) => {
                 let header_bytes = 4 * usize::from(packet.first()? & 0x0f);

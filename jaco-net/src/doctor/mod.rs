@@ -10,6 +10,7 @@ mod capability;
 mod compat;
 mod container_interface;
 mod container_query;
+mod container_traffic;
 mod ethernet;
 mod kernel;
 mod mesh;
@@ -35,6 +36,7 @@ use jaco_model::model::{Check, Finding, NodeName};
 
 pub use compat::*;
 pub use container_query::check_container_query;
+pub use container_traffic::check_container_traffic;
 pub use responder::{ProbeResponder, Serving};
 pub use silence::SilenceDetector;
 

@@ -147,6 +147,13 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
             );
             failed(format!("{name} is reachable, but nothing listens on {to}"), fix)
         }
+        (ProbeResult::Error(error), _) if error.kind() == io::ErrorKind::HostUnreachable => failed(
+            format!("packets to {to} are rejected: {error}"),
+            format!(
+                "if the checks route and mesh pass, the firewall of {name} rejects them; {}",
+                advise_firewalld(mesh)
+            ),
+        ),
         (ProbeResult::Error(error), _) => {
             let fix =
                 "see the checks route and mesh: the kernel cannot send to this node".to_owned();
@@ -161,6 +168,13 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
             failed(format!("no answer from {to}"), fix)
         }
     }
+}
+
+pub(super) fn advise_firewalld(mesh: &DesiredMesh) -> String {
+    format!(
+        "with firewalld, run `firewall-cmd --permanent --zone=trusted --change-interface={} && firewall-cmd --reload`",
+        mesh.interface
+    )
 }
 
 #[cfg(test)]

@@ -38,6 +38,9 @@ impl EngineChains {
     /// # Errors
     /// The chains cannot be read or changed. A host without `iptables` is not an error.
     pub async fn pin(&self, ruleset: &Ruleset) -> Result<bool, NetError> {
+        if let Some(mesh) = &ruleset.mesh {
+            super::firewalld::trust(mesh.interface.as_str()).await;
+        }
         self.change(Some(ruleset)).await
     }
 

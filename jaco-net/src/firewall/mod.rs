@@ -12,6 +12,8 @@ mod compat;
 mod conntrack;
 #[cfg(feature = "kernel")]
 mod engine;
+#[cfg(feature = "kernel")]
+mod firewalld;
 #[cfg(feature = "doctor")]
 mod input_chains;
 mod interface;

@@ -58,13 +58,18 @@ impl ChangedTables {
 #[derive(Debug, Default)]
 pub(super) struct PendingTransaction {
     changed: ChangedTables,
+    /// True once firewalld has changed its table. Its reload flushes the rules of iptables, which the engine then rebuilds.
+    has_firewalld: bool,
 }
 
 impl PendingTransaction {
     /// Adds a datagram. Returns true if it ends a transaction that may have changed a table of this name. A malformed
     /// one does.
     pub(super) fn add(&mut self, datagram: &[u8], table: &str) -> bool {
-        self.changed = self.changed.union(ChangedTables::from_datagram(datagram, table));
+        let find = |table| ChangedTables::from_datagram(datagram, table);
+        self.has_firewalld |= find("firewalld") == ChangedTables { inet: true, bridge: false };
+        let others = ["firewalld", "filter", "raw"].into_iter().filter(|_| self.has_firewalld);
+        self.changed = others.chain([table]).map(find).fold(self.changed, ChangedTables::union);
         let ends = |message: Option<Message<'_>>| message.is_none_or(|m| m.kind == NEW_GENERATION);
         netlink::messages(datagram).any(ends) && std::mem::take(&mut self.changed).any()
     }

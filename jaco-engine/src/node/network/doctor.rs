@@ -9,7 +9,10 @@ use async_trait::async_trait;
 use jaco_api::model::{Check, Finding, after_repair};
 use jaco_net::{
     Firewall, MeshDevice,
-    doctor::{CHECK_TIMEOUT, DesiredNetwork, Handles, check_container_query, examine_with_timeout},
+    doctor::{
+        CHECK_TIMEOUT, DesiredNetwork, Handles, check_container_query, check_container_traffic,
+        examine_with_timeout,
+    },
 };
 use jaco_runtime::{
     ContainerRuntime,
@@ -91,6 +94,11 @@ impl NodeDoctor {
     async fn run_checks(&self) -> Vec<Finding> {
         let (engine, mut network) =
             tokio::join!(self.check_engine(), self.check_network(CHECK_TIMEOUT));
+        let expected =
+            self.managed_network.borrow().as_ref().and_then(|managed| managed.expected());
+        if let Some(expected) = expected.filter(|_| !network.iter().any(Finding::is_failed)) {
+            network.extend(check_container_traffic(&expected, &network).await);
+        }
         network.push(engine);
         network
     }

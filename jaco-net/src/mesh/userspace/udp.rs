@@ -154,6 +154,11 @@ impl UdpSend for UdpSender {
                     packets.drain(..sent);
                     return self.socket.send_many_to(buffer, packets).await;
                 }
+                // The path is narrower than the smallest MTU of the mesh, and the kernel fragments only single datagrams.
+                Err(error) if run > 1 && error.raw_os_error() == Some(nix::libc::EMSGSIZE) => {
+                    packets.drain(..sent);
+                    return self.socket.send_many_to(buffer, packets).await;
+                }
                 // These datagrams count as lost. The next ones may still get through.
                 Err(error) => {
                     tracing::trace!(%error, "datagrams of the mesh were lost");
