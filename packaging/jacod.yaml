@@ -6,7 +6,7 @@
 # Name of the node in its cluster. By default, the first label of the host name.
 #node_name: node-a
 
-# IP address at which other hosts reach this one. A host that has only public addresses needs it.
+# IP address at which other hosts reach this one. By default, a private address, or else a public one.
 #advertise_addr: 203.0.113.10
 
 # Addresses for clients of your applications. An empty text, "", closes the port.

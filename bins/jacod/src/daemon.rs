@@ -32,8 +32,10 @@ use crate::{
 
 /// Interval between two checks of the host's addresses.
 const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a node that waits for its cluster may hold up the boot of its host.
+const BOOT_TIMEOUT: Duration = Duration::from_mins(2);
 /// File with the DNS servers of the host.
-const RESOLV_CONF: &str = "/etc/resolv.conf";
+pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 /// An error that ends the daemon.
 #[derive(Debug, thiserror::Error)]
@@ -143,7 +145,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let mut readiness = node.readiness();
     let mut address_checks = tokio::time::interval(ADDRESS_CHECK_INTERVAL);
     address_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut has_started = false;
+    let (mut has_started, boot_deadline) = (false, tokio::time::Instant::now() + BOOT_TIMEOUT);
     loop {
         has_started |= report_readiness(&readiness.borrow_and_update());
         tokio::select! {
@@ -155,6 +157,10 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
                 }
                 SignalRequest::Reload => reload.run(&logging, has_started),
             },
+            () = tokio::time::sleep_until(boot_deadline), if !has_started => {
+                systemd::ready("waiting for its cluster");
+                has_started = true;
+            }
             _ = address_checks.tick(), if detects_address => follow_address(&node),
             () = node.stopped() => return Err(DaemonError::Ended),
         }
@@ -237,11 +243,17 @@ fn follow_address(node: &Node) {
 fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
     let advertise = match config.advertise_addr {
         Some(ip) => ip,
-        None if detects_address(&config) => {
-            detect::choose(&detect::host_addresses().map_err(DaemonError::Addresses)?)?
-        }
+        None if detects_address(&config) => detect::choose_at_start(
+            &detect::host_addresses().map_err(DaemonError::Addresses)?,
+            &config.data_dir,
+        )?,
         None => config.listen_addr.ip(),
     };
+    if detect::is_public(advertise) {
+        let (api, raft, mesh) =
+            (config.listen_addr.port(), config.cluster_addr.port(), config.wg_port);
+        tracing::warn!(address = %advertise, api, raft, mesh, "the address is public, so these ports are exposed: the API needs TLS and a token, Raft a node's certificate, the mesh a WireGuard key");
+    }
     let mut node = NodeConfig::new(config.data_dir);
     node.name = config.node_name;
     node.listen_addr = config.listen_addr;

@@ -1,11 +1,12 @@
 //! Chooses the address under which other hosts reach this host.
 //!
-//! Pure. In: a list of interfaces. Out: one address, or the reason why there is none. A public address is never
-//! chosen, because the operator must decide to open a cluster port to the internet.
+//! A public address is the last choice. A member never switches between public and private addresses by itself: an interface that
+//! comes up late must not expose it, and a new VPN must not hide it from its peers.
 
 use std::{
-    fmt,
+    fmt, fs,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    path::Path,
 };
 
 /// An address of the host and the interface that has it.
@@ -26,12 +27,9 @@ impl fmt::Display for HostAddress {
 /// The host has no address that can be chosen automatically.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NoAddress {
-    /// Every usable address is public.
-    #[error(
-        "this host has only public addresses ({}); set `advertise_addr` to the one that other hosts must use",
-        join_addresses(.0)
-    )]
-    OnlyPublic(Vec<HostAddress>),
+    /// A member has lost all addresses of its kind, public or private.
+    #[error("this node used {0}, but the host now has only {others}; set `advertise_addr` to the address that other hosts must use", others = join_addresses(.1))]
+    OtherKind(IpAddr, Vec<HostAddress>),
     /// The host has no usable address.
     #[error(
         "this host has no address that other hosts could reach; set `advertise_addr` (127.0.0.1 is fine for a cluster that stays on one host)"
@@ -62,23 +60,53 @@ const LOCAL_BRIDGES: &[&str] =
 /// Interfaces of overlay networks.
 const OVERLAYS: &[&str] = &["tailscale", "wg", "zt", "nebula", "tun", "utun", "ppp"];
 
-/// Chooses the address for other hosts: RFC 1918 first, then unique local, then overlay and carrier-grade NAT.
-/// Among equal addresses, the first one in the system's list wins.
-pub(crate) fn choose(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
-    let usable: Vec<_> =
-        addresses.iter().filter_map(|address| rank(address).map(|r| (r, address))).collect();
-    match usable.iter().min_by_key(|(rank, _)| *rank) {
-        None => Err(NoAddress::None),
-        Some((Rank::Public, _)) => {
-            Err(NoAddress::OnlyPublic(usable.into_iter().map(|(_, a)| a.clone()).collect()))
-        }
-        Some((_, address)) => Ok(address.ip),
+/// Chooses the address for other hosts: RFC 1918 first, then unique local, overlay and carrier-grade NAT, public IPv4 and
+/// public IPv6. Among equal addresses, the first one in the system's list wins.
+fn choose(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
+    let ranked = addresses.iter().filter_map(|address| Some((rank(address)?, address.ip)));
+    ranked
+        .min_by_key(|(rank, ip)| (*rank, *rank == Rank::Public && ip.is_ipv6()))
+        .map(|(_, ip)| ip)
+        .ok_or(NoAddress::None)
+}
+
+/// Chooses a public address if `previous` is public, and otherwise a private one.
+fn choose_like(previous: IpAddr, addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
+    choose(addresses)?;
+    let usable = addresses.iter().filter(|address| rank(address).is_some()).cloned();
+    let (alike, others): (Vec<_>, _) =
+        usable.partition(|address| is_public(address.ip) == is_public(previous));
+    choose(&alike).map_err(|_| NoAddress::OtherKind(previous, others))
+}
+
+/// Chooses the address at a start, and remembers it for the next one.
+pub(crate) fn choose_at_start(
+    addresses: &[HostAddress],
+    data_dir: &Path,
+) -> Result<IpAddr, NoAddress> {
+    let file = data_dir.join("cache/address");
+    let previous = fs::read_to_string(&file)
+        .ok()
+        .and_then(|text| text.parse().ok())
+        .filter(|_| data_dir.join("node/member.json").exists());
+    let chosen =
+        previous.map_or_else(|| choose(addresses), |previous| choose_like(previous, addresses))?;
+    if previous != Some(chosen)
+        && let Err(error) = fs::write(&file, chosen.to_string())
+    {
+        tracing::warn!(%error, "cannot remember the address of this host");
     }
+    Ok(chosen)
+}
+
+/// Returns whether an address belongs to no private range.
+pub(crate) fn is_public(ip: IpAddr) -> bool {
+    rank(&HostAddress { interface: String::new(), ip }) == Some(Rank::Public)
 }
 
 /// Returns the address that replaces `present`. `None` while the host has that one and no better one.
 pub(crate) fn successor(present: IpAddr, addresses: &[HostAddress]) -> Option<IpAddr> {
-    let best = choose(addresses).ok()?;
+    let best = choose_like(present, addresses).ok()?;
     let rank_of = |ip| addresses.iter().filter(|a| a.ip == ip).filter_map(rank).min();
     let stays = rank_of(present).is_some_and(|present| Some(present) <= rank_of(best));
     (!stays).then_some(best)
@@ -166,10 +194,23 @@ mod tests {
     }
 
     #[test]
-    fn a_public_only_host_is_refused_with_the_key_to_set() {
-        let all = host(&[("eth0", "203.0.113.5"), ("eth0", "2001:db8::5"), ("eth0", "fe80::1")]);
-        let error = choose(&all).unwrap_err();
-        assert_eq!(error, NoAddress::OnlyPublic(all[..2].to_vec()));
+    fn a_member_keeps_to_public_or_to_private_addresses() {
+        let all = host(&[
+            ("eth0", "2001:db8::5"),
+            ("eth0", "203.0.113.5"),
+            ("tailscale0", "100.101.1.1"),
+        ]);
+        let restart = |first: &[HostAddress], second: &[HostAddress]| {
+            let data = tempfile::tempdir().unwrap();
+            fs::create_dir(data.path().join("cache")).unwrap();
+            choose_at_start(first, data.path()).unwrap();
+            fs::create_dir_all(data.path().join("node/member.json")).unwrap();
+            choose_at_start(second, data.path())
+        };
+        assert_eq!(restart(&all[..2], &all), Ok(all[1].ip));
+        assert_eq!(successor(all[1].ip, &all), None);
+        let error = restart(&all, &all[..2]).unwrap_err();
+        assert_eq!(error, NoAddress::OtherKind(all[2].ip, all[..2].to_vec()));
         assert!(error.to_string().contains("advertise_addr"), "{error}");
     }
 
@@ -180,7 +221,7 @@ mod tests {
         assert_eq!(next(&[("eth1", "192.168.1.5"), ("eth0", "192.168.1.7")]), None);
         assert_eq!(next(&[("eth0", "192.168.1.9")]).as_deref(), Some("192.168.1.9"));
         assert_eq!(next(&[("lo", "127.0.0.1")]), None, "there is none at the moment");
-        assert_eq!(next(&[("eth0", "203.0.113.5")]), None, "public addresses are never chosen");
+        assert_eq!(next(&[("eth0", "203.0.113.5")]), None, "a private node stays private");
         let overlay = host(&[("wg0", "10.9.0.1"), ("eth0", "192.168.1.7")]);
         assert_eq!(successor(overlay[0].ip, &overlay), Some(present));
         assert_eq!(successor(overlay[0].ip, &overlay[..1]), None);
@@ -200,7 +241,7 @@ mod tests {
             ("fc00::1", true),
             ("fe00::1", false),
         ] {
-            assert_eq!(choose(&host(&[("eth0", ip)])).is_ok(), private, "{ip}");
+            assert_eq!(!is_public(ip.parse().unwrap()), private, "{ip}");
         }
     }
 }

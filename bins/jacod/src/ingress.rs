@@ -11,7 +11,7 @@ use jaco_engine::{control::AcmeOptions, node::IngressOptions};
 use jaco_ingress::{
     CertStoreError, DnsProvider, Limits, SealedCertStore,
     acme::ExternalAccount,
-    dns::{ExecDns, Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey},
+    dns::{ExecDns, PropagatedDns, Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey},
 };
 
 use crate::config::{
@@ -71,7 +71,7 @@ pub(crate) fn acme(config: &Config) -> Result<AcmeOptions, IngressError> {
             ChallengeSetting::TlsAlpn01 => Some(ChallengeKind::TlsAlpn01),
             ChallengeSetting::Dns01 => Some(ChallengeKind::Dns01),
         },
-        dns: acme.dns.as_ref().map(build_dns_provider).transpose()?,
+        dns: acme.dns.as_ref().map(|dns| build_dns_provider(dns, config)).transpose()?,
         ..AcmeOptions::default()
     })
 }
@@ -83,20 +83,41 @@ pub(crate) fn cache(config: &Config) -> Result<SealedCertStore, IngressError> {
         .map_err(IngressError::Cache)
 }
 
-fn build_dns_provider(dns: &DnsProviderSection) -> Result<Arc<dyn DnsProvider>, IngressError> {
-    Ok(match dns {
-        DnsProviderSection::Exec { program, timeout } => Arc::new(ExecDns::new(program, *timeout)),
+fn build_dns_provider(
+    dns: &DnsProviderSection,
+    config: &Config,
+) -> Result<Arc<dyn DnsProvider>, IngressError> {
+    let limit = config.acme.propagation_timeout;
+    let provider: Arc<dyn DnsProvider> = match dns {
+        DnsProviderSection::Exec { program, timeout } => {
+            Arc::new(ExecDns::new(program, limit.unwrap_or_default().max(*timeout)))
+        }
         DnsProviderSection::Update { server, zones, key, secondaries, timeout } => {
             let settings = Rfc2136Settings {
                 server: *server,
                 zones: zones.clone(),
                 key: key.as_ref().map(read_tsig_key).transpose()?,
                 secondaries: secondaries.clone(),
-                timeout: *timeout,
+                timeout: limit.unwrap_or_default().max(*timeout),
             };
             Arc::new(Rfc2136Dns::new(settings).map_err(IngressError::Dns)?)
         }
-    })
+    };
+    let of_host = fs::read_to_string(crate::daemon::RESOLV_CONF).unwrap_or_default();
+    let of_host = of_host.lines().filter_map(|line| {
+        Some(std::net::SocketAddr::new(
+            line.strip_prefix("nameserver")?.split_whitespace().next()?.parse().ok()?,
+            53,
+        ))
+    });
+    let configured = [&config.acme.resolvers, &config.forwarders]
+        .into_iter()
+        .find(|servers| !servers.is_empty());
+    Ok(Arc::new(PropagatedDns::new(
+        provider,
+        configured.cloned().unwrap_or_else(|| of_host.collect()),
+        limit,
+    )))
 }
 
 fn read_tsig_key(key: &UpdateKey) -> Result<TsigKey, IngressError> {

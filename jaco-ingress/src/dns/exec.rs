@@ -77,16 +77,16 @@ impl ExecDns {
         Self { program: program.into(), timeout }
     }
 
-    async fn run_hook(&self, verb: &str, record: &TxtRecord) -> Result<(), DnsError> {
-        let result = self.run(verb, record).await;
-        result.map_err(|source| DnsError::Refused { name: record.name(), source: source.into() })
+    async fn run_hook(&self, verb: &str, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        let result = self.run(verb, name, record).await;
+        result.map_err(|source| DnsError::Refused { name: name.to_owned(), source: source.into() })
     }
 
-    async fn run(&self, verb: &str, record: &TxtRecord) -> Result<(), HookError> {
+    async fn run(&self, verb: &str, name: &str, record: &TxtRecord) -> Result<(), HookError> {
         let program = || self.program.clone();
         let not_run = |source| HookError::NotRun { program: program(), source };
         let mut child = Command::new(&self.program)
-            .args([verb, record.domain.as_str(), &record.name(), &record.value])
+            .args([verb, record.domain.as_str(), name, &record.value])
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -131,10 +131,18 @@ async fn read_tail(source: &mut Option<impl AsyncRead + Unpin>, tail: &mut Vec<u
 #[async_trait]
 impl DnsProvider for ExecDns {
     async fn publish(&self, record: &TxtRecord) -> Result<(), DnsError> {
-        self.run_hook("present", record).await
+        self.publish_at(&record.name(), record).await
     }
 
     async fn withdraw(&self, record: &TxtRecord) -> Result<(), DnsError> {
-        self.run_hook("cleanup", record).await
+        self.withdraw_at(&record.name(), record).await
+    }
+
+    async fn publish_at(&self, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.run_hook("present", name, record).await
+    }
+
+    async fn withdraw_at(&self, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.run_hook("cleanup", name, record).await
     }
 }

@@ -5,12 +5,20 @@
 
 mod exec;
 #[cfg(feature = "rfc2136")]
+mod propagation;
+#[cfg(feature = "rfc2136")]
+mod query;
+#[cfg(feature = "rfc2136")]
 mod rfc2136;
+
+use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 
 pub use exec::{ExecDns, HookError};
 pub use jaco_model::model::TxtRecord;
+#[cfg(feature = "rfc2136")]
+pub use propagation::PropagatedDns;
 #[cfg(feature = "rfc2136")]
 pub use rfc2136::{Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey};
 
@@ -31,6 +39,27 @@ pub trait DnsProvider: Send + Sync {
     /// # Errors
     /// The provider is not responsible for the zone, or the server refuses the change.
     async fn withdraw(&self, record: &TxtRecord) -> Result<(), DnsError>;
+
+    /// Adds the record under `name`, to which a CNAME leads. By default, the provider must find that name itself.
+    ///
+    /// # Errors
+    /// See [`Self::publish`].
+    async fn publish_at(&self, _name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.publish(record).await
+    }
+
+    /// Undoes [`Self::publish_at`].
+    ///
+    /// # Errors
+    /// See [`Self::withdraw`].
+    async fn withdraw_at(&self, _name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.withdraw(record).await
+    }
+
+    /// Returns how long publishing may wait for name servers. An order gets that much extra time.
+    fn propagation_timeout(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// The reason for which a record could not be published or withdrawn.
@@ -51,5 +80,16 @@ pub enum DnsError {
         /// The cause.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
+    },
+
+    /// A name server did not get the record in time.
+    #[error("the name server {server} did not have the record {name} after {} s; raise `acme_dns.propagation_timeout`", waited.as_secs())]
+    NotPropagated {
+        /// The full name of the record.
+        name: String,
+        /// The server.
+        server: SocketAddr,
+        /// The time limit.
+        waited: Duration,
     },
 }

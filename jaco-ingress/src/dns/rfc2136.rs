@@ -8,20 +8,19 @@ use std::{
 
 use async_trait::async_trait;
 use hickory_proto::{
-    op::{Message, MessageType, OpCode, Query, ResponseCode, update_message},
+    op::{Message, MessageType, ResponseCode, update_message},
     rr::{
         Name, RData, Record, RecordSet, RecordType, TSigner,
         rdata::{TXT, tsig::TsigAlgorithm},
     },
 };
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-    time::Instant,
-};
+use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::{DnsError, DnsProvider, TxtRecord};
+use super::{
+    DnsError, DnsProvider, TxtRecord,
+    query::{ask, has_text, send_tcp},
+};
 
 /// The TTL of a record. A challenge is only needed for minutes.
 const RECORD_TTL_SECONDS: u32 = 60;
@@ -164,12 +163,19 @@ impl Rfc2136Dns {
         })
     }
 
-    async fn change(&self, change: RecordChange, record: &TxtRecord) -> Result<(), DnsError> {
-        let refused =
-            |source: Rfc2136Error| DnsError::Refused { name: record.name(), source: source.into() };
-        let text = record.name();
-        let mut name = Name::from_ascii(&text).map_err(|_| {
-            refused(Rfc2136Error::Settings { what: "the name", value: text.clone() })
+    async fn change(
+        &self,
+        change: RecordChange,
+        text: &str,
+        record: &TxtRecord,
+    ) -> Result<(), DnsError> {
+        let refused = |source: Rfc2136Error| DnsError::Refused {
+            name: text.to_owned(),
+            source: source.into(),
+        };
+
+        let mut name = Name::from_ascii(text).map_err(|_| {
+            refused(Rfc2136Error::Settings { what: "the name", value: text.to_owned() })
         })?;
         name.set_fqdn(true);
         let zone = self.zones.iter().find(|zone| zone.zone_of(&name));
@@ -237,15 +243,8 @@ impl Rfc2136Dns {
         value: &str,
     ) -> Result<(), Rfc2136Error> {
         loop {
-            let mut question = Message::new(rand::random(), MessageType::Query, OpCode::Query);
-            question.add_query(Query::query(name.clone(), RecordType::TXT));
-            let answer = query(server, &question).await.ok();
-            let answer = answer.and_then(|bytes| Message::from_vec(&bytes).ok());
-            let matches = |record: &Record| match &record.data {
-                RData::TXT(text) => text.txt_data.concat() == value.as_bytes(),
-                _ => false,
-            };
-            if answer.is_some_and(|answer| answer.answers.iter().any(matches)) {
+            if ask(server, name, RecordType::TXT).await.is_some_and(|reply| has_text(&reply, value))
+            {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -257,24 +256,24 @@ impl Rfc2136Dns {
 async fn query(server: SocketAddr, message: &Message) -> Result<Vec<u8>, Rfc2136Error> {
     let bytes =
         message.to_vec().map_err(|e| Rfc2136Error::Message { server, reason: e.to_string() })?;
-    let exchange = async {
-        let mut stream = TcpStream::connect(server).await?;
-        let length = u16::try_from(bytes.len()).map_err(std::io::Error::other)?;
-        stream.write_all(&[&length.to_be_bytes()[..], &bytes].concat()).await?;
-        let mut answer = vec![0; usize::from(stream.read_u16().await?)];
-        stream.read_exact(&mut answer).await?;
-        Ok(answer)
-    };
-    exchange.await.map_err(|source| Rfc2136Error::Io { server, source })
+    send_tcp(server, &bytes).await.map_err(|source| Rfc2136Error::Io { server, source })
 }
 
 #[async_trait]
 impl DnsProvider for Rfc2136Dns {
     async fn publish(&self, record: &TxtRecord) -> Result<(), DnsError> {
-        self.change(RecordChange::Add, record).await
+        self.publish_at(&record.name(), record).await
     }
 
     async fn withdraw(&self, record: &TxtRecord) -> Result<(), DnsError> {
-        self.change(RecordChange::Remove, record).await
+        self.withdraw_at(&record.name(), record).await
+    }
+
+    async fn publish_at(&self, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.change(RecordChange::Add, name, record).await
+    }
+
+    async fn withdraw_at(&self, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
+        self.change(RecordChange::Remove, name, record).await
     }
 }

@@ -33,6 +33,10 @@ pub(crate) struct Acme {
     pub(crate) challenge: ChallengeSetting,
     pub(crate) eab: Option<ExternalAccountSection>,
     pub(crate) dns: Option<DnsProviderSection>,
+    /// The resolvers that find the name servers of a zone.
+    pub(crate) resolvers: Vec<SocketAddr>,
+    /// How long to wait for those servers.
+    pub(crate) propagation_timeout: Option<Duration>,
 }
 
 impl Default for Acme {
@@ -47,6 +51,8 @@ impl Default for Acme {
             challenge: ChallengeSetting::Auto,
             eab: None,
             dns: None,
+            resolvers: Vec::new(),
+            propagation_timeout: None,
         }
     }
 }
@@ -113,6 +119,9 @@ pub(super) struct DnsText {
     zones: Vec<Spanned<String>>,
     key: Option<KeyText>,
     secondaries: Vec<Spanned<String>>,
+    #[serde(default)]
+    resolvers: Vec<Spanned<String>>,
+    propagation_timeout: Option<Spanned<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -144,6 +153,28 @@ pub(super) fn read(
     misplaced: impl Fn(&'static str, serde_saphyr::Location, &str) -> ConfigError,
 ) -> Result<Acme, ConfigError> {
     let defaults = Acme::default();
+    let section = text.dns.as_ref().map(|dns| &dns.value);
+    let resolvers = section
+        .iter()
+        .flat_map(|dns| &dns.resolvers)
+        .map(|written| {
+            forwarder(&written.value).map_err(|problem| refuse("acme_dns", written, problem))
+        })
+        .collect::<Result<_, _>>()?;
+    let propagation_timeout = section
+        .and_then(|dns| dns.propagation_timeout.as_ref())
+        .map(|written| {
+            let time = written
+                .value
+                .parse()
+                .ok()
+                .map(jaco_api::model::Span::to_std)
+                .filter(|time| (1..=24 * 3600).contains(&time.as_secs()));
+            time.ok_or_else(|| {
+                refuse("acme_dns", written, "must be a time from 1s to 24h".to_owned())
+            })
+        })
+        .transpose()?;
     let dns = match text.dns {
         Some(Spanned { value, referenced, .. }) => {
             Some(dns(value, refuse, |problem| misplaced("acme_dns", referenced, problem))?)
@@ -156,6 +187,8 @@ pub(super) fn read(
         return Err(misplaced("acme_challenge", written.referenced, problem));
     }
     Ok(Acme {
+        resolvers,
+        propagation_timeout,
         enabled: text.enabled.unwrap_or(defaults.enabled),
         ca: match text.ca {
             Some(written) => directory("acme_ca", written, refuse)?,

@@ -16,4 +16,7 @@ pub use backoff::{RATE_LIMIT_DELAY, RETRY_DELAY, RETRY_DELAY_CAP, delay};
 pub use compat::*;
 pub use failure::{IssuanceFailure, IssuanceFailureKind};
 pub use settings::{IssuanceSettings, LETS_ENCRYPT, LETS_ENCRYPT_STAGING};
-pub use step::{IssuanceAction, IssuanceFacts, IssuanceOutcome, IssuanceStep, start_over, step};
+pub use step::{
+    IssuanceAction, IssuanceFacts, IssuanceOutcome, IssuanceStep, start_over, step,
+    step_with_extra_time,
+};

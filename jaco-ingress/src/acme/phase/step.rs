@@ -18,6 +18,10 @@ use super::{
 /// The shortest time between two renewals, even if the CA suggests an earlier one. For short-lived certificates it is a
 /// tenth of their lifetime.
 const MIN_RENEWAL_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// Failures after which an unreachable staging CA is skipped.
+const MAX_STAGING_FAILURES: u32 = 3;
+/// Failures after which the delay for a domain without a valid certificate grows to a day.
+const MAX_HOURLY_FAILURES: u32 = 48;
 
 /// The result of an attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,13 +85,42 @@ pub fn step(
     settings: &IssuanceSettings,
     facts: &IssuanceFacts<'_>,
 ) -> IssuanceStep {
-    if !settings.enabled {
+    step_with_extra_time(row, domain, settings, facts, Duration::ZERO)
+}
+
+struct IssuanceRules<'a> {
+    settings: &'a IssuanceSettings,
+    /// The time limit of an attempt.
+    timeout: Duration,
+}
+
+/// Does the same as [`step`], but gives each attempt more time.
+#[must_use]
+pub fn step_with_extra_time(
+    row: &IssuanceProgress,
+    domain: &Domain,
+    settings: &IssuanceSettings,
+    facts: &IssuanceFacts<'_>,
+    extra: Duration,
+) -> IssuanceStep {
+    let rules = &IssuanceRules { settings, timeout: ISSUANCE_TIMEOUT + extra };
+    if !rules.settings.enabled {
         return IssuanceStep { row: row.clone(), action: IssuanceAction::Wait { until: None } };
     }
-    let mut row = next_row(row, domain, settings, facts);
+    let mut row = next_row(row, domain, rules, facts);
     if row.phase == IssuancePhase::Failed {
         // The stored certificate may still be valid for long enough.
-        row = next_row(&row, domain, settings, &IssuanceFacts { outcome: None, ..*facts });
+        row = next_row(&row, domain, rules, &IssuanceFacts { outcome: None, ..*facts });
+    }
+    if row.phase == IssuancePhase::Failed
+        && facts.outcome.is_some()
+        && row.retry != Some(IssuanceAttempt::Staging)
+        && facts.certificate.is_none_or(|validity| validity.not_after <= facts.now)
+    {
+        // Let's Encrypt pauses a name after about 50 days of hourly failures.
+        let hours = row.failures.saturating_sub(MAX_HOURLY_FAILURES).min(24);
+        row.deadline =
+            row.deadline.max(row.since.min(facts.now).after(Duration::from_hours(hours.into())));
     }
     let action = match row.phase {
         IssuancePhase::Pending | IssuancePhase::Issued => {
@@ -116,7 +149,7 @@ pub fn start_over(row: &IssuanceProgress, now: Timestamp) -> IssuanceProgress {
 fn next_row(
     row: &IssuanceProgress,
     domain: &Domain,
-    settings: &IssuanceSettings,
+    rules: &IssuanceRules<'_>,
     facts: &IssuanceFacts<'_>,
 ) -> IssuanceProgress {
     let now = facts.now;
@@ -126,7 +159,7 @@ fn next_row(
                 begin(
                     &IssuanceProgress { order: None, ..row.clone() },
                     IssuanceAttempt::Promoting,
-                    settings,
+                    rules,
                     now,
                 )
             }
@@ -134,9 +167,9 @@ fn next_row(
                 set_issued(row, *validity, None, domain, now)
             }
             Some((_, IssuanceOutcome::Failed(failure))) => {
-                set_failed(row, attempt, failure, settings, now)
+                set_failed(row, attempt, failure, rules, now)
             }
-            None => continue_attempt(row, attempt, settings, now),
+            None => continue_attempt(row, attempt, rules, now),
         };
     }
     let due =
@@ -145,7 +178,7 @@ fn next_row(
         (IssuancePhase::Issued, Some(validity)) => {
             let row = set_issued(row, validity, facts.window.or(row.window), domain, now);
             if row.deadline <= now {
-                begin(&row, IssuanceAttempt::Renewing, settings, now)
+                begin(&row, IssuanceAttempt::Renewing, rules, now)
             } else {
                 row
             }
@@ -162,13 +195,13 @@ fn next_row(
             deadline: row.deadline.min(now.after(MAX_RETRY_AFTER)),
             ..row.clone()
         },
-        (_, Some(_)) => begin(row, IssuanceAttempt::Renewing, settings, now),
+        (_, Some(_)) => begin(row, IssuanceAttempt::Renewing, rules, now),
         (_, None) => {
             let retry = row
                 .retry
-                .filter(|a| *a == IssuanceAttempt::Promoting || settings.staging.is_some());
+                .filter(|a| *a == IssuanceAttempt::Promoting || rules.settings.staging.is_some());
             let retry = retry.filter(|a| *a != IssuanceAttempt::Renewing);
-            begin(row, retry.unwrap_or_else(|| settings.first_attempt()), settings, now)
+            begin(row, retry.unwrap_or_else(|| rules.settings.first_attempt()), rules, now)
         }
     }
 }
@@ -177,39 +210,37 @@ fn next_row(
 fn continue_attempt(
     row: &IssuanceProgress,
     attempt: IssuanceAttempt,
-    settings: &IssuanceSettings,
+    rules: &IssuanceRules<'_>,
     now: Timestamp,
 ) -> IssuanceProgress {
-    let Some(directory) = settings.directory_of(attempt) else {
-        return begin(row, IssuanceAttempt::Promoting, settings, now);
+    let Some(directory) = rules.settings.directory_of(attempt) else {
+        return begin(row, IssuanceAttempt::Promoting, rules, now);
     };
     if now >= row.deadline {
-        let reason = format!(
-            "the order was not finished within {} minutes",
-            ISSUANCE_TIMEOUT.as_secs() / 60
-        );
+        let reason =
+            format!("the order was not finished within {} minutes", rules.timeout.as_secs() / 60);
         let timeout =
             IssuanceFailure { kind: IssuanceFailureKind::Unreachable, reason, retry_after: None };
-        return set_failed(row, attempt, &timeout, settings, now);
+        return set_failed(row, attempt, &timeout, rules, now);
     }
     if row.order.as_ref().is_some_and(|order| order.directory != directory) {
-        return begin(row, attempt, settings, now);
+        return begin(row, attempt, rules, now);
     }
     // The deadline may come from a clock that was ahead. It must not delay the domain.
-    IssuanceProgress { deadline: row.deadline.min(now.after(ISSUANCE_TIMEOUT)), ..row.clone() }
+    IssuanceProgress { deadline: row.deadline.min(now.after(rules.timeout)), ..row.clone() }
 }
 
 fn begin(
     row: &IssuanceProgress,
     attempt: IssuanceAttempt,
-    settings: &IssuanceSettings,
+    rules: &IssuanceRules<'_>,
     now: Timestamp,
 ) -> IssuanceProgress {
-    let directory = settings.directory_of(attempt);
+    let directory = rules.settings.directory_of(attempt);
     IssuanceProgress {
         phase: attempt.into(),
         since: now,
-        deadline: now.after(ISSUANCE_TIMEOUT),
+        deadline: now.after(rules.timeout),
         attempt: row.attempt.wrapping_add(1),
         retry: None,
         order: row.order.clone().filter(|order| Some(order.directory.as_str()) == directory),
@@ -221,13 +252,20 @@ fn set_failed(
     row: &IssuanceProgress,
     attempt: IssuanceAttempt,
     failure: &IssuanceFailure,
-    settings: &IssuanceSettings,
+    rules: &IssuanceRules<'_>,
     now: Timestamp,
 ) -> IssuanceProgress {
     let failures = row.failures.saturating_add(1);
     // If the domain itself is at fault, the next dry run finds out without counting against the production limits.
     let retry = match (attempt, failure.kind) {
-        (IssuanceAttempt::Promoting, IssuanceFailureKind::Refused) => settings.first_attempt(),
+        (IssuanceAttempt::Promoting, IssuanceFailureKind::Refused) => {
+            rules.settings.first_attempt()
+        }
+        (IssuanceAttempt::Staging, IssuanceFailureKind::Unreachable)
+            if failures >= MAX_STAGING_FAILURES =>
+        {
+            IssuanceAttempt::Promoting
+        }
         (attempt, _) => attempt,
     };
     // A refused order cannot be used again. Any other may be further than this row says, so it is continued.

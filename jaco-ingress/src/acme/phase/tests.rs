@@ -489,3 +489,49 @@ proptest! {
         prop_assert!(now >= shortest);
     }
 }
+
+/// Fails an attempt after some earlier failures.
+fn fail_again(
+    phase: IssuancePhase,
+    failures: u32,
+    kind: IssuanceFailureKind,
+    valid_until: Option<u64>,
+) -> IssuanceProgress {
+    let (now, outcome) = (
+        Timestamp(1000),
+        IssuanceOutcome::Failed(IssuanceFailure { kind, reason: String::new(), retry_after: None }),
+    );
+    let row = IssuanceProgress { phase, failures, ..IssuanceProgress::new(now) };
+    let certificate = valid_until
+        .map(|end| CertificateValidity { not_before: Timestamp(0), not_after: Timestamp(end) });
+    let facts =
+        IssuanceFacts { now, certificate, window: None, outcome: Some((row.attempt, &outcome)) };
+    step(
+        &row,
+        &"a.example".parse().unwrap(),
+        &IssuanceSettings::new(true, LETS_ENCRYPT, None, false),
+        &facts,
+    )
+    .row
+}
+
+#[test]
+fn an_unreachable_staging_ca_is_skipped() {
+    let retry = |failures, kind| fail_again(IssuancePhase::Staging, failures, kind, None).retry;
+    assert_eq!(retry(1, IssuanceFailureKind::Unreachable), Some(IssuanceAttempt::Staging));
+    assert_eq!(retry(2, IssuanceFailureKind::Unreachable), Some(IssuanceAttempt::Promoting));
+    assert_eq!(retry(9, IssuanceFailureKind::Refused), Some(IssuanceAttempt::Staging));
+}
+
+#[test]
+fn an_expired_certificate_is_retried_daily() {
+    for (valid_until, hours) in [(1001, 1), (999, 24)] {
+        let row = fail_again(
+            IssuancePhase::Renewing,
+            700,
+            IssuanceFailureKind::Refused,
+            Some(valid_until),
+        );
+        assert_eq!(row.deadline.since(row.since), Duration::from_hours(hours));
+    }
+}

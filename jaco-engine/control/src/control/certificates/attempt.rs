@@ -10,7 +10,10 @@ use jaco_ingress::{
     Certificate,
     acme::{
         AcmeClient, Obtained, OrderRequest,
-        phase::{IssuanceFacts, IssuanceFailure, IssuanceFailureKind, IssuanceOutcome, step},
+        phase::{
+            IssuanceFacts, IssuanceFailure, IssuanceFailureKind, IssuanceOutcome,
+            step_with_extra_time,
+        },
     },
 };
 
@@ -151,7 +154,14 @@ impl IssuerContext {
             window: None,
             outcome: Some((number, outcome)),
         };
-        let row = step(&present.row, domain, &self.issuer.settings(), &facts).row;
+        let row = step_with_extra_time(
+            &present.row,
+            domain,
+            &self.issuer.settings(),
+            &facts,
+            self.issuer.extra_time(),
+        )
+        .row;
         let issuance = Issuance { row, ..present.clone() };
         let certificate = match certificate {
             Some(certificate) => Some(self.issuer.stored(domain, certificate, now)?),

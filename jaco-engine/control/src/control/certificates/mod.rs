@@ -126,6 +126,11 @@ impl Issuer {
         IssuanceSettings::new(*enabled, directory, staging.as_deref(), *skip_staging)
     }
 
+    /// Returns how long an attempt may wait for name servers.
+    pub(super) fn extra_time(&self) -> std::time::Duration {
+        self.options.dns.as_ref().map(|dns| dns.propagation_timeout()).unwrap_or_default()
+    }
+
     /// Creates a client for one of the CA's directories.
     pub(super) fn client(&self, directory: &str) -> Result<AcmeClient, AcmeError> {
         AcmeClient::new(directory, self.options.extra_roots.as_deref(), self.options.limits)

@@ -18,7 +18,9 @@ use jaco_api::{
         Timestamp,
     },
 };
-use jaco_ingress::acme::phase::{IssuanceAction, IssuanceFacts, IssuanceStep, start_over, step};
+use jaco_ingress::acme::phase::{
+    IssuanceAction, IssuanceFacts, IssuanceStep, start_over, step_with_extra_time,
+};
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::{
@@ -95,7 +97,7 @@ impl Certs {
         };
         let decided = |certificate: Option<CertificateValidity>| {
             let facts = IssuanceFacts { now, certificate, window: renewal, outcome: None };
-            step(&row, domain, &issuer.settings(), &facts)
+            step_with_extra_time(&row, domain, &issuer.settings(), &facts, issuer.extra_time())
         };
         let mut decision = decided(served.map(|c| validity(c)));
         // The cache on disk is read only when a request to the CA would follow.
