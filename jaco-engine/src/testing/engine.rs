@@ -169,6 +169,10 @@ impl ContainerRuntime for EngineLink {
     ) -> Result<(), RuntimeError> {
         self.query(self.engine.pull(image, credential, progress)).await
     }
+    async fn check_login(&self, host: &str, credential: &Credential) -> Result<bool, RuntimeError> {
+        self.query(self.engine.check_login(host, credential)).await
+    }
+
     async fn allows_plain_registry(&self, host: &str) -> Result<bool, RuntimeError> {
         self.query(self.engine.allows_plain_registry(host)).await
     }

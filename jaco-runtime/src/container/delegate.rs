@@ -42,6 +42,7 @@ macro_rules! for_all_methods {
                 progress: &(dyn Fn(PullProgress) + Send + Sync)
             ) -> ();
             async allows_plain_registry(host: &str) -> bool;
+            async check_login(host: &str, credential: &Credential) -> bool;
             async registry_digest(
                 image: &str,
                 credential: Option<&Credential>

@@ -94,6 +94,11 @@ pub trait ContainerRuntime: Send + Sync + 'static {
         credential: Option<&Credential>,
         progress: &(dyn Fn(PullProgress) + Send + Sync),
     ) -> Result<(), RuntimeError>;
+    /// Logs in to a registry as a pull would. Returns false if the engine cannot try that.
+    async fn check_login(&self, host: &str, credential: &Credential) -> Result<bool, RuntimeError> {
+        let _ = (host, credential);
+        Ok(false)
+    }
     /// Returns true when the engine may pull from a registry without TLS. `host` may have a port.
     async fn allows_plain_registry(&self, host: &str) -> Result<bool, RuntimeError> {
         let _ = host;

@@ -42,6 +42,10 @@ impl EngineConfig {
         let has = |name| has_security_option(info, name);
         let limitation = if has("rootless") {
             Some("the engine is rootless: this node cannot reach the networks of its containers")
+        } else if info.docker_root_dir.as_ref().is_some_and(|root| root.starts_with("/var/snap/")) {
+            Some(
+                "the engine is a snap, which cannot read the files that JACO mounts: install Docker from a package",
+            )
         } else if has("userns") {
             Some(
                 "the engine uses `userns-remap`: containers cannot read secrets that belong to one user",
@@ -174,6 +178,13 @@ mod tests {
         let plain = config(&["name=apparmor", "name=seccomp,profile=builtin", "name=cgroupns"]);
         let expected = EngineConfig { log_driver: "journald".to_owned(), ..Default::default() };
         assert_eq!(plain, expected);
+        let snap = SystemInfo {
+            docker_root_dir: Some("/var/snap/docker/common/var-lib-docker".to_owned()),
+            ..SystemInfo::default()
+        };
+        assert!(
+            EngineConfig::from_info(&snap, "").limitation.is_some_and(|text| text.contains("snap"))
+        );
         assert!(config(&["name=seccomp,profile=builtin", "name=selinux"]).needs_file_labels);
         for (option, expected) in [("name=rootless", "rootless"), ("name=userns", "userns-remap")] {
             assert!(config(&[option]).limitation.is_some_and(|text| text.contains(expected)));

@@ -48,6 +48,17 @@ pub(super) async fn get(
     Ok(read_body(response.into_body()).await)
 }
 
+/// Sends JSON, and ignores the body of the response.
+pub(super) async fn post(
+    socket: &Path,
+    path: &str,
+    body: String,
+    operation: &'static str,
+) -> Result<(), RuntimeError> {
+    let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
+    send(socket, (request, body), StatusCode::OK, operation).await.map(drop)
+}
+
 async fn send(
     socket: &Path,
     (request, body): (Builder, String),

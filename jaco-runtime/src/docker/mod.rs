@@ -267,6 +267,10 @@ impl ContainerRuntime for DockerRuntime {
     ) -> Result<(), RuntimeError> {
         self.fetch_image(image, credential, progress).await
     }
+    async fn check_login(&self, host: &str, credential: &Credential) -> Result<bool, RuntimeError> {
+        self.log_in(host, credential).await.map(|()| true)
+    }
+
     async fn allows_plain_registry(&self, host: &str) -> Result<bool, RuntimeError> {
         self.allows_registry_without_tls(host).await
     }

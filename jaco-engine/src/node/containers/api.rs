@@ -23,7 +23,7 @@ use super::{exec, tasks::TaskEngine, volumes::inventory::NodeVolumes};
 use crate::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
-    node::images::registries::{ENGINE_CERTIFICATES, check_login},
+    node::images::registries::{ENGINE_CERTIFICATES, ask_engine, check_login},
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
         OwnMonitoring, OwnVolumeData, RunningCommand,
@@ -177,7 +177,10 @@ impl Containers for EngineContainers {
         let allows_plain = self.runtime.allows_plain_registry(registry.host()).await;
         let allows_plain = allows_plain.unwrap_or_default();
         let certificates = Path::new(ENGINE_CERTIFICATES);
-        Ok(check_login(registry, &credential, allows_plain, certificates).await?)
+        match check_login(registry, &credential, allows_plain, certificates).await {
+            Ok(checked) => Ok(checked),
+            Err(error) => Ok(ask_engine(&*self.runtime, registry, &credential, error).await?),
+        }
     }
 
     fn contents(&self) -> Option<Arc<ContentStore>> {

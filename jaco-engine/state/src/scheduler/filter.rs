@@ -220,5 +220,9 @@ fn has_paths(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal
 }
 
 fn has_free_space(_: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
-    node.is_ready_without_space().then(|| Refusal::Constraint(FREE_SPACE.to_owned()))
+    // A full engine disk only makes a node the last choice, or nothing could free the space. All versions use these words.
+    let is_last_choice =
+        node.reason.as_ref().is_some_and(|reason| reason.contains("container engine's disk"));
+    (node.is_ready_without_space() && !is_last_choice)
+        .then(|| Refusal::Constraint(FREE_SPACE.to_owned()))
 }

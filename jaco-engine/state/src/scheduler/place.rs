@@ -3,6 +3,7 @@
 //! In: a service with its replicas and the load of the nodes. Out: one node at a time, or the reason why there is
 //! none.
 //!
+//! A node with a nearly full disk is the last choice.
 //! Replicas are first spread over the values of the labels that the service prefers. Then `spread` and `hosts` take
 //! the node with the fewest replicas of the service, and of these the one with the fewest replicas in total. `pack`
 //! takes the fullest node that still has room. Among equal nodes, the one under the least pressure is taken. If
@@ -61,7 +62,7 @@ struct Candidate<'a> {
 
 /// Lower is better: replicas in the groups of the node, then the counts for the placement, then pressure, then the
 /// hash.
-type Rank = (Vec<(u32, u32)>, [u64; 3], u32, u64);
+type Rank = (bool, Vec<(u32, u32)>, [u64; 3], u32, u64);
 
 /// Groups of nodes with the same values of the first labels, among the labels that replicas are spread over. Nodes
 /// without a label have the same value.
@@ -306,7 +307,9 @@ impl<'a> CandidateNodes<'a> {
             from == to || self.groups.counts[*to].1 < self.groups.counts[*from].1
         });
         let spreads = self.pack || (self.candidates[at].all as usize) < here;
-        even && spreads && self.refuse_if_full(pass, service, at).is_none()
+        even && spreads
+            && !self.candidates[at].node.is_ready_without_space()
+            && self.refuse_if_full(pass, service, at).is_none()
     }
 
     /// Makes the next replicas follow the volume of the replica that was placed here.
@@ -325,7 +328,13 @@ impl<'a> CandidateNodes<'a> {
         let groups = candidate.groups.iter().map(|at| self.groups.counts[*at]).collect();
         let counts =
             if self.pack { [u64::MAX - load, u64::MAX - all, 0] } else { [current, all, load] };
-        (groups, counts, pass.readings.pressure(candidate.node.id), candidate.hash)
+        (
+            candidate.node.is_ready_without_space(),
+            groups,
+            counts,
+            pass.readings.pressure(candidate.node.id),
+            candidate.hash,
+        )
     }
 
     /// Applies the filters that depend on what runs on the node. Returns the reason of a refusal.

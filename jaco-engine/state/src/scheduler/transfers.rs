@@ -20,6 +20,9 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
     if node.status != NodeStatus::Ready {
         return Some(format!("{} is {}", node.name, node.status));
     }
+    if let Some(reason) = &node.reason {
+        return Some(format!("{}: {reason}", node.name));
+    }
     let mains = || group.services.iter().filter(|(.., planned)| planned.schedule.beside.is_none());
     for (deployment, service, planned) in mains() {
         let mut schedule = planned.schedule.clone();

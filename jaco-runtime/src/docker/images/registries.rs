@@ -21,6 +21,15 @@ const DOCKER_HUB_ADDRESS: &str = "https://index.docker.io/v1/";
 const MAX_REMEMBERED_DIGESTS: usize = 1024;
 
 impl DockerRuntime {
+    pub(in crate::docker) async fn log_in(
+        &self,
+        host: &str,
+        credential: &Credential,
+    ) -> Result<(), RuntimeError> {
+        let login = serde_json::json!(login_for(&format!("{host}/image"), credential));
+        crate::docker::hijack::post(self.socket(), "/auth", login.to_string(), "log in").await
+    }
+
     /// Returns the digest of an image at its registry. The engine reaches the registry as for a pull.
     pub(in crate::docker) async fn find_digest_in_registry(
         &self,

@@ -8,7 +8,7 @@ use http::{
     header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE},
 };
 use jaco_api::model::RegistryPath;
-use jaco_runtime::container::Credential;
+use jaco_runtime::{ContainerRuntime, RuntimeError, container::Credential};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -40,6 +40,35 @@ pub(crate) async fn check_login(
     let check = LoginCheck { client, credential };
     let timed_out = |_| Err(RegistryError::TimedOut(host.to_owned()));
     timeout(CHECK_TIMEOUT, check.run(allows_plain)).await.unwrap_or_else(timed_out)
+}
+
+/// Lets the engine try a registry that the node has not reached. It may have a proxy, a CA or a client certificate for it.
+pub(crate) async fn ask_engine(
+    engine: &dyn ContainerRuntime,
+    registry: &RegistryPath,
+    credential: &Credential,
+    own: RegistryError,
+) -> Result<bool, RegistryError> {
+    if matches!(own, RegistryError::Refused { .. } | RegistryError::PlainRealm { .. }) {
+        return Err(own);
+    }
+    match timeout(CHECK_TIMEOUT, engine.check_login(registry.host(), credential)).await {
+        Ok(Ok(true)) => Ok(true),
+        // After a refusal by an insecure registry, new engines try plain HTTP and report only that status.
+        Ok(Err(RuntimeError::Refused { status, message }))
+            if status == 401
+                || ["400", "401", "403"]
+                    .iter()
+                    .any(|code| message.contains(&format!("with status: {code}"))) =>
+        {
+            Err(RegistryError::Refused {
+                host: registry.host().to_owned(),
+                username: credential.username.clone(),
+                answer: message,
+            })
+        }
+        _ => Err(own),
+    }
 }
 
 /// A login that a registry is asked about.

@@ -13,5 +13,5 @@ mod tests;
 
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use challenge::LoginChallenge;
-pub(crate) use check::{ENGINE_CERTIFICATES, check_login};
+pub(crate) use check::{ENGINE_CERTIFICATES, ask_engine, check_login};
 pub(crate) use logins::ClusterLogins;

@@ -170,6 +170,19 @@ fn a_node_with_a_full_disk_keeps_its_replicas_and_gets_no_new_ones() {
 }
 
 #[test]
+fn a_nearly_full_engine_disk_is_the_last_choice() {
+    let mut world = World::new(&["a", "b"]);
+    for (full, replicas, expected) in [("a", 2, [0, 2]), ("b", 3, [1, 2])] {
+        world.set_node(full, |n| {
+            n.reason = Some("less than 5% of the container engine's disk is free".to_owned())
+        });
+        world.deploy("shop", &[("web", service(replicas), "web:1")]);
+        world.settle(&[]);
+        assert_eq!(spread(&world, &["a", "b"]), expected);
+    }
+}
+
+#[test]
 fn max_replicas_per_node_holds() {
     let mut world = World::new(&["a", "b"]);
     let schedule = ServiceSchedule { max_replicas_per_node: 1, ..service(3) };
