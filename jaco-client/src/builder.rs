@@ -5,7 +5,7 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use secrecy::{ExposeSecret as _, SecretString};
 
 use crate::{
-    Client, Error, Trust,
+    Client, Error, SshDestination, Trust,
     context::{DialOptions, DialTarget, Environment},
     endpoint::{ServerAddr, ServerEndpoint},
 };
@@ -198,7 +198,10 @@ impl Builder {
             let config = self.trust.as_ref().ok_or(Error::TrustMissing)?.tls_config().await?;
             self.servers
                 .iter()
-                .map(|s| Ok(ServerEndpoint::Tls(s.parse::<ServerAddr>()?, Arc::clone(&config))))
+                .map(|s| match SshDestination::from_server(s) {
+                    Some(to) => Ok(ServerEndpoint::Ssh(to, Arc::clone(&config))),
+                    None => Ok(ServerEndpoint::Tls(s.parse::<ServerAddr>()?, Arc::clone(&config))),
+                })
                 .collect::<Result<_, Error>>()?
         };
         // The socket identifies the caller by its user id and ignores tokens.

@@ -21,6 +21,8 @@ use crate::{Builder, Error, Notice, builder::NoticeHook, endpoint::ServerEndpoin
 
 /// Time that a server has to accept a connection before the next server is tried as well.
 const NEXT_SERVER_DELAY: Duration = Duration::from_millis(250);
+/// The same after an attempt through SSH, which takes several round trips and may prompt the user.
+const NEXT_SSH_DELAY: Duration = Duration::from_secs(5);
 
 /// A client of a cluster. Clones are cheap and share connections.
 ///
@@ -221,11 +223,14 @@ impl ClientState {
         let mut untried = first..first + count;
         let (mut attempts, mut refusal) = (FuturesUnordered::new(), None);
         loop {
+            let mut delay = NEXT_SERVER_DELAY;
             if let Some(index) = untried.next() {
+                if let ServerEndpoint::Ssh(..) = self.servers[index % count].endpoint {
+                    delay = NEXT_SSH_DELAY;
+                }
                 attempts.push(async move { (index, self.servers[index % count].connect().await) });
             }
-            let Ok(Some((index, result))) = timeout(NEXT_SERVER_DELAY, attempts.next()).await
-            else {
+            let Ok(Some((index, result))) = timeout(delay, attempts.next()).await else {
                 continue;
             };
             let error = match result {

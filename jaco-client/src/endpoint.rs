@@ -11,8 +11,8 @@ use tokio::net::UnixStream;
 use tonic::transport::{Channel, Uri};
 
 use crate::{
-    Error, InvalidEndpoint,
-    tls::{TlsConfig, connect_tls},
+    Error, InvalidEndpoint, SshDestination,
+    tls::{TlsConfig, connect_ssh, connect_tls},
 };
 
 /// Flow control windows. The window of a connection covers as many streams as a connection carries, so streams with
@@ -49,6 +49,7 @@ pub(crate) enum ServerEndpoint {
     Unix(PathBuf),
     /// A node's operator API.
     Tls(ServerAddr, Arc<TlsConfig>),
+    Ssh(SshDestination, Arc<TlsConfig>),
     /// An existing connection, usually inside the process.
     Ready(Channel),
     /// The node that runs in this process.
@@ -60,6 +61,7 @@ impl fmt::Display for ServerEndpoint {
         match self {
             Self::Unix(path) => path.display().fmt(f),
             Self::Tls(addr, _) => f.write_str(&addr.text),
+            Self::Ssh(to, _) => to.fmt(f),
             Self::Ready(_) | Self::OwnNode(_) => f.write_str("this process"),
         }
     }
@@ -71,46 +73,40 @@ impl ServerEndpoint {
         match self {
             Self::Ready(channel) | Self::OwnNode(channel) => Ok(channel.clone()),
             Self::Unix(path) => {
-                let path = path.clone();
-                let first = connect_unix(&path).await?;
-                let mut first = Some(first);
-                let connector = tower::service_fn(move |_: Uri| {
-                    let (ready, path) = (first.take(), path.clone());
-                    async move {
-                        let stream = match ready {
-                            Some(stream) => stream,
-                            None => connect_unix(&path).await?,
-                        };
-                        Ok::<_, Error>(TokioIo::new(stream))
-                    }
-                });
-                self.channel(connector).await
+                self.channel(path.clone(), |path| async move { connect_unix(&path).await }).await
             }
             Self::Tls(addr, config) => {
-                let (addr, config) = (addr.clone(), Arc::clone(config));
-                let first = connect_tls(&addr.text, &addr.name, &config).await?;
-                let mut first = Some(first);
-                let connector = tower::service_fn(move |_: Uri| {
-                    let (ready, addr, config) = (first.take(), addr.clone(), Arc::clone(&config));
-                    async move {
-                        let stream = match ready {
-                            Some(stream) => stream,
-                            None => connect_tls(&addr.text, &addr.name, &config).await?,
-                        };
-                        Ok::<_, Error>(TokioIo::new(stream))
-                    }
-                });
-                self.channel(connector).await
+                self.channel((addr.clone(), Arc::clone(config)), |(addr, config)| async move {
+                    connect_tls(&addr.text, &addr.name, &config).await
+                })
+                .await
+            }
+            Self::Ssh(to, config) => {
+                self.channel((to.clone(), Arc::clone(config)), |(to, config)| async move {
+                    connect_ssh(&to, &config).await
+                })
+                .await
             }
         }
     }
 
-    async fn channel<C, S>(&self, connector: C) -> Result<Channel, Error>
+    async fn channel<T, F, S>(&self, target: T, connect: fn(T) -> F) -> Result<Channel, Error>
     where
-        C: tower::Service<Uri, Response = TokioIo<S>, Error = Error> + Send + 'static,
-        C::Future: Send,
+        T: Clone + Send + 'static,
+        F: Future<Output = Result<S, Error>> + Send + 'static,
         S: tokio::io::AsyncRead + tokio::io::AsyncWrite + Send + Unpin + 'static,
     {
+        // The channel would hide the type of the error.
+        let mut first = Some(Box::new(Box::pin(connect(target.clone())).await?));
+        let connector = tower::service_fn(move |_: Uri| {
+            let (ready, next) = (first.take(), connect(target.clone()));
+            async move {
+                match ready {
+                    Some(stream) => Ok(TokioIo::new(*stream)),
+                    None => next.await.map(TokioIo::new),
+                }
+            }
+        });
         // The connector has already secured the connection, so the scheme does not matter.
         tonic::transport::Endpoint::from_static("http://jaco.local")
             .http2_keep_alive_interval(Duration::from_secs(10))

@@ -34,6 +34,7 @@ mod node;
 mod notifications;
 mod retry;
 mod routes;
+mod ssh;
 mod status_view;
 mod tasks;
 #[cfg(feature = "testing")]
@@ -84,6 +85,7 @@ pub use manifest::{
 };
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
+pub use ssh::{InvalidSshDestination, SshDestination};
 pub use status_view::StatusView;
 pub use tasks::{CreatedTask, TaskOptions};
 pub use token::{IssueToken, IssuedToken};

@@ -32,3 +32,10 @@ pub(crate) async fn connect_tls(
 ) -> Result<TcpStream, Error> {
     Err(Error::TlsDisabled)
 }
+
+pub(crate) async fn connect_ssh(
+    _to: &crate::SshDestination,
+    _config: &Arc<TlsConfig>,
+) -> Result<TcpStream, Error> {
+    Err(Error::TlsDisabled)
+}

@@ -75,7 +75,30 @@ impl DockerConfig {
         let named = env::var_os("DOCKER_CONFIG").filter(|directory| !directory.is_empty());
         let usual = || env::var_os("HOME").map(|home| Path::new(&home).join(".docker"));
         let directory = named.map(PathBuf::from).or_else(usual).ok_or(ContextError::NoHome)?;
-        Self::read(directory.join("config.json"))
+        Self::read_with(
+            directory.join("config.json"),
+            &env::var("DOCKER_AUTH_CONFIG").unwrap_or_default(),
+        )
+    }
+
+    /// Adds the logins of `DOCKER_AUTH_CONFIG`, which take precedence and make the file optional.
+    fn read_with(path: PathBuf, variable: &str) -> Result<Self, Error> {
+        if variable.is_empty() {
+            return Self::read(path);
+        }
+        let invalid = |error: serde_json::Error| Error::DockerLogin {
+            path: "DOCKER_AUTH_CONFIG".into(),
+            problem: format!("invalid at column {}", error.column()),
+        };
+        let ConfigFile { auths, .. } = serde_json::from_str(variable).map_err(invalid)?;
+        let mut config = if path.exists() {
+            Self::read(path)?
+        } else {
+            Self { path, content: ConfigFile::default() }
+        };
+        config.content.cred_helpers.extend(auths.keys().map(|key| (key.clone(), String::new())));
+        config.content.auths.extend(auths);
+        Ok(config)
     }
 
     fn read(path: PathBuf) -> Result<Self, Error> {
@@ -289,5 +312,18 @@ mod tests {
             refused,
             "config.json: it lists no registries: specify the registry as an argument"
         );
+    }
+
+    #[test]
+    fn logins_can_come_from_a_variable() {
+        let read = |variable| {
+            DockerConfig::read_with("/nonexistent".into(), variable)?
+                .login(&"a.example".parse().unwrap())
+        };
+        assert_eq!(
+            *read(r#"{"auths": {"a.example": {"auth": "Ym9iOnJpZ2h0"}}}"#).unwrap().password,
+            "right"
+        );
+        assert!(read(r#""secret""#).is_err_and(|error| !error.to_string().contains("secret")));
     }
 }

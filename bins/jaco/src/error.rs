@@ -19,6 +19,16 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
+    /// A step on a host has failed.
+    #[error("{message}")]
+    Host {
+        /// The host and the step.
+        message: String,
+        /// The last lines of its error output.
+        reasons: Vec<String>,
+        /// What to do.
+        hint: String,
+    },
     /// The request to the cluster failed.
     #[error(transparent)]
     Client(jaco_client::Error),
@@ -429,7 +439,7 @@ impl Error {
             Self::UnknownField(e) => {
                 e.hint.as_deref().or(Some("for all keys, see docs/manifests/keys.md (packages install it under /usr/share/doc/jaco)"))
             }
-            Self::Usage { hint, .. } | Self::Refused { hint, .. } => Some(hint),
+            Self::Usage { hint, .. } | Self::Refused { hint, .. } | Self::Host { hint, .. } => Some(hint),
             Self::TokenMissing => Some("pass --token or set JACO_TOKEN"),
             Self::CaMissing { .. } => {
                 Some("copy it from a node (/var/lib/jaco/node/ca.crt), or pass --ca-fingerprint")
@@ -480,6 +490,7 @@ impl Error {
             | Self::NodeNotReached { reasons, .. }
             | Self::NodeNotInTime { reasons, .. }
             | Self::UpgradeIncomplete { nodes: reasons, .. }
+            | Self::Host { reasons, .. }
             | Self::ImagesNotPruned { reasons } => reasons.clone(),
             _ => Vec::new(),
         }

@@ -18,6 +18,7 @@ mod docker;
 mod docker_config;
 pub mod error;
 mod help;
+pub mod hosts;
 pub mod output;
 pub mod project;
 pub mod resources;
@@ -29,9 +30,14 @@ mod upgrades;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
+use jaco_client::SshDestination;
 
 use crate::{
     cli::{Cli, Command},
+    commands::{
+        cluster::{self, init::InitArgs},
+        node,
+    },
     dial::{DialTarget, Environment, KnownNodes},
     error::Error,
     output::Output,
@@ -94,7 +100,12 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
         }
         Command::Restore(args) => commands::restore::run(&args, env, out).await,
         Command::SelfUpgrade(args) => commands::self_upgrade::run(args, &global, env, out).await,
-        other => {
+        Command::Cluster(cluster::Command::Init(
+            ref args @ InitArgs { host: Some(ref host), .. },
+        )) => {
+            Box::pin(cluster::init_host::run(host, args, global.context.as_deref(), env, out)).await
+        }
+        mut other => {
             let (mut target, context) = dial::resolve_with_context(&global, env)?;
             if let DialTarget::Socket(socket) = &mut target
                 && *socket == env.daemon().unix_socket
@@ -114,9 +125,24 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
                 out.say(&format!("Using {cluster}."));
             }
             out.cluster = Some(cluster);
-            let known = context.and_then(|name| KnownNodes::load(&name, &target, env));
+            if let (
+                Command::Cluster(cluster::Command::Upgrade(args)),
+                DialTarget::Remote { servers, .. },
+            ) = (&mut other, &target)
+            {
+                args.host.extend(
+                    servers.iter().filter_map(|server| SshDestination::from_server(server)),
+                );
+            }
+            let known = context.as_ref().and_then(|name| KnownNodes::load(name, &target, env));
             let client = dial::connect(target, known, &global, &other, out).await?;
-            commands::run(other, &global, &client, out).await
+            match other {
+                Command::Node(node::Command::Add(args)) => {
+                    Box::pin(node::add::run(&args, context.as_deref().zip(Some(env)), &client, out))
+                        .await
+                }
+                other => Box::pin(commands::run(other, &global, &client, out)).await,
+            }
         }
     }
 }
@@ -124,7 +150,6 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
 /// Returns true for commands that make this host a member of a cluster. They are the first ones after an installation, which
 /// starts no daemon.
 fn makes_member(command: &Command) -> bool {
-    use commands::{cluster, node};
     matches!(
         command,
         Command::Cluster(cluster::Command::Init(_)) | Command::Node(node::Command::Join(_))
@@ -133,7 +158,7 @@ fn makes_member(command: &Command) -> bool {
 
 /// Returns whether a command changes something other than a deployment. Changes of deployments name the cluster themselves.
 fn changes_cluster(command: &Command) -> bool {
-    use commands::{cert, cluster, file, image, node, registry, token, volume};
+    use commands::{cert, file, image, registry, token, volume};
     match command {
         Command::Cluster(c) => !matches!(c, cluster::Command::Status | cluster::Command::Get(_)),
         Command::Node(c) => !matches!(c, node::Command::List | node::Command::Inspect(_)),

@@ -1,5 +1,6 @@
 //! Connects to remote nodes over TLS.
 
+mod tunnel;
 mod verifier;
 
 use std::{io, sync::Arc, time::Duration};
@@ -9,7 +10,7 @@ use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-pub(crate) use self::verifier::explain;
+pub(crate) use self::{tunnel::connect_ssh, verifier::explain};
 use crate::Error;
 
 /// The error of a handshake.

@@ -56,6 +56,22 @@ pub struct Authority {
 }
 
 impl Authority {
+    /// Changes the zone `example` with commands of `nsupdate`.
+    ///
+    /// # Errors
+    /// Fails if the name server refuses them.
+    pub fn update_zone(&self, commands: &str) -> Result<()> {
+        let file = self.directory.join("update");
+        write(
+            &file,
+            &format!(
+                "server {}\nzone example\nkey hmac-sha256:update-key {TSIG}\n{commands}\nsend\n",
+                self.at
+            ),
+        )?;
+        crate::run("nsupdate", &[file]).map(drop)
+    }
+
     /// Returns true if the programs are installed.
     #[must_use]
     pub fn is_installed() -> bool {
@@ -111,7 +127,7 @@ impl Authority {
     #[must_use]
     pub fn dns_config(&self) -> String {
         format!(
-            "acme_dns: {{server: '{}:{DNS}', zones: [example], key: {{name: update-key, file: {}}}}}\n",
+            "acme_dns: {{server: '{0}:{DNS}', resolvers: ['{0}'], zones: [example], key: {{name: update-key, file: {1}}}}}\n",
             self.at,
             self.directory.join("tsig").display()
         )
@@ -172,7 +188,7 @@ fn names(directory: &Path, at: Ipv4Addr) -> Result<Process> {
     fs::create_dir_all(&home).map_err(HarnessError::file("create", &home))?;
     let place = home.display();
     let config = format!(
-        r#"options {{ directory "{place}"; listen-on port {DNS} {{ {at}; }}; listen-on-v6 {{ none; }};
+        r#"options {{ directory "{place}"; listen-on port {DNS} {{ {at}; }}; listen-on port 53 {{ {at}; }}; listen-on-v6 {{ none; }};
     recursion no; dnssec-validation no; pid-file "{place}/pid"; session-keyfile "{place}/session.key";
     lock-file none; }};
 controls {{ }};

@@ -37,6 +37,16 @@ pub struct CliOutput {
 }
 
 impl Cli {
+    /// Returns a command line that uses its contexts, and prefers the programs in `home`.
+    #[must_use]
+    pub fn with_contexts(program: PathBuf, home: PathBuf) -> Self {
+        let environment = vec![(
+            "PATH",
+            format!("{}:{}", home.display(), std::env::var("PATH").unwrap_or_default()),
+        )];
+        Self { program, dial: Vec::new(), home, environment, namespace: None }
+    }
+
     /// Runs `jaco` over the local socket. `home` keeps its files apart from those of the user.
     #[must_use]
     pub fn over_socket(program: PathBuf, socket: &std::path::Path, home: PathBuf) -> Self {
@@ -61,7 +71,13 @@ impl Cli {
     /// Runs `jaco` on a host, where it shares loopback with the engine.
     #[must_use]
     pub fn on_host(&self, host: &crate::Host) -> Self {
-        Self { namespace: Some(host.namespace()), ..self.with_engine(host.engine()) }
+        self.with_engine(host.engine()).in_network_of(host)
+    }
+
+    /// Returns a command line that runs in the network namespace of a host.
+    #[must_use]
+    pub fn in_network_of(&self, host: &crate::Host) -> Self {
+        Self { namespace: Some(host.namespace()), ..self.clone() }
     }
 
     /// Runs another `jaco` binary, such as a released one, with the same flags.

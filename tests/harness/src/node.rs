@@ -51,6 +51,8 @@ pub struct Node {
     process: Option<Process>,
     /// The service manager of the daemon, from its first start.
     manager: Option<ServiceManager>,
+    /// Variables for the next starts of the daemon.
+    pub environment: Vec<(&'static str, String)>,
 }
 
 impl Node {
@@ -122,6 +124,7 @@ impl Node {
             binaries: binaries.clone(),
             process: None,
             manager: None,
+            environment: Vec::new(),
         }
     }
 
@@ -208,7 +211,10 @@ impl Node {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JACO_")) {
             command.env_remove(name);
         }
-        command.env("JACO_CONFIG", &self.config).env("RUST_BACKTRACE", "1");
+        command
+            .env("JACO_CONFIG", &self.config)
+            .env("RUST_BACKTRACE", "1")
+            .envs(self.environment.clone());
         if let Some(programs) = &self.programs {
             command.env("PATH", programs);
         }

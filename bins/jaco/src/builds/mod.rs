@@ -83,12 +83,14 @@ pub(crate) async fn provide_images(
         return Ok(());
     }
     client.resolve(manifest).await?;
-    let (platforms, own) = (platforms(client).await?, docker::platform().await?);
+    // Podman does not report its platform in the same way, so it always gets `--platform`.
+    let (platforms, own) = (platforms(client).await?, docker::platform().await.ok());
     let prepare = |build| Ok((choose_platform(build, &platforms)?, read_secrets(build, manifest)?));
     let prepared = builds.iter().map(prepare).collect::<Result<Vec<_>, Error>>()?;
     for (build, (platform, secrets)) in builds.iter().zip(prepared) {
         out.say(&format!("Building {deployment}/{}", build.service));
-        let foreign = platform.filter(|platform| !runs_on(platform, &own));
+        let foreign =
+            platform.filter(|platform| own.as_ref().is_none_or(|own| !runs_on(platform, own)));
         let image = build_image(build, foreign, &secrets, manifest, out).await?;
         // Each content has its own name, so a rollback restores the previous image.
         let tag = parse_engine_digest(&image.id).map_or_else(|| image.id.clone(), |id| id.short());

@@ -104,6 +104,15 @@ pub fn run(
     }
 }
 
+pub(crate) fn check_name(name: &str) -> Result<(), Error> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if name.is_empty() || !name.chars().all(allowed) {
+        Err(Error::ContextName(name.to_owned()))
+    } else {
+        Ok(())
+    }
+}
+
 fn known(all: &Contexts, name: &str) -> Result<(), Error> {
     match all.contexts.contains_key(name) {
         true => Ok(()),
@@ -133,10 +142,7 @@ fn add(
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
-    if args.name.is_empty() || !args.name.chars().all(allowed) {
-        return Err(Error::ContextName(args.name));
-    }
+    check_name(&args.name)?;
     let token = flags.token.clone().or_else(|| env.var("JACO_TOKEN"));
     // The saved token goes only to servers that the saved CA verifies.
     if token.is_none()

@@ -32,6 +32,22 @@ pub async fn run(args: &DoctorArgs, client: &Client, out: &mut Output) -> Result
     let reports = client.diagnose(args.node.as_ref(), !args.no_repair).await?;
     out.result(&reports, |out| print(&reports, out))?;
     crate::resources::backups::warn_of_gaps(|_| true, client, out).await?;
+    judge(&reports)
+}
+
+/// Prints the failed checks to standard error.
+pub(crate) fn warn_of_failures(reports: &[DoctorReport], out: &Output) {
+    for report in reports {
+        for Finding { check, subject, outcome } in &report.findings {
+            if let FindingOutcome::Failed { cause, fix } = outcome {
+                out.warn(&format!("{}: {check} {subject}: {cause}; {fix}", report.node));
+            }
+        }
+    }
+}
+
+/// Fails if a check has failed.
+pub(crate) fn judge(reports: &[DoctorReport]) -> Result<(), Error> {
     let failed_reports = || reports.iter().filter(|report| report.failures() > 0);
     let failures = failed_reports().map(DoctorReport::failures).sum();
     if failures == 0 {

@@ -132,6 +132,20 @@ async fn store(
     out: &Output,
 ) -> Result<RegistryLoginSet, Error> {
     let DockerLogin { username, password } = login;
+    // The credential helpers of Amazon, Google and Azure use these names.
+    if [
+        "AWS",
+        "oauth2accesstoken",
+        "_dcgcloud_token",
+        "_dcgcr_",
+        "00000000-0000-0000-0000-000000000000",
+    ]
+    .iter()
+    .any(|name| username.starts_with(name))
+        || (username == IDENTITY_TOKEN_USER && registry.host().ends_with(".azurecr.io"))
+    {
+        out.warn(&format!("the token for {registry} expires within hours, and then all pulls from there fail; renew it regularly, or use a long-lived key"));
+    }
     let mut login = NewRegistryLogin::new(registry, username, (*password).clone());
     login.unchecked = skip_check;
     let stored = client.log_in_to_registry(&login).await?;

@@ -6,7 +6,7 @@
 use std::{fs, net::SocketAddr, path::PathBuf, time::Duration};
 
 use jaco_api::model::Digest;
-use jaco_client::{Builder, Client, Error, context::Contexts, write_private};
+use jaco_client::{Builder, Client, Error, SshDestination, context::Contexts, write_private};
 
 use super::{DialTarget, Environment};
 use crate::shown_warnings::is_own;
@@ -26,6 +26,10 @@ impl KnownNodes {
     /// lead to a stranger, who must not receive the token.
     pub(crate) fn load(context: &str, target: &DialTarget, env: &Environment) -> Option<Self> {
         let DialTarget::Remote { servers, trust: Some(_), .. } = target else { return None };
+        // The nodes are not directly reachable.
+        if SshDestination::from_server(servers.first()?).is_some() {
+            return None;
+        }
         // With other servers, the same name may stand for another cluster.
         let key = Digest::of(format!("{context} {}", servers.join(",")).as_bytes());
         let file = Contexts::path(env).ok()?.with_file_name("nodes").join(key.short());

@@ -49,6 +49,9 @@ pub(crate) struct Install {
     /// Keeps the disk of the machine and prints the command that starts it with a shell.
     #[arg(long)]
     keep: bool,
+    /// Test only the installation and the upgrade over SSH.
+    #[arg(long)]
+    only_ssh: bool,
 }
 
 impl Install {
@@ -70,6 +73,9 @@ impl Install {
         say::step("Writing the disks of the machine");
         let files = directory.join("files");
         write_files(&release, &files, processor)?;
+        if self.only_ssh {
+            fs::write(files.join("stage"), "use_ssh").map_err(file_error("write", &files))?;
+        }
         let (own, shared) = (directory.join("test.qcow2"), directory.join("test.img"));
         system::write_disk(&files, &shared, "4G")?;
         remove_directory(&files)?;

@@ -33,6 +33,7 @@ const PACKAGES: &[&str] = &[
     "ca-certificates",
     "curl",
     "sudo",
+    "openssh-server",
 ];
 /// Files with their content.
 const FILES: &[(&str, &str)] = &[

@@ -42,8 +42,8 @@ use fleet::{
     incarnations, instruments, issuers, jobs, joining, leadership, membership, minority,
     monitoring, months, networks, non_members, operators, ordinary, outages, own_certificates,
     own_proxies, ports, power, private_images, protocols, recovery, rejoining, route_options,
-    secrecy, sidecars, singleton, spread, tags, teams, updates, upgrades, volumes, week, wire,
-    zero_downtime,
+    secrecy, servers, sidecars, singleton, spread, tags, teams, updates, upgrades, volumes, week,
+    wire, zero_downtime,
 };
 use jaco_e2e::{Bench, Fleet, Scenario, Scenarios};
 
@@ -116,6 +116,13 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
     data::backups_and_restores_survive_crashes_and_full_disks,
     data::five_previews_run_beside_production_and_expire,
+    servers::three_commands_lead_from_fresh_servers_to_the_example_stack,
+    servers::a_refused_or_interrupted_setup_continues,
+    servers::hosts_with_firewalld_and_ufw_form_a_cluster,
+    servers::hosts_on_public_addresses_behind_a_narrow_tunnel_form_a_cluster,
+    servers::wildcards_wait_for_a_slow_name_server_behind_a_cname,
+    servers::a_certificate_and_a_backup_pass_through_a_proxy,
+    private_images::a_registry_that_only_the_engine_trusts_checks_a_login,
     own_proxies::own_proxies_labels_and_authentication_work_on_every_node,
     data::the_dump_recipes_work_both_ways,
     monitoring::a_browser_visits_every_page_and_performs_every_action,

@@ -3,6 +3,7 @@
 mod network;
 mod record;
 mod removal;
+mod server;
 
 use std::{
     fs,
@@ -29,6 +30,7 @@ pub struct Host {
     record: HostRecord,
     engine: Engine,
     dockerd: Option<Process>,
+    sshd: Option<Process>,
     /// The further flags with which the engine was started.
     flags: String,
 }
@@ -58,7 +60,7 @@ impl Host {
         let engine = Engine::at(record.socket(), record.release.clone());
         let pid = fs::read_to_string(record.pid_file()).ok().and_then(|p| p.trim().parse().ok());
         let dockerd = pid.filter(|p| alive(*p)).map(|p| Process::adopt(p, &record.engine_log()));
-        Self { record, engine, dockerd, flags: String::new() }
+        Self { record, engine, dockerd, sshd: None, flags: String::new() }
     }
 
     pub(crate) fn detach(&mut self) {
@@ -163,7 +165,7 @@ impl Host {
         let (resolv, script) = (self.record.resolv.display(), self.record.release.script());
         let run_directory = self.record.containerd_run_directory();
         let run_directory = run_directory.display();
-        let mut command = self.command("unshare");
+        let mut command = self.enter_server("unshare").unwrap_or_else(|| self.command("unshare"));
         command.args(["-m", "--propagation", "private", "sh", "-c"]);
         let script = format!(
             "mount --bind {resolv} /etc/resolv.conf && mkdir -p {run_directory} /run/containerd && \
@@ -204,6 +206,9 @@ impl Host {
     /// # Errors
     /// The engine does not start.
     pub fn clear_engine(&mut self) -> Result<()> {
+        if self.sshd.is_some() {
+            self.power_off()?;
+        }
         if self.engine.version().is_err() {
             // A failed test may have left one that still starts, or its containerd.
             self.stop_engine()?;
@@ -270,6 +275,7 @@ impl Host {
     /// # Errors
     /// Something cannot be ended.
     pub fn power_off(&mut self) -> Result<()> {
+        self.sshd = None;
         self.kill_engine()?;
         removal::kill_rest(&self.record)?;
         removal::unmount_below(&self.record.directory.join("docker"));

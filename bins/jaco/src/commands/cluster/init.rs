@@ -1,15 +1,26 @@
 //! Implements `jaco cluster init`, which creates a cluster on the local node.
 
 use clap::Args;
-use jaco_client::{Client, Initialized};
+use jaco_client::{Client, Initialized, SshDestination};
 use serde::Serialize;
 
 use super::recovery_key;
-use crate::{error::Error, output::Output, systemd};
+use crate::{
+    error::Error,
+    hosts::{HostArgs, report_exposure},
+    output::Output,
+    systemd,
+};
 
 /// The arguments of `jaco cluster init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
+    /// Host on which to install JACO and create the cluster, over SSH [default: this host]. --context names the new context.
+    #[arg(value_name = "USER@HOST", conflicts_with = "no_systemd_enable")]
+    pub host: Option<SshDestination>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub setup: HostArgs,
     /// Name of the initial operator token.
     #[arg(long, value_name = "NAME", default_value = "admin")]
     pub name: String,
@@ -69,6 +80,7 @@ pub async fn run(args: &InitArgs, client: &Client, out: &mut Output) -> Result<(
             ));
         }
     }
+    made.api_addr.parse().into_iter().for_each(|address| report_exposure(address, out));
     if !args.no_systemd_enable {
         systemd::enable(out).await;
     }

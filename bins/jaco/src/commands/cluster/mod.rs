@@ -1,6 +1,7 @@
 //! Implements `jaco cluster …`.
 
 pub mod init;
+pub(crate) mod init_host;
 mod recovery_key;
 pub mod settings;
 pub mod status;
@@ -15,7 +16,7 @@ use crate::{error::Error, output::Output};
 /// The subcommands of `jaco cluster`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create a new cluster with this node as its first member.
+    /// Create a new cluster on this host, or on another one over SSH.
     Init(init::InitArgs),
     /// Show the cluster status (also works before `jaco cluster init`).
     Status,

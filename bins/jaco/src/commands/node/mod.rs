@@ -1,5 +1,6 @@
 //! Implements `jaco node …`.
 
+pub mod add;
 pub mod availability;
 pub mod inspect;
 pub mod issue_join_token;
@@ -9,7 +10,7 @@ pub mod list;
 pub mod remove;
 pub mod rotate_key;
 mod volumes;
-mod wait;
+pub(crate) mod wait;
 
 use clap::Subcommand;
 use jaco_api::model::Availability;
@@ -25,6 +26,8 @@ pub enum Command {
     List,
     /// Show the details of a node.
     Inspect(inspect::InspectArgs),
+    /// Install JACO on hosts over SSH, and join them to the cluster.
+    Add(add::AddArgs),
     /// Create a single-use join token and print the command to run on the new node.
     IssueJoinToken(issue_join_token::IssueArgs),
     /// Join this node to an existing cluster.
@@ -55,6 +58,7 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     match command {
+        Command::Add(args) => add::run(&args, None, client, out).await,
         Command::List => list::run(client, out).await,
         Command::Inspect(args) => inspect::run(&args, client, out).await,
         Command::IssueJoinToken(args) => issue_join_token::run(&args, client, out).await,

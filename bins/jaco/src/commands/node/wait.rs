@@ -11,7 +11,7 @@ use crate::{error::Error, output::Output};
 ///
 /// # Errors
 /// When the goal is not reached, with the reasons.
-pub(super) async fn wait(
+pub(crate) async fn wait(
     node: &NodeName,
     goal: NodeGoal,
     limit: Duration,

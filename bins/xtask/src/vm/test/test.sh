@@ -65,7 +65,7 @@ expect_nothing_started() {
 
 create_cluster() {
   step "Create a cluster"
-  as_documented "the cluster is created" getting-started.md "sudo jaco cluster init"
+  as_documented "the cluster is created" operations/install.md "sudo jaco cluster init"
   expect "the daemon starts at boot" enabled "$(systemctl is-enabled jaco.service 2>&1)"
   wait_until "the daemon is ready" systemctl is-active jaco.service
 }
@@ -113,7 +113,7 @@ install_package() {
 
   step "Install the package"
   cd "$shared/release" || return
-  as_documented "the package is installed" getting-started.md "sudo apt install ./$package"
+  as_documented "the package is installed" operations/install.md "sudo apt install ./$package"
   expect_nothing_started
   create_cluster
   deploy
@@ -197,7 +197,7 @@ use_archive() {
   docker volume ls --quiet | xargs docker volume rm >/dev/null
   tar -xzf "$shared/release/$archive" -C /tmp
   cd "/tmp/${archive%.tar.gz}" || return
-  as_documented "the archive is installed" getting-started.md "sudo ./install.sh"
+  as_documented "the archive is installed" operations/install.md "sudo ./install.sh"
   expect_nothing_started
   create_cluster
   add_second_node "$PWD/bin/jacod"
@@ -241,7 +241,34 @@ use_archive() {
   as_documented "the cluster is deleted" operations/uninstall.md "sudo jaco node remove node-a --force --wait"
   as_documented "everything is deleted" operations/uninstall.md "sudo /usr/local/lib/jaco/install.sh --purge"
   expect_unchanged_host "nothing is left but volumes"
+  use_ssh
 }
 
-"$(cat "$state/stage" 2>/dev/null || echo install_package)"
+# The user ann has only the CLI and the package, like a laptop.
+use_ssh() {
+  step "Install and upgrade over SSH"
+  wait_until "the container engine answers" docker version
+  check "the image is there" import_image
+  useradd --create-home --groups sudo ann
+  echo ann:secret | chpasswd
+  cd /home/ann || return
+  tar -xzf "$shared/release/$archive" --strip-components=2 "${archive%.tar.gz}/bin/jaco"
+  cp "$shared/release/$package" .
+  run "ann has a key" "ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519 && cp .ssh/id_ed25519.pub .ssh/authorized_keys &&
+    ssh -o StrictHostKeyChecking=accept-new node-a true" runuser -u ann --
+  run "the cluster is created" "echo secret | ./jaco cluster init ann@node-a" runuser -u ann --
+  expect "the daemon starts at boot" enabled "$(systemctl is-enabled jaco.service 2>&1)"
+  run "the application is deployed" "./jaco apply $shared/hello --wait" runuser -u ann --
+  local starts running
+  starts=$(count_starts)
+  running=$(containers)
+  run "the cluster is upgraded" "echo secret | ./jaco cluster upgrade --package $shared/later" runuser -u ann --
+  expect_printed "the new version runs" "runs $(jaco --version | cut -d' ' -f2-)"
+  check "another version is installed" test "$(jaco --version)" != "$(./jaco --version)"
+  expect "the daemon was restarted once" $((starts + 1)) "$(count_starts)"
+  expect "containers go on running" "$running" "$(containers)"
+  wait_until "the route answers" answers
+}
+
+"$(cat "$state/stage" 2>/dev/null || cat "$shared/stage" 2>/dev/null || echo install_package)"
 finish

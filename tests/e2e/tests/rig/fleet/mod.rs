@@ -47,6 +47,7 @@ pub(crate) mod recovery;
 pub(crate) mod rejoining;
 pub(crate) mod route_options;
 pub(crate) mod secrecy;
+pub(crate) mod servers;
 mod serving;
 pub(crate) mod sidecars;
 pub(crate) mod singleton;

@@ -153,3 +153,30 @@ fn wait_running(fleet: &Fleet, node: usize, deployment: &str) -> Outcome {
     let runs = |row: &Replica| row.id.starts_with(&prefix) && row.state == "running";
     fleet.wait_replicas(node, Timeout::NORMAL, &what, |rows| rows.iter().any(runs)).map(drop)
 }
+
+pub(crate) fn a_registry_that_only_the_engine_trusts_checks_a_login(fleet: &mut Fleet) -> Outcome {
+    let directory = fleet.scratch()?.join("registry");
+    let registry =
+        PrivateRegistry::start(fleet.cluster().rig(), &directory, RegistryPassword::FIRST)?;
+    let address = registry.address();
+    fs::remove_dir_all(format!("/etc/docker/certs.d/{address}"))?;
+    for n in [0, 2] {
+        let host = fleet.cluster_mut().rig_mut().host_mut(n);
+        host.stop_engine()?;
+        host.start_engine_with(&format!("--insecure-registry {address}"))?;
+        host.wait_for_engine()?;
+    }
+    fleet.form()?;
+    let right = RegistryPassword::FIRST.text;
+    for (node, password, expected) in [
+        (1, right, "registry_unreachable"),
+        (0, "wrong-77ab", "registry_login_refused"),
+        (2, "wrong-77ab", "registry_login_refused"),
+        (0, right, "All nodes now pull"),
+        (2, right, "is unchanged"),
+    ] {
+        let (_, printed) = log_in(fleet, node, &address, password)?;
+        assert!(printed.contains(expected) && !printed.contains("warning"), "{node}: {printed}");
+    }
+    Ok(())
+}

@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `observe.rs` | asks the nodes |
+//! | `packages.rs` | finds their hosts, for an upgrade over SSH |
 //! | `progress.rs` | judges how far each of them is |
 //! | `plan.rs` | decides the next step |
 //! | `run.rs` | takes it |
@@ -12,18 +13,19 @@
 //! read. docs/design/upgrade.md tells more.
 
 mod observe;
+mod packages;
 mod plan;
 mod progress;
 mod release;
 mod run;
 mod status;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use clap::{Args, Subcommand};
 use futures::future::join_all;
 use jaco_api::{error::ErrorCode, model::UpgradeMode};
-use jaco_client::Client;
+use jaco_client::{Client, SshDestination};
 
 use self::{
     observe::observe_nodes,
@@ -40,8 +42,14 @@ pub struct UpgradeArgs {
     #[command(subcommand)]
     command: Option<UpgradeCommand>,
     /// URL of the release archive, which must be reachable from every node.
-    #[arg(long, value_name = "URL", required = true)]
+    #[arg(long, value_name = "URL", required_unless_present = "package")]
     url: Option<ReleaseUrl>,
+    /// Package to install over SSH, or a directory of packages (repeatable).
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["url", "hold", "allow_downgrade"])]
+    package: Vec<PathBuf>,
+    /// Host of a node that the context does not list as an ssh:// server (repeatable or comma-separated).
+    #[arg(long, value_name = "USER@HOST", value_delimiter = ',', conflicts_with = "url")]
+    pub(crate) host: Vec<SshDestination>,
     #[command(flatten)]
     options: ClusterUpgradeOptions,
 }
@@ -86,6 +94,19 @@ struct ResumeArgs {
 /// When not every node has reached the intended version. The cluster works with nodes of both.
 pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     match args.command {
+        None if !args.package.is_empty() => {
+            let hosts = packages::find_pending(&args.package, &args.host, client, out).await?;
+            set_mode(UpgradeMode::Normal, client).await?;
+            match ClusterUpgrade::with_packages(client, hosts).run(out).await {
+                Ok(()) => finish(client, out).await,
+                Err(Error::UpgradeIncomplete { reason, nodes }) => Err(Error::Host {
+                    message: format!("the upgrade is not complete: {reason}"),
+                    reasons: nodes,
+                    hint: "run the command again to continue".to_owned(),
+                }),
+                Err(error) => Err(error),
+            }
+        }
         None => {
             let nodes = observe_nodes(client).await?;
             if nodes.iter().any(|node| node.upgrade.mode == UpgradeMode::Aborted) {

@@ -62,7 +62,7 @@ pub(super) fn next_step(nodes: &[UpgradingNode], goal: &UpgradeGoal) -> UpgradeS
         }
     }
     let stops = |mode| match goal {
-        UpgradeGoal::Release { .. } => mode != UpgradeMode::Normal,
+        UpgradeGoal::Release { .. } | UpgradeGoal::Packages(_) => mode != UpgradeMode::Normal,
         UpgradeGoal::VersionBefore => mode == UpgradeMode::Paused,
     };
     if let Some(node) = nodes.iter().find(|node| stops(node.mode)) {
@@ -89,7 +89,9 @@ pub(super) fn next_step(nodes: &[UpgradingNode], goal: &UpgradeGoal) -> UpgradeS
 fn rank<'a>(node: &'a UpgradingNode, goal: &UpgradeGoal) -> (bool, bool, bool, &'a NodeName) {
     let (leads, answers) = (node.role == RaftRole::Leader, node.answers);
     match goal {
-        UpgradeGoal::Release { .. } => (false, leads, !answers, &node.name),
+        UpgradeGoal::Release { .. } | UpgradeGoal::Packages(_) => {
+            (false, leads, !answers, &node.name)
+        }
         UpgradeGoal::VersionBefore => (answers, leads, false, &node.name),
     }
 }

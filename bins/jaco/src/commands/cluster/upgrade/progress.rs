@@ -3,13 +3,15 @@
 //! In: the status of a node, the goal of the command, and whom the command has asked to upgrade the node. The nodes remember
 //! the rest on their disks, so any other command can continue.
 
-use jaco_api::model::{NodeUpgrade, UpgradeOutcome, UpgradeRecord};
+use jaco_api::model::{NodeName, NodeUpgrade, UpgradeOutcome, UpgradeRecord};
 
 use super::release::ReleaseUrl;
 
 /// The version that all nodes should run.
 #[derive(Debug, Clone)]
 pub(super) enum UpgradeGoal {
+    /// These nodes still need their package.
+    Packages(Vec<NodeName>),
     /// A release.
     Release { url: ReleaseUrl, allow_downgrade: bool },
     /// On each node, the version to which it can still return.
@@ -65,6 +67,7 @@ impl UpgradeGoal {
 
     fn is_reached(&self, node: &NodeUpgrade, is_manual: bool) -> bool {
         match self {
+            Self::Packages(pending) => !pending.contains(&node.node),
             Self::VersionBefore => {
                 // A node that was upgraded twice stays held at the first version.
                 let has_returned = node.last.as_ref().is_some_and(|last| {

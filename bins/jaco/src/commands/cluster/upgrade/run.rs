@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     observe::{ObservedNode, observe_nodes},
+    packages::PendingHosts,
     plan::{UPGRADE_TIMEOUT, UpgradeStep, UpgradingNode, next_step},
     progress::{NodeUpgradeProgress, UpgradeExecutor, UpgradeGoal},
 };
@@ -53,6 +54,7 @@ struct UpgradeEvent<'a> {
 pub(super) struct ClusterUpgrade<'a> {
     client: &'a Client,
     goal: UpgradeGoal,
+    hosts: PendingHosts,
     /// The nodes as they were at the last look.
     nodes: Vec<ObservedNode>,
     asked: BTreeMap<NodeName, UpgradeExecutor>,
@@ -74,7 +76,13 @@ impl<'a> ClusterUpgrade<'a> {
             instructed: BTreeSet::new(),
             upgraded: BTreeSet::new(),
             waiting: None,
+            hosts: PendingHosts::new(),
         }
+    }
+
+    pub(super) fn with_packages(client: &'a Client, hosts: PendingHosts) -> Self {
+        let goal = UpgradeGoal::Packages(hosts.keys().cloned().collect());
+        Self { hosts, ..Self::new(client, goal) }
     }
 
     /// Upgrades all nodes.
@@ -191,10 +199,18 @@ impl<'a> ClusterUpgrade<'a> {
     /// Has a node upgrade itself.
     async fn upgrade(&mut self, name: NodeName, out: &mut Output) -> Result<(), Error> {
         let Some(node) = self.find(&name) else { return Ok(()) };
-        let last = node.upgrade.last.clone();
-        let (started, message) = match &self.goal {
+        let (last, platform) = (node.upgrade.last.clone(), node.platform.clone());
+        let (started, message) = match &mut self.goal {
+            UpgradeGoal::Packages(pending) => {
+                let (shell, package) = &self.hosts[&name];
+                package.install(shell, out).await?;
+                shell.run("waiting for jacod", &["start_daemon"], &[], out).await?;
+                pending.retain(|other| *other != name);
+                self.waiting = None;
+                return Ok(());
+            }
             UpgradeGoal::Release { url, allow_downgrade } => {
-                let url = url.for_platform(&node.platform).expose();
+                let url = url.for_platform(&platform).expose();
                 let release = Release { url, allow_downgrade: *allow_downgrade };
                 let started = self.client.start_upgrade(&name, &release).await;
                 (started, format!("{name} upgrades itself"))
@@ -230,6 +246,7 @@ impl<'a> ClusterUpgrade<'a> {
                 let platform = self.find(node).map_or("", |node| node.platform.as_str());
                 format!("--url {} --hold", url.for_platform(platform))
             }
+            UpgradeGoal::Packages(_) => unreachable!("this command installs packages itself"),
             UpgradeGoal::VersionBefore => "--back".to_owned(),
         };
         format!(

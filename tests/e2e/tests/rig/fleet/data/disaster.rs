@@ -19,13 +19,13 @@ use crate::restores::text;
 
 const BUILD: &[&str] = &["--build", "--wait=240s"];
 
-struct Minio {
+pub(crate) struct Minio {
     process: Process,
     bucket: String,
 }
 
 impl Minio {
-    fn start(fleet: &Fleet) -> Outcome<Self> {
+    pub(crate) fn start(fleet: &Fleet) -> Outcome<Self> {
         let (address, directory) =
             (format!("{}:9000", fleet.cluster().rig().gateway()), fleet.scratch()?.join("minio"));
         let mut server = Command::new("minio");
@@ -47,6 +47,27 @@ impl Minio {
             minio.call("", &["-X", "PUT"]).map_err(|error| error.to_string())
         })?;
         Ok(minio)
+    }
+
+    /// Makes the bucket the target of the cluster, and waits for a backup in it.
+    pub(crate) fn receive_backup(&self, fleet: &Fleet) -> Outcome {
+        self.become_target(fleet, &fleet.cli(0))?;
+        fleet.cli(0).run(&["cluster", "set", "backup_schedule", "* * * * *"])?;
+        Ok(until(Timeout(std::time::Duration::from_mins(2)), "a backup", || {
+            self.download(fleet, "cluster").map(drop).map_err(|error| error.to_string())
+        })?)
+    }
+
+    fn become_target(&self, fleet: &Fleet, cli: &jaco_harness::Cli) -> Outcome {
+        let setup = format!(
+            "echo jaco:password | jaco secret set backup-store --deployments none
+             jaco cluster set backup_credentials backup-store
+             jaco cluster set backup_target s3+{0}/cluster
+             jaco cluster set volume_backup_target s3+{0}/volumes
+             jaco backup --test-target",
+            self.bucket
+        );
+        run_script(cli, &fleet.scratch()?, &setup).map(drop)
     }
 
     fn call(&self, path: &str, flags: &[&str]) -> Outcome<String> {
@@ -166,7 +187,7 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
 
 /// Schedules daily backups for a moment later, and adds rows after the first ones. Returns the downloaded backup of the cluster.
 fn back_up_overnight(testbed: &Testbed<'_>, project: &Project, minio: &Minio) -> Outcome<String> {
-    let (fleet, cli, bucket) = (&*testbed.fleet, &testbed.laptop, &minio.bucket);
+    let (fleet, cli) = (&*testbed.fleet, &testbed.laptop);
     let schedule = |setting| -> Outcome {
         let at = UNIX_EPOCH.elapsed()?.as_secs() + 5;
         Ok(cli
@@ -187,15 +208,8 @@ fn back_up_overnight(testbed: &Testbed<'_>, project: &Project, minio: &Minio) ->
             |all| all.as_array().is_some_and(|all| all.len() >= count),
         )
     };
-    let setup = format!(
-        "echo jaco:password | jaco secret set backup-store --deployments none
-        jaco cluster set backup_credentials backup-store
-        jaco cluster set backup_target s3+{bucket}/cluster
-        jaco cluster set volume_backup_target s3+{bucket}/volumes
-        jaco backup --test-target
-        jaco cluster set volume_backup_schedule '0 3 29 2 *'"
-    );
-    run_script(cli, &fleet.scratch()?, &setup)?;
+    minio.become_target(fleet, cli)?;
+    cli.run(&["cluster", "set", "volume_backup_schedule", "0 3 29 2 *"])?;
     wait_for(2)?;
     schedule("backup_schedule")?;
     let backup = until(Timeout::NORMAL, "the cluster's backup", || {

@@ -34,7 +34,9 @@ use jaco_e2e::{Fleet, Outcome};
 pub(crate) use backup_faults::backups_and_restores_survive_crashes_and_full_disks;
 pub(crate) use banks::databases_are_moved_and_copied_under_load;
 use checks::{checks, run_concurrently, run_in_order};
-pub(crate) use disaster::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts;
+pub(crate) use disaster::{
+    Minio, the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
+};
 pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;

@@ -1,0 +1,119 @@
+//! Implements `jaco node add`, which installs JACO on hosts and joins them to the cluster.
+
+use std::{net::SocketAddr, time::Duration};
+
+use clap::Args;
+use jaco_api::model::NodeName;
+use jaco_client::{
+    Client, SshDestination,
+    context::{Contexts, Environment},
+};
+
+use crate::{
+    error::Error,
+    hosts::{CheckedHost, HostArgs, Packages, RootShell, check_cluster, report_exposure},
+    output::Output,
+};
+
+const TOKEN_TTL: Duration = Duration::from_mins(10);
+
+/// The arguments of `jaco node add`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "All hosts are checked before any is changed. After an interruption, run the command again."
+)]
+pub struct AddArgs {
+    /// Hosts to add. The user must be root, or allowed to use sudo.
+    #[arg(value_name = "USER@HOST", required = true)]
+    pub host: Vec<SshDestination>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub setup: HostArgs,
+}
+
+/// Adds the hosts one after another, and saves them as servers of the context.
+///
+/// # Errors
+/// When a host is unsuitable, belongs to another cluster, or fails a check.
+pub async fn run(
+    args: &AddArgs,
+    context: Option<(&str, &Environment)>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    if args.host.len() > 1
+        && (args.setup.node_name.is_some() || args.setup.advertise_addr.is_some())
+    {
+        return Err(Error::usage(
+            "--node-name and --advertise-addr describe a single host",
+            "add the hosts one at a time",
+        ));
+    }
+    let packages = Packages::find(&args.setup.package)?;
+    // This also checks the permission before a host is changed.
+    let cluster = client.issue_join_token(Some(Duration::from_secs(1))).await?;
+    let peer = cluster.peer.parse().ok().map(|peer: SocketAddr| peer.ip());
+    let (mut hosts, mut nodes) = (Vec::<CheckedHost>::new(), Vec::new());
+    for destination in &args.host {
+        let shell = RootShell::open(destination, hosts.last().map(|host| &host.shell), out).await?;
+        let host = CheckedHost::check(shell, &args.setup, &packages, peer, out).await?;
+        if host.cluster.as_ref().is_some_and(|own| *own != cluster.ca_fingerprint) {
+            return Err(host.shell.refuse(
+                "it belongs to another cluster",
+                "run `jaco node remove` in that cluster first",
+            ));
+        }
+        hosts.push(host);
+    }
+    for host in hosts {
+        let name = join(&host, &args.setup, client, out).await?;
+        let address = client.node(&name).await?.summary.node.facts.api_addr;
+        report_exposure(address, out);
+        context.map(|(context, env)| add_server(context, host.tunnel(address), env)).transpose()?;
+        nodes.push(name);
+    }
+    check_cluster(&nodes, client, out).await?;
+    out.result(&nodes, |out| {
+        nodes.iter().try_for_each(|name| out.line(&format!("Added node: {name}")))
+    })
+}
+
+async fn join(
+    host: &CheckedHost,
+    args: &HostArgs,
+    client: &Client,
+    out: &Output,
+) -> Result<NodeName, Error> {
+    let status = host.prepare(args, out).await?;
+    let name = status.node.parse()?;
+    if !status.initialized {
+        let issued = client.issue_join_token(Some(TOKEN_TTL)).await?;
+        let mut joined = host
+            .shell
+            .run(
+                &format!("joining as {name}"),
+                &["join_cluster", &issued.peer, &issued.token],
+                &[],
+                out,
+            )
+            .await;
+        if let Err(Error::Host { reasons, hint, .. }) = &mut joined
+            && reasons.concat().contains("node_already_member")
+        {
+            "choose another name with --node-name, or remove the old node".clone_into(hint);
+        }
+        joined?;
+    }
+    Ok(name)
+}
+
+fn add_server(name: &str, server: String, env: &Environment) -> Result<(), Error> {
+    let mut all = Contexts::load(env)?;
+    if let Some(context) =
+        all.contexts.get_mut(name).filter(|context| !context.servers.contains(&server))
+    {
+        context.servers.push(server);
+        all.store(env)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,187 @@
+//! Chooses the package for a host by the file names of a release, and installs it.
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+};
+
+use jaco_api::{
+    build,
+    model::{Digest, release_numbers},
+};
+
+use super::{HostFacts, RootShell};
+use crate::{error::Error, output::Output};
+
+const FORMATS: [&str; 4] = ["deb", "rpm", "apk", "tar.gz"];
+/// The names that `uname -m` and Debian use.
+const ARCHITECTURES: [[&str; 2]; 2] = [["x86_64", "amd64"], ["aarch64", "arm64"]];
+const HINT: &str = "pass --package with a file of the release, such as jaco_<version>_amd64.deb, or with its directory";
+
+/// A file of a release.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Package {
+    path: PathBuf,
+    pub(crate) version: String,
+    architecture: &'static str,
+    format: &'static str,
+}
+
+impl Package {
+    fn from_path(path: &Path) -> Option<Self> {
+        let name = path.file_name()?.to_str()?.to_ascii_lowercase();
+        let version = name
+            .strip_prefix("jaco")?
+            .split(['-', '_'])
+            .nth(1)
+            .filter(|version| release_numbers(version).is_some())?;
+        Some(Self {
+            path: path.to_owned(),
+            version: version.to_owned(),
+            architecture: ARCHITECTURES
+                .iter()
+                .find(|names| names.iter().any(|known| name.contains(known)))?[0],
+            format: FORMATS
+                .into_iter()
+                .find(|format| name.ends_with(format) && !name.contains("macos"))?,
+        })
+    }
+
+    fn read(&self) -> Result<(Vec<u8>, String), Error> {
+        let bytes = fs::read(&self.path).map_err(|source| Error::Local {
+            operation: "read",
+            path: self.path.clone(),
+            source,
+        })?;
+        let checksum = Digest::of(&bytes).to_string().trim_start_matches("sha256:").to_owned();
+        Ok((bytes, checksum))
+    }
+
+    /// Returns whether an earlier run has installed exactly this file.
+    pub(crate) fn is_installed(&self, facts: &HostFacts) -> Result<bool, Error> {
+        Ok(facts.has("package") && facts.get("package") == self.read()?.1)
+    }
+
+    /// Sends and installs it. A daemon that runs is restarted.
+    pub(crate) async fn install(&self, shell: &RootShell, out: &Output) -> Result<(), Error> {
+        let (bytes, checksum) = self.read()?;
+        let activity =
+            format!("installing {}", self.path.file_name().unwrap_or_default().display());
+        shell
+            .run(&activity, &["install_package", self.format, &checksum], &bytes, out)
+            .await
+            .map(drop)
+    }
+}
+
+/// The packages to choose from.
+pub(crate) struct Packages(Vec<Package>);
+
+impl Packages {
+    /// Lists the named files and directories. Without any, lists the packages of this version beside this program.
+    pub(crate) fn find(named: &[PathBuf]) -> Result<Self, Error> {
+        let mut found = Vec::new();
+        for path in named {
+            let metadata = fs::metadata(path).map_err(|source| Error::Local {
+                operation: "read",
+                path: path.clone(),
+                source,
+            })?;
+            let listed = if metadata.is_dir() {
+                list(path)
+            } else {
+                Vec::from_iter(Package::from_path(path))
+            };
+            if listed.is_empty() {
+                return Err(Error::refused(
+                    format!(
+                        "{} is not named like a package of JACO, and contains none",
+                        path.display()
+                    ),
+                    HINT,
+                ));
+            }
+            found.extend(listed);
+        }
+        if named.is_empty() {
+            found = env::current_exe()
+                .ok()
+                .and_then(|program| program.parent().map(list))
+                .unwrap_or_default();
+            found.retain(|package| {
+                release_numbers(&package.version) == release_numbers(build::VERSION)
+            });
+        }
+        Ok(Self(found))
+    }
+
+    /// Returns the newest package for a host. An installation keeps its format.
+    pub(crate) fn choose(&self, shell: &RootShell, facts: &HostFacts) -> Result<Package, Error> {
+        self.select(facts).cloned().map_err(|problem| shell.refuse(&problem, HINT))
+    }
+
+    fn select(&self, facts: &HostFacts) -> Result<&Package, String> {
+        let mut formats = if facts.has("installed") {
+            vec![facts.get("installed")]
+        } else {
+            vec![facts.get("native"), "tar.gz"]
+        };
+        formats.retain(|format| !format.is_empty());
+        let architecture = facts.get("architecture");
+        let fitting = self.0.iter().filter(|package| {
+            package.architecture == architecture && formats.contains(&package.format)
+        });
+        let best = fitting.max_by_key(|package| {
+            (release_numbers(&package.version), package.format == formats[0])
+        });
+        best.ok_or_else(|| {
+            format!(
+                "found no .{} package for its architecture, {architecture}",
+                formats.join(" or .")
+            )
+        })
+    }
+}
+
+fn list(directory: &Path) -> Vec<Package> {
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter_map(|entry| Package::from_path(&entry.path()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_gets_the_newest_package_of_its_kind() {
+        let names = [
+            "jaco_0.1.10_amd64 (1).DEB",
+            "jaco-0.1.10-linux-x86_64.tar.gz",
+            "jaco-0.1.10-1.aarch64.rpm",
+            "jaco_0.1.9_amd64.deb",
+            "jaco-0.1.10-macos-aarch64.tar.gz",
+            "jacod",
+        ];
+        let packages =
+            Packages(names.iter().filter_map(|name| Package::from_path(name.as_ref())).collect());
+        let select = |architecture, more| {
+            packages
+                .select(&HostFacts::parse(&format!(
+                    "jaco.architecture={architecture}\njaco.native={more}"
+                )))
+                .map(|package| package.path.to_str().unwrap())
+        };
+        assert_eq!(select("x86_64", "deb"), Ok(names[0]));
+        assert_eq!(select("x86_64", "deb\njaco.installed=tar.gz"), Ok(names[1]));
+        assert_eq!(select("x86_64", ""), Ok(names[1]));
+        assert_eq!(select("aarch64", "rpm"), Ok(names[2]));
+        assert_eq!(
+            select("aarch64", "deb").unwrap_err(),
+            "found no .deb or .tar.gz package for its architecture, aarch64"
+        );
+    }
+}
