@@ -65,8 +65,30 @@ jobs:
           path: target/release-files
           if-no-files-found: error
 
+  # Only the CLI runs on macOS.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build and try a universal binary
+        run: |
+          rustup update stable --no-self-update
+          rustup target add aarch64-apple-darwin x86_64-apple-darwin
+          cargo build --locked --profile dist -p jaco-cli --target aarch64-apple-darwin --target x86_64-apple-darwin
+          lipo -create -output target/jaco target/*-apple-darwin/dist/jaco
+          target/jaco validate examples/stacks/orders
+          tar -czf "jaco-${GITHUB_REF_NAME#v}-macos-universal.tar.gz" LICENSE -C target jaco
+      - uses: actions/upload-artifact@v5
+        with:
+          name: macos
+          path: jaco-*-macos-universal.tar.gz
+          if-no-files-found: error
+
   x86_64:
-    needs: aarch64
+    needs: [aarch64, macos]
     runs-on: ubuntu-24.04
     container: rust:bookworm
     timeout-minutes: 90
@@ -82,10 +104,10 @@ jobs:
           apt-get update -q
           apt-get install -y -q --no-install-recommends musl-tools
           rustup target add x86_64-unknown-linux-musl
-      # SHA256SUMS covers every package in the output directory, so the aarch64 packages must be there first.
+      # SHA256SUMS covers every package in the output directory, so the other packages must be there first.
       - uses: actions/download-artifact@v6
         with:
-          name: aarch64
+          merge-multiple: true
           path: target/release-files
       - run: cargo xtask dist --arch x86_64 --output target/release-files
       - uses: actions/upload-artifact@v5

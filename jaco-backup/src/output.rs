@@ -44,8 +44,12 @@ impl OutputFile {
         }
         let target = target.to_owned();
         let mode = Mode::RUSR | Mode::WUSR;
-        let unnamed = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC;
-        if let Ok(file) = rustix::fs::open(directory_of(&target), unnamed, mode) {
+        #[cfg(target_os = "linux")]
+        if let Ok(file) = rustix::fs::open(
+            directory_of(&target),
+            OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC,
+            mode,
+        ) {
             return Ok(Self { file: file.into(), target, temporary: None });
         }
         let temporary = temporary_name(&target);

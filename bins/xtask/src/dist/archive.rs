@@ -13,10 +13,15 @@ use crate::error::{Result, file_error};
 
 /// Writes a tar archive with these files and the directories above them. All belong to root.
 pub(super) fn tar(files: &BTreeMap<String, &InstalledFile>, time: u32) -> Result<Vec<u8>> {
-    write_tar(files, time).map_err(file_error("write", Path::new("a tar archive")))
+    write_tar(files, time, |_, _| Ok(())).map_err(file_error("write", Path::new("a tar archive")))
 }
 
-fn write_tar(files: &BTreeMap<String, &InstalledFile>, time: u32) -> io::Result<Vec<u8>> {
+/// Calls `describe` before each regular file.
+pub(super) fn write_tar(
+    files: &BTreeMap<String, &InstalledFile>,
+    time: u32,
+    describe: fn(&mut tar::Builder<Vec<u8>>, &[u8]) -> io::Result<()>,
+) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let mut directories = BTreeSet::new();
     for (path, file) in files {
@@ -28,6 +33,7 @@ fn write_tar(files: &BTreeMap<String, &InstalledFile>, time: u32) -> io::Result<
         }
         match &file.content {
             Content::Bytes(bytes) => {
+                describe(&mut archive, bytes)?;
                 let mut header = header(tar::EntryType::Regular, file.kind.mode(), time);
                 header.set_size(bytes.len() as u64);
                 archive.append_data(&mut header, path, bytes.as_slice())?;
@@ -41,7 +47,7 @@ fn write_tar(files: &BTreeMap<String, &InstalledFile>, time: u32) -> io::Result<
     archive.into_inner()
 }
 
-fn header(kind: tar::EntryType, mode: u16, time: u32) -> tar::Header {
+pub(super) fn header(kind: tar::EntryType, mode: u16, time: u32) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_entry_type(kind);
     header.set_mode(mode.into());

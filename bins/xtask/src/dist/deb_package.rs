@@ -66,7 +66,14 @@ fn control(tree: &FileTree, programs: &Programs, release: &Release) -> String {
     write("Package", NAME);
     write("Version", &release.package_version());
     write("Architecture", programs.architecture.debian_name());
-    write("Maintainer", MAINTAINER);
+    // Debian requires an address.
+    write(
+        "Maintainer",
+        &format!(
+            "{MAINTAINER} <{}>",
+            std::env::var("DEBEMAIL").as_deref().unwrap_or("root@localhost")
+        ),
+    );
     write("Installed-Size", &bytes.div_ceil(1024).to_string());
     write("Depends", &format!("{}nftables", libc.unwrap_or_default()));
     write("Recommends", RECOMMENDED);

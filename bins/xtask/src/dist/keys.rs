@@ -56,7 +56,9 @@ impl Keys {
             let text = fs::read_to_string(&public).map_err(file_error("read", &public))?;
             lines.extend(text.lines().nth(1).map(str::to_owned));
         }
-        say::note(&format!("\nPut these lines into {PUBLIC_KEYS}:\n"));
+        say::note(&format!(
+            "\nPut these lines into {PUBLIC_KEYS} and commit it, and into /etc/jaco/release-keys.pub on existing hosts:\n"
+        ));
         lines.iter().for_each(|line| say::data(line));
         Ok(())
     }

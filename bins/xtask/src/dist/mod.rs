@@ -3,6 +3,7 @@
 //! All are made from one [`tree::FileTree`]. The same commit gives the same bytes: times come from the commit, order
 //! and owners are fixed, and the programs have no paths of this machine.
 
+mod apk_package;
 mod architecture;
 mod archive;
 pub(crate) mod check;
@@ -111,6 +112,17 @@ fn pack(
         fs::write(&path, bytes).map_err(file_error("write", &path))?;
         Ok::<_, TaskError>(path)
     };
+    match programs.needed_glibc {
+        None => say::note(&format!(
+            "  {}",
+            write(
+                apk_package::file_name(programs, release),
+                apk_package::build(&tree, programs, release)?
+            )?
+            .display()
+        )),
+        Some(_) => say::note("No apk package: Alpine needs static programs"),
+    }
     Ok([
         write(
             deb_package::file_name(programs, release),

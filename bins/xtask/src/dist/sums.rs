@@ -46,7 +46,8 @@ pub(super) fn write(directory: &Path, release: &Release, key: Option<&Path>) -> 
 }
 
 fn is_of_release(name: &str, version: &str) -> bool {
-    let is_package = [".deb", ".rpm", ".tar.gz"].iter().any(|extension| name.ends_with(extension));
+    let is_package =
+        [".deb", ".rpm", ".apk", ".tar.gz"].iter().any(|extension| name.ends_with(extension));
     let beginnings = [format!("jaco_{version}_"), format!("jaco-{version}-")];
     is_package && beginnings.iter().any(|beginning| name.starts_with(beginning))
 }
