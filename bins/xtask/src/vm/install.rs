@@ -72,10 +72,7 @@ impl Install {
         let system = system::disk(&directory, &root)?;
         say::step("Writing the disks of the machine");
         let files = directory.join("files");
-        write_files(&release, &files, processor)?;
-        if self.only_ssh {
-            fs::write(files.join("stage"), "use_ssh").map_err(file_error("write", &files))?;
-        }
+        write_files(&release, &files, processor, self.only_ssh)?;
         let (own, shared) = (directory.join("test.qcow2"), directory.join("test.img"));
         system::write_disk(&files, &shared, "4G")?;
         remove_directory(&files)?;
@@ -119,14 +116,28 @@ fn time_limit(processor: Processor) -> Duration {
 }
 
 /// Writes everything that the test needs into a directory.
-fn write_files(release: &ReleaseFiles, files: &Path, processor: Processor) -> Result<()> {
+fn write_files(
+    release: &ReleaseFiles,
+    files: &Path,
+    processor: Processor,
+    only_ssh: bool,
+) -> Result<()> {
     remove_directory(files)?;
     let (test, docs) = (workspace().join("bins/xtask/src/vm/test"), workspace().join("docs"));
     run(Command::new("cp").arg("-r").arg(test).arg(files))?;
     run(Command::new("cp").arg("-r").arg(docs).arg(files))?;
     release.copy_to(&files.join("release"))?;
     let (later, broken) = (files.join("later"), files.join("broken"));
-    release.write_later(&later, &broken, &files.join("release-keys.pub"))?;
+    if only_ssh {
+        // This part needs no signed archives, so it also works for programs that name no commit.
+        fs::create_dir(&later)
+            .and_then(|()| fs::write(files.join("stage"), "use_ssh"))
+            .map_err(file_error("write", files))?;
+        release.write_later_package(&broken, &later, None)?;
+        remove_directory(&broken)?;
+    } else {
+        release.write_later(&later, &broken, &files.join("release-keys.pub"))?;
+    }
     let program = |name| PathBuf::from(programs::program(name).get_program());
     program_image(&program("rig-peer"), files)?;
     let clients = program("rig-clients");

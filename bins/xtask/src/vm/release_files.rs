@@ -67,7 +67,7 @@ impl ReleaseFiles {
         }
         let tree = work.join("tarball");
         let commit = self.write_later_tarball(&tree, directory)?;
-        self.write_later_package(&work.join("package"), directory, &commit)?;
+        self.write_later_package(&work.join("package"), directory, Some(&commit))?;
         let daemon = tree.join(self.top_directory()).join("bin/jacod");
         fs::write(&daemon, BROKEN_DAEMON).map_err(file_error("write", &daemon))?;
         self.pack(&tree, broken)?;
@@ -116,9 +116,14 @@ impl ReleaseFiles {
         Ok(commit.to_owned())
     }
 
-    fn write_later_package(&self, tree: &Path, directory: &Path, commit: &str) -> Result<()> {
+    pub(super) fn write_later_package(
+        &self,
+        tree: &Path,
+        directory: &Path,
+        commit: Option<&str>,
+    ) -> Result<()> {
         run(Command::new("dpkg-deb").arg("-R").arg(&self.package).arg(tree))?;
-        replace_commit(tree, commit)?;
+        commit.map_or(Ok(()), |commit| replace_commit(tree, commit))?;
         let control = tree.join("DEBIAN/control");
         run(Command::new("sed").args(["-i", "s/^Version: .*/&+later/"]).arg(control))?;
         // Without them, dpkg computes the checksums of the new files.

@@ -263,8 +263,8 @@ use_ssh() {
   starts=$(count_starts)
   running=$(containers)
   run "the cluster is upgraded" "echo secret | ./jaco cluster upgrade --package $shared/later" runuser -u ann --
-  expect_printed "the new version runs" "runs $(jaco --version | cut -d' ' -f2-)"
-  check "another version is installed" test "$(jaco --version)" != "$(./jaco --version)"
+  expect "the new package is installed" later "$(dpkg-query -Wf '${Version}' jaco | cut -d+ -f2)"
+  expect "the new program runs" /usr/bin/jacod "$(readlink "/proc/$(daemon)/exe")"
   expect "the daemon was restarted once" $((starts + 1)) "$(count_starts)"
   expect "containers go on running" "$running" "$(containers)"
   wait_until "the route answers" answers
