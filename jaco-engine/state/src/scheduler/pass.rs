@@ -188,14 +188,14 @@ impl<'a> Pass<'a> {
         let next = self.state.service(&replica.id.deployment, &replica.id.service);
         let next = next
             .filter(|next| next.schedule.beside.is_none() && next.container != replica.container);
-        let Some(group) = next.and_then(|next| VolumeGroup::of_unplaced(self, &next.schedule))
-        else {
-            return self.state.lacks_volume(replica, &self.pinned);
-        };
-        match group.find_data(self) {
-            Some((_, node)) => node != replica.node,
-            None => group.common_nodes(self).is_some_and(|nodes| !nodes.contains(&replica.node)),
-        }
+        let group = next.and_then(|next| VolumeGroup::of_unplaced(self, &next.schedule));
+        self.state.lacks_volume(replica, &self.pinned)
+            || group.is_some_and(|group| match group.find_data(self) {
+                Some((_, node)) => node != replica.node,
+                None => {
+                    group.common_nodes(self).is_some_and(|nodes| !nodes.contains(&replica.node))
+                }
+            })
     }
 
     /// Returns the nodes of a service's existing volumes, or else the node on which its group has data. Empty for a global

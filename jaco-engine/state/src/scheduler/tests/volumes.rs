@@ -255,6 +255,23 @@ fn a_service_runs_on_until_the_node_with_its_volume_can_take_it() {
 }
 
 #[test]
+fn a_replica_does_not_exchange_its_data_for_a_directory_of_a_removed_node() {
+    let mut world = upgraded();
+    let constraints = vec!["node.hostname == gone".to_owned()];
+    let pinned = ServiceSchedule { constraints, ..stateful(1, "gone:/srv/shop/data") };
+    world.deploy("shop", &[("db", pinned, "db:1")]);
+    world.deploy("shop", &[("db", stateful(1, "shop_data"), "db:2")]);
+    world.settle(&[]);
+    roll_back(&mut world);
+    world.settle(&[]);
+    let state = world.state();
+    let kept = state.replicas().filter(|r| r.is_running() && state.mounts_volume(r, "shop_data"));
+    assert_eq!(kept.count(), 1, "{}", world.transcript());
+    let unplaced = &state.deployment(&name("shop")).unwrap().unplaced;
+    assert!(unplaced.values().any(|why| why.contains("gone")), "{unplaced:?}");
+}
+
+#[test]
 fn data_does_not_wait_for_a_lost_node_that_never_had_it() {
     let (mut world, home) = without_volume(1);
     let present = world.state().replicas().next().unwrap().node;

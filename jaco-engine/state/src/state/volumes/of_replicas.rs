@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 
 use jaco_model::model::{DeploymentName, Feature, NodeId, Replica, ReplicaId, ServiceName, Slot};
 
-use crate::state::{State, view::lowest_replica_id};
+use crate::state::{State, is_host_path, view::lowest_replica_id};
 
 /// An anonymous volume of one replica. The next container of the replica mounts it again. If the replica is
 /// removed, the replica that replaces it mounts the volume.
@@ -46,10 +46,9 @@ impl State {
         }
         let is_elsewhere = |volume: &&String| match self.volume(volume) {
             Some(_) => !self.has_volume_on(volume, replica.node),
-            None => {
-                let node = self.node_of_host_path(volume).or(planned.get(*volume).copied());
-                node.is_some_and(|node| node != replica.node)
-            }
+            // The directory of a node that has left exists nowhere.
+            None if is_host_path(volume) => self.node_of_host_path(volume) != Some(replica.node),
+            None => planned.get(*volume).is_some_and(|node| *node != replica.node),
         };
         // The revision that created the container may be gone, but later ones have the same content.
         let uses = |volume: &String| {
