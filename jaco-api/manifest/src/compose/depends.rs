@@ -103,7 +103,7 @@ pub(super) fn links(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<LinkDr
     out
 }
 
-/// Replaces the containers of `external_links` by their services, and warns about those of other projects.
+/// Replaces the containers of `external_links` by their services, and warns about other projects' containers.
 pub(super) fn find_external_links(
     services: &mut BTreeMap<ServiceName, ServiceDraft>,
     report: &mut ProblemList<'_>,

@@ -95,10 +95,14 @@ pub(super) static ROLLBACK: Schema<UpdateDraft> = Schema {
         accepted("order", "Must be the same as `order` in `update_config`.", order),
         accepted(
             "failure_action",
-            "Action if too many replicas fail: `pause` (default) or `continue` the rollback.",
+            "Action if too many replicas fail: `pause` (default) or `continue` the rollback. Here, `rollback` means `pause`.",
             |u, n, r| {
-                let words =
-                    [("pause", FailureAction::Pause), ("continue", FailureAction::Continue)];
+                // Files often share one mapping between `update_config` and `rollback_config`.
+                let words = [
+                    ("pause", FailureAction::Pause),
+                    ("continue", FailureAction::Continue),
+                    ("rollback", FailureAction::Pause),
+                ];
                 u.failure_action = values::one_of(n, &words, r);
             },
         ),

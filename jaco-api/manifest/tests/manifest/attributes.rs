@@ -366,7 +366,7 @@ fn wrong_values_are_refused() {
         ),
         (
             "the way back",
-            "deploy: {rollback_config: {order: stop-first, failure_action: rollback, parallel: 1}}",
+            "deploy: {rollback_config: {order: stop-first, failure_action: rollover, parallel: 1}}",
         ),
         (
             "never",

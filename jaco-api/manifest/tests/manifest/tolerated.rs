@@ -18,6 +18,10 @@ fn unusual_spellings_mean_the_same_as_the_usual_ones() {
         ("ports: ['0.0.0.0:8081:80', '[::]:8081:80', '8081:80/']", "ports: ['8081:80']"),
         ("ports: ['8081-8090:80']", "ports: [{target: 80, published: 8081, protocol: TCP}]"),
         ("ports: ['0:80']", "ports: [{target: 80, published: 0}]"),
+        (
+            "deploy: {rollback_config: {failure_action: rollback}}",
+            "deploy: {rollback_config: {failure_action: pause}}",
+        ),
         ("restart: none", "restart: 'no'"),
         ("platform: arm64", "platform: linux/arm64"),
         ("ulimits: {nofile: 1_024}", "ulimits: {nofile: 0x400}"),
