@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf, time::Duration};
 
+use jaco_api::model::is_public_address;
 use jaco_dashboard::Dashboard;
 use jaco_engine::node::{
     Mesh, MountTable, Naming, Node, NodeConfig, NodeError, Readiness, StopTimeout,
@@ -249,7 +250,7 @@ fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
         )?,
         None => config.listen_addr.ip(),
     };
-    if detect::is_public(advertise) {
+    if is_public_address(advertise) {
         let (api, raft, mesh) =
             (config.listen_addr.port(), config.cluster_addr.port(), config.wg_port);
         tracing::warn!(address = %advertise, api, raft, mesh, "the address is public, so these ports are exposed: the API needs TLS and a token, Raft a node's certificate, the mesh a WireGuard key");

@@ -3,11 +3,9 @@
 //! A public address is the last choice. A member never switches between public and private addresses by itself: an interface that
 //! comes up late must not expose it, and a new VPN must not hide it from its peers.
 
-use std::{
-    fmt, fs,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr},
-    path::Path,
-};
+use std::{fmt, fs, net::IpAddr, path::Path};
+
+use jaco_api::model::is_public_address;
 
 /// An address of the host and the interface that has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +73,7 @@ fn choose_like(previous: IpAddr, addresses: &[HostAddress]) -> Result<IpAddr, No
     choose(addresses)?;
     let usable = addresses.iter().filter(|address| rank(address).is_some()).cloned();
     let (alike, others): (Vec<_>, _) =
-        usable.partition(|address| is_public(address.ip) == is_public(previous));
+        usable.partition(|address| is_public_address(address.ip) == is_public_address(previous));
     choose(&alike).map_err(|_| NoAddress::OtherKind(previous, others))
 }
 
@@ -99,11 +97,6 @@ pub(crate) fn choose_at_start(
     Ok(chosen)
 }
 
-/// Returns whether an address belongs to no private range.
-pub(crate) fn is_public(ip: IpAddr) -> bool {
-    rank(&HostAddress { interface: String::new(), ip }) == Some(Rank::Public)
-}
-
 /// Returns the address that replaces `present`. `None` while the host has that one and no better one.
 pub(crate) fn successor(present: IpAddr, addresses: &[HostAddress]) -> Option<IpAddr> {
     let best = choose_like(present, addresses).ok()?;
@@ -117,31 +110,16 @@ fn rank(address: &HostAddress) -> Option<Rank> {
     if named(LOCAL_BRIDGES) || address.ip.is_loopback() || address.ip.is_unspecified() {
         return None;
     }
-    let overlay = named(OVERLAYS);
     match address.ip {
         IpAddr::V4(ip) if ip.is_link_local() => None,
-        IpAddr::V4(ip) if overlay || is_carrier_grade(ip) => Some(Rank::Overlay),
+        IpAddr::V6(ip) if ip.is_unicast_link_local() => None,
+        _ if named(OVERLAYS) => Some(Rank::Overlay),
+        ip if is_public_address(ip) => Some(Rank::Public),
         IpAddr::V4(ip) if ip.is_private() => Some(Rank::Lan),
-        IpAddr::V6(ip) if is_link_local(ip) => None,
-        IpAddr::V6(_) if overlay => Some(Rank::Overlay),
-        IpAddr::V6(ip) if is_unique_local(ip) => Some(Rank::UniqueLocal),
-        IpAddr::V4(_) | IpAddr::V6(_) => Some(Rank::Public),
+        // Only the carrier-grade NAT range is left, which Tailscale uses.
+        IpAddr::V4(_) => Some(Rank::Overlay),
+        IpAddr::V6(_) => Some(Rank::UniqueLocal),
     }
-}
-
-/// Tells if an address is in `100.64.0.0/10`.
-fn is_carrier_grade(ip: Ipv4Addr) -> bool {
-    ip.octets()[0] == 100 && ip.octets()[1] & 0xc0 == 64
-}
-
-/// Tells if an address is in `fc00::/7`.
-fn is_unique_local(ip: Ipv6Addr) -> bool {
-    ip.segments()[0] & 0xfe00 == 0xfc00
-}
-
-/// Tells if an address is in `fe80::/10`.
-fn is_link_local(ip: Ipv6Addr) -> bool {
-    ip.segments()[0] & 0xffc0 == 0xfe80
 }
 
 /// Returns the current addresses of the host.
@@ -241,7 +219,7 @@ mod tests {
             ("fc00::1", true),
             ("fe00::1", false),
         ] {
-            assert_eq!(!is_public(ip.parse().unwrap()), private, "{ip}");
+            assert_eq!(!is_public_address(ip.parse().unwrap()), private, "{ip}");
         }
     }
 }

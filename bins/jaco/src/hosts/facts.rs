@@ -53,7 +53,12 @@ impl HostFacts {
             }
             _ => "see https://docs.docker.com/engine/install",
         };
-        let (problem, hint) = if system != "Linux" || is_before(kernel, [5, 6]) {
+        let (problem, hint) = if system.is_empty() {
+            (
+                "`uname` printed nothing".to_owned(),
+                "check that the SSH user has a shell and may run commands",
+            )
+        } else if system != "Linux" || is_before(kernel, [5, 6]) {
             (format!("it runs {system} {kernel}"), "JACO needs Linux 5.6 or newer")
         } else if !self.has("docker") {
             ("Docker is not installed".to_owned(), install)

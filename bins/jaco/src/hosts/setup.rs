@@ -7,7 +7,7 @@ use std::{
 };
 
 use clap::Args;
-use jaco_api::model::{ClusterStatus, NodeName};
+use jaco_api::model::{ClusterStatus, NodeName, is_public_address};
 use jaco_client::{Client, NodeGoal};
 
 use super::{HostFacts, Package, Packages, RootShell, facts::PORTS};
@@ -83,7 +83,9 @@ impl CheckedHost {
         };
         // The daemon prefers a private address, which a cluster on public addresses may not reach.
         let public = facts.get("source").parse().ok().filter(|own| {
-            is_public(*own) && peer.is_some_and(is_public) && !facts.configures("advertise_addr")
+            is_public_address(*own)
+                && peer.is_some_and(is_public_address)
+                && !facts.configures("advertise_addr")
         });
         Ok(Self { shell, facts, cluster, package, advertise: args.advertise_addr.or(public) })
     }
@@ -175,7 +177,7 @@ pub(crate) async fn check_cluster(
 
 /// Explains the ports of a node that has a public address.
 pub(crate) fn report_exposure(address: SocketAddr, out: &Output) {
-    if is_public(address.ip()) {
+    if is_public_address(address.ip()) {
         out.say(&format!(
             "{} is a public address. Unless a firewall blocks them, these ports are exposed:",
             address.ip()
@@ -187,16 +189,4 @@ pub(crate) fn report_exposure(address: SocketAddr, out: &Output) {
         out.say("  Raft (TCP 7001 by default): TLS with a node's certificate");
         out.say("  mesh (UDP 51820 by default): WireGuard with a node's key");
     }
-}
-
-fn is_public(ip: IpAddr) -> bool {
-    !ip.is_loopback()
-        && match ip {
-            IpAddr::V4(ip) => {
-                !ip.is_private()
-                    && !ip.is_link_local()
-                    && !matches!(ip.octets(), [100, 64..128, ..])
-            }
-            IpAddr::V6(ip) => !ip.is_unique_local() && !ip.is_unicast_link_local(),
-        }
 }

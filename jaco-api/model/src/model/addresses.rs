@@ -28,6 +28,18 @@ const RESERVED: &[(&str, &str)] = &[
     ("ff00::/8", "is multicast"),
 ];
 
+/// Returns whether an address is outside the loopback, link-local, private and carrier-grade NAT ranges.
+#[must_use]
+pub fn is_public_address(ip: IpAddr) -> bool {
+    let is_private = match ip {
+        IpAddr::V4(ip) => {
+            ip.is_private() || ip.is_link_local() || matches!(ip.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(ip) => ip.is_unique_local() || ip.is_unicast_link_local(),
+    };
+    !(is_private || ip.is_loopback() || ip.is_unspecified())
+}
+
 /// The reason why the text of a pool was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidAddresses {

@@ -65,7 +65,9 @@ mod volumes;
 
 pub use access::{AccessSettings, InvalidResourceName, ResourceKind, ResourceName};
 pub use actor::{Actor, Principal, Role};
-pub use addresses::{AddressPool, AddressPools, AddressRange, InvalidAddresses, overlap};
+pub use addresses::{
+    AddressPool, AddressPools, AddressRange, InvalidAddresses, is_public_address, overlap,
+};
 pub use assignment::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, Assignment, DependencyStatus,
     HealthyRun, Intent,
