@@ -138,7 +138,7 @@ pub struct Node {
     pub condition: NodeCondition,
     /// The time at which it entered this condition, by the leader's clock.
     pub condition_since: Timestamp,
-    /// The reason for this condition. A ready node has one only while it gets no new replicas, see
+    /// The reason for this condition. A ready node has one only while a disk is nearly full, see
     /// [`Node::is_ready_without_space`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,

@@ -1,7 +1,7 @@
 //! Keeps the disk of the images free.
 //!
 //! Images that nothing has needed for some time are removed, and earlier while the disk is nearly full. `usage`
-//! decides which ones that are. The cleaner also measures the disk, so that a node without space gets no new replicas.
+//! decides which ones that are. The cleaner also measures the disk, so that the scheduler avoids a node without space.
 
 use std::{fmt, panic::RefUnwindSafe, sync::Arc, time::Duration};
 
@@ -36,7 +36,7 @@ const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CLEANING_THRESHOLD: u32 = 850;
 /// Used part of the disk at which that ends.
 const CLEANING_TARGET: u32 = 800;
-/// Used part of the disk above which the node gets no new replicas.
+/// Used part of the disk above which the scheduler avoids the node.
 const MAX_USED_PERMILLE: u32 = 950;
 /// Used part of the disk at which it gets them again.
 const ACCEPTING_PERMILLE: u32 = 930;
