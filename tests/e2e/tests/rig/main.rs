@@ -116,6 +116,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
     data::backups_and_restores_survive_crashes_and_full_disks,
     data::five_previews_run_beside_production_and_expire,
+    servers::getting_started_works_as_written,
     servers::three_commands_lead_from_fresh_servers_to_the_example_stack,
     servers::a_refused_or_interrupted_setup_continues,
     servers::hosts_with_firewalld_and_ufw_form_a_cluster,

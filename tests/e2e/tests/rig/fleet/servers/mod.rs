@@ -1,5 +1,6 @@
 //! Tests hosts as people rent them: set up over SSH, with firewalls, public addresses and proxies.
 
+mod getting_started;
 mod laptop;
 mod outside;
 
@@ -9,9 +10,12 @@ use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, Timeout, until};
 
 use self::laptop::Laptop;
-pub(crate) use self::outside::{
-    a_certificate_and_a_backup_pass_through_a_proxy,
-    wildcards_wait_for_a_slow_name_server_behind_a_cname,
+pub(crate) use self::{
+    getting_started::getting_started_works_as_written,
+    outside::{
+        a_certificate_and_a_backup_pass_through_a_proxy,
+        wildcards_wait_for_a_slow_name_server_behind_a_cname,
+    },
 };
 use super::monitoring::lacks;
 use crate::stacks::pages;
