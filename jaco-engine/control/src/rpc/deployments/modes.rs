@@ -10,6 +10,7 @@ use jaco_api::{
 };
 use tonic::{Request, Response, Status};
 
+use super::port_reports::wait_for_port_reports;
 use crate::{
     admission,
     command::UpdateMode,
@@ -32,6 +33,8 @@ impl ModeService {
         let (membership, state) = self.0.state()?;
         admission::require_feature(&state, Feature::DeploymentModes, "maintenance or previews")?;
         membership.submit(who, request_id, change.into()).await?;
+        // A script may start a migration next, so every node must already show the page.
+        wait_for_port_reports(&self.0, &membership, deployment.as_str()).await;
         Ok(Response::new(pb::SetModeResponse {}))
     }
 }

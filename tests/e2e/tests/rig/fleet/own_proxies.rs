@@ -129,15 +129,16 @@ pub(crate) fn own_proxies_labels_and_authentication_work_on_every_node(
         let reached = container.run(&["timeout", "5", "wget", "-qO-", "http://nginx/"]).is_ok();
         assert_eq!(reached, container.labels["jaco.deployment"] == "labels", "{container:?}");
     }
-    for (command, page) in [
-        (&["maintenance", "site", "on"][..], "back soon"),
-        (&["maintenance", "site", "off"], "302 Found"),
-        (&["stop", "edge"], "authentication service is unavailable"),
-    ] {
-        cli.run(command)?;
-        hosts.iter().try_for_each(|at| wait_for_page(fleet, *at, "private.test", page))?;
+    for (mode, page) in [("on", "back soon"), ("off", "302 Found")].repeat(5) {
+        cli.run(&["maintenance", "site", mode])?;
+        for at in hosts.iter().rev() {
+            let body = ask(*at, "GET /", "private.test", "", "")?.body;
+            assert!(body.contains(page), "maintenance is not yet {mode} at {at}: {body}");
+        }
     }
-    Ok(())
+    cli.run(&["stop", "edge"])?;
+    let page = "authentication service is unavailable";
+    hosts.iter().try_for_each(|at| wait_for_page(fleet, *at, "private.test", page))
 }
 
 pub(super) fn wait_for_page(fleet: &Fleet, at: Ipv4Addr, domain: &str, text: &str) -> Outcome {
