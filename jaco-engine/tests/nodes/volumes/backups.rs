@@ -1,14 +1,37 @@
 //! Volumes are backed up, dumped and restored.
 
+use std::sync::LazyLock;
+
 use futures::TryStreamExt as _;
 use jaco_api::model::{VolumeBackup, VolumeTransfer};
+use jaco_backup::RecoveryKey;
 use jaco_client::TransferOptions;
 
 use super::{copies::from_copy, moves::NODES, *};
 
+static RECOVERY_KEY: LazyLock<RecoveryKey> = LazyLock::new(RecoveryKey::generate);
+
+/// Opens the repository as the manual says, checks all of its data, and restores the backup.
+fn check_with_restic(backup: &VolumeBackup) {
+    let manual = include_str!("../../../../docs/operations/volume-backups.md");
+    let login = &manual[manual.find("export RESTIC_PASSWORD").unwrap()..];
+    let login = login.split("restic snapshots").next().unwrap();
+    let restic = "restic --no-cache --no-lock";
+    let script = format!(
+        "command -v restic || exit 0; {login} {restic} check --read-data; {restic} restore {} -t . --verify",
+        backup.id
+    );
+    let directory = tempfile::tempdir().unwrap();
+    let mut bash = std::process::Command::new("bash");
+    bash.env("RESTIC_REPOSITORY", &backup.repository)
+        .env("JACO_RECOVERY_KEY", &*RECOVERY_KEY.to_text());
+    let output = bash.args(["-ec", &script]).current_dir(&directory).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
 impl Site {
     pub(super) async fn create_recovery_key(&self) {
-        let recipient = jaco_backup::RecoveryKey::generate().recipient().to_string();
+        let recipient = RECOVERY_KEY.recipient().to_string();
         for node in &self.nodes {
             node.client().set_setting("recovery_key", &recipient).await.unwrap();
         }
@@ -31,7 +54,9 @@ impl Site {
     }
 
     pub(super) async fn back_up(&self, id: &str) -> Result<VolumeBackup, Error> {
-        Ok(*self.finish(self.laptop.back_up_volume(id).await).await?.backup.unwrap())
+        let backup = *self.finish(self.laptop.back_up_volume(id).await).await?.backup.unwrap();
+        check_with_restic(&backup);
+        Ok(backup)
     }
 
     async fn restore(&self, options: &TransferOptions) -> Result<VolumeTransfer, Error> {
@@ -213,7 +238,7 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
     assert_eq!(site.read("shop/db", "/db"), "first");
 
     site.write("shop/db", "/db", &"row".repeat(3000));
-    site.back_up("shop/data").await.unwrap();
+    site.finish(site.laptop.back_up_volume("shop/data").await).await.unwrap();
     assert_mentions(site.laptop.protection_gaps().await, "older backups may be incomplete");
     assert_eq!(site.list_backups().await.len(), 2);
 }
