@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use jaco_api::model::units::span;
 use jaco_client::{Applied, Client, Diagnostic, Goal, Hazard, Manifest, ResolvedManifest};
 
 use super::diff;
@@ -136,7 +137,7 @@ pub(super) async fn apply(
     if let Some(preview) = manifest.preview() {
         out.say(&format!(
             "It is deleted with its volumes in {}, unless it is applied again.",
-            preview.ttl
+            span(preview.ttl.to_std())
         ));
     }
     if !has_services {
