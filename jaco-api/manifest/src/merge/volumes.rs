@@ -76,6 +76,7 @@ impl Storage {
                 _ => continue,
             };
             schedule.describe_mount(source, !mount.read_only);
+            schedule.describe_target(&mount.target);
         }
     }
 }

@@ -206,12 +206,11 @@ impl<'a> Pass<'a> {
         let own = own.filter_map(|volume| Some((volume.clone(), self.node_of_volume(volume)?)));
         let of_group =
             VolumeGroup::of_unplaced(self, schedule).and_then(|group| group.find_data(self));
-        let pin = |(volume, node)| Pin {
-            volume,
-            node,
-            name: self.state.node(node).map(|n| n.name.clone()),
-        };
-        own.chain(of_group).map(pin).collect()
+        own.chain(of_group).map(|found| self.pin(found)).collect()
+    }
+
+    pub(super) fn pin(&self, (volume, node): (String, NodeId)) -> Pin {
+        Pin { volume, node, name: self.state.node(node).map(|n| n.name.clone()) }
     }
 
     /// Returns the nodes to which the other members of its group restrict a service that has no data yet.

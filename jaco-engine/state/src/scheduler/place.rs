@@ -99,7 +99,12 @@ impl<'a> CandidateNodes<'a> {
         service: &ServiceInput<'a>,
         stay: impl Fn(&Replica) -> bool,
     ) -> Self {
-        let pins = pass.pins(service.planned);
+        let mut pins = pass.pins(service.planned);
+        // A service whose data is on two nodes waits, instead of starting without a part of it.
+        let stranded = pins.first().and_then(|pin| {
+            pass.state.find_stranded_volume(&service.deployment.name, service.name, pin.node)
+        });
+        pins.extend(stranded.map(|row| pass.pin((row.name.clone(), row.node))));
         let requirements = service.requirements(&pins);
         let is_removed = |name: &&String| match pass.state.volume(name) {
             Some(row) => row.removing,
@@ -116,7 +121,7 @@ impl<'a> CandidateNodes<'a> {
             removed_volume: service.planned.schedule.volumes.iter().find(is_removed),
         };
         nodes.left_volumes.reverse();
-        // Volumes with a name decide: a replica cannot follow both.
+        // Otherwise, volumes with a name decide: a replica cannot follow both.
         nodes.left_volumes.retain(|left| pins.iter().all(|pin| pin.node == left.node));
         let of_group = pass.nodes_of_group(service.planned);
         let refuse_for_group = |node: &Node| {

@@ -205,3 +205,33 @@ async fn a_service_does_not_leave_its_anonymous_volume_for_another_one() {
     let refusal = project.refusal(&site.laptop).await;
     assert!(refusal.message.ends_with("shop/db.1:/state on a, shop/data on b"), "{refusal:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_shared_volume_does_not_draw_a_service_away_from_its_anonymous_one() {
+    let site = Site::start(&["a", "b"]).await;
+    site.nodes.iter().for_each(|node| _ = node.runtime.image_declares("pg:15", "/state"));
+    let compose = |app: &str, db: &str| {
+        format!(
+            "services:\n  app: {{image: 'app:1', {app}}}\n  db: {{image: 'pg:15', {db}}}\nvolumes: {{logs: , run: }}"
+        )
+    };
+    let on = |node| format!("deploy: {{placement: {{constraints: [node.hostname == {node}]}}}}");
+    let project =
+        Project::new("shop", &compose(&format!("volumes: ['logs:/logs'], {}", on("b")), &on("a")));
+    project.deploy(&site.laptop).await;
+    site.volume("shop/db.1:/state", |_| true).await;
+    site.write("shop/db", "/state", "rows");
+    let before = site.container("shop/db");
+
+    project.write(
+        "compose.yaml",
+        &compose("volumes: ['logs:/logs', 'run:/run']", "volumes: ['run:/run']"),
+    );
+    drop(site.laptop.deploy(&project.manifest()).await.unwrap());
+    site.reason("db.1_state, which is on a").await;
+    assert_eq!(site.container("shop/db"), before);
+    let to = jaco_client::TransferOptions::with_target(node("b"));
+    site.finish(site.laptop.move_volume("shop/db.1:/state", &to).await).await.unwrap();
+    project.deploy(&site.laptop).await;
+    assert_eq!((site.container("shop/db").0, &*site.read("shop/db", "/state")), (1, "rows"));
+}

@@ -15,6 +15,8 @@ const NETWORK: &str = "jaco.io/storage.network.";
 const PATH: &str = "jaco.io/storage.path.";
 /// Prefix of the label with the volume that holds the sent file at a path in the container.
 const FILE: &str = "jaco.io/storage.file.";
+/// Prefix of the label that marks a path in the container at which it mounts data.
+const TARGET: &str = "jaco.io/storage.target.";
 
 impl ServiceSchedule {
     pub(crate) fn labels_below(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
@@ -42,6 +44,17 @@ impl ServiceSchedule {
     pub fn describe_mount(&mut self, source: &str, writes: bool) {
         let access = self.service_labels.entry(format!("{ACCESS}{source}")).or_default();
         *access = if writes || access == "rw" { "rw" } else { "ro" }.to_owned();
+    }
+
+    /// Records a path in the container at which a named volume or a host path is mounted.
+    pub fn describe_target(&mut self, target: &str) {
+        self.service_labels.insert(format!("{TARGET}{target}"), String::new());
+    }
+
+    /// Returns whether it is known that no other data replaces an anonymous volume at this path in the container.
+    #[must_use]
+    pub fn leaves_uncovered(&self, target: &str) -> bool {
+        self.describes_storage() && self.label_below(TARGET, target).is_none()
     }
 
     /// Records that a volume is on a network file system, at this address.

@@ -309,6 +309,15 @@ fn refuse_split_service(state: &State, record: &VolumeRecord) -> Result<(), Reje
             );
             return Err(Rejection::conflict(message).hint(hint));
         }
+        if let Some(row) = state.find_stranded_volume(deployment, service, node) {
+            let (id, there) = (state.describe_volume(&row.name), state.node_name(row.node));
+            let message =
+                format!("{deployment}/{service} also uses the anonymous volume {id} on {there}");
+            let hint = format!(
+                "to discard it, run `jaco stop {deployment}` and `jaco volume forget {id}`"
+            );
+            return Err(Rejection::conflict(message).hint(hint));
+        }
     }
     Ok(())
 }

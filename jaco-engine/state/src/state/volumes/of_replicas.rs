@@ -89,6 +89,19 @@ impl State {
             .map(|(_, volume)| &**volume)
     }
 
+    /// Returns an anonymous volume that a service may still need, if it has none on this node.
+    pub(crate) fn find_stranded_volume<'a>(
+        &'a self,
+        deployment: &'a DeploymentName,
+        service: &'a ServiceName,
+        node: NodeId,
+    ) -> Option<&'a ReplicaVolume> {
+        let schedule = &self.service(deployment, service)?.schedule;
+        let rows = || self.replica_volumes_of(deployment, service);
+        let needed = rows().find(|row| schedule.leaves_uncovered(&row.path));
+        needed.filter(|_| rows().all(|row| row.node != node))
+    }
+
     /// Lists the volumes of the replicas of a deployment, including removed replicas.
     pub fn anonymous_volumes_of<'a>(
         &'a self,

@@ -232,7 +232,9 @@ impl State {
                 if is_job && !replica.has_ended() {
                     return Some(format!("waiting for {} to end", replica.id));
                 }
-                let rollout = self.deployment(&replica.id.deployment)?.rollout.as_ref()?;
+                let row = self.deployment(&replica.id.deployment)?;
+                // A rollout that finds no node may be waiting for this very move.
+                let rollout = row.rollout.as_ref().filter(|_| row.unplaced.is_empty())?;
                 rollout
                     .ended_at
                     .is_none()
