@@ -45,7 +45,9 @@ impl Worker {
         self.storage_changes.mark_unchanged();
         let permit = StartPermit { engine: Arc::clone(&self.engine), key: self.key.clone() };
         let mut reason = None;
-        if let Some(facts) = read_volume_facts(replica) {
+        // The state may know nothing about the data while a container from before the node's reinstallation still writes to it.
+        let writes = spec.mounts.iter().any(|mount| !mount.read_only);
+        if let Some(facts) = read_volume_facts(replica).or(writes.then(AssignedVolumes::default)) {
             reason = self.find_missing_volume(&facts).await?;
             if reason.is_none() {
                 reason = self.claim_data((replica, spec), &facts, has_run).await?;
