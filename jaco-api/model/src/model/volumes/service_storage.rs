@@ -3,7 +3,7 @@
 //! The state machine and the scheduler cannot open container documents, so reserved service labels repeat what they must
 //! know of the mounts. Revisions from before 0.1.2 have none of these labels.
 
-use crate::model::{ServiceSchedule, UpdateOrder};
+use crate::model::{Digest, ServiceSchedule, UpdateOrder};
 
 /// Prefix of all these labels.
 const STORAGE: &str = "jaco.io/storage.";
@@ -17,6 +17,11 @@ const PATH: &str = "jaco.io/storage.path.";
 const FILE: &str = "jaco.io/storage.file.";
 /// Prefix of the label that marks a path in the container at which it mounts data.
 const TARGET: &str = "jaco.io/storage.target.";
+
+/// Labels are not encrypted, so this one has only a digest of the path.
+fn name_target_label(target: &str) -> String {
+    format!("{TARGET}{}", Digest::of(target.as_bytes()).short())
+}
 
 impl ServiceSchedule {
     pub(crate) fn labels_below(&self, prefix: &'static str) -> impl Iterator<Item = (&str, &str)> {
@@ -48,13 +53,13 @@ impl ServiceSchedule {
 
     /// Records a path in the container at which a named volume or a host path is mounted.
     pub fn describe_target(&mut self, target: &str) {
-        self.service_labels.insert(format!("{TARGET}{target}"), String::new());
+        self.service_labels.insert(name_target_label(target), String::new());
     }
 
     /// Returns whether it is known that no other data replaces an anonymous volume at this path in the container.
     #[must_use]
     pub fn leaves_uncovered(&self, target: &str) -> bool {
-        self.describes_storage() && self.label_below(TARGET, target).is_none()
+        self.describes_storage() && !self.service_labels.contains_key(&name_target_label(target))
     }
 
     /// Records that a volume is on a network file system, at this address.
