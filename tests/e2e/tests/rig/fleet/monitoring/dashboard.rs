@@ -90,14 +90,16 @@ impl Tour<'_> {
     }
 
     fn deploy_and_update(&mut self) -> Outcome {
+        // Not every replica gets a request to log.
+        let web = WEB.replace("mkdir", "echo [ready]; mkdir");
         let services = format!(
-            "  web: {{{WEB}, environment: {{THEME: light}}, deploy: {{replicas: 3, update_config: {{delay: 4s}}}}}}\n  db: {{{WEB}, volumes: ['data:/www']}}\n  \
+            "  web: {{{web}, environment: {{THEME: light}}, deploy: {{replicas: 3, update_config: {{delay: 4s}}}}}}\n  db: {{{WEB}, volumes: ['data:/www']}}\n  \
              report: {{image: 'busybox:rig', command: [echo, \"<img src=x> \\e[31mreport sent\"]}}\nvolumes: {{data: {{}}}}"
         );
         let shop = deploy(
             self.fleet,
             "shop",
-            "services: [{name: report, schedule: '*/2 * * * *'}, {name: db, placement: hosts, hosts: [node2, node3]}]",
+            "services: [{name: report, schedule: '0 3 1 * *'}, {name: db, placement: hosts, hosts: [node2, node3]}]",
             &services,
         )?;
         let fragile = WEB.replace("mkdir", "test -e /broken && echo Loading /etc/blog/config.toml && echo FATAL: password authentication failed for user blog && exit 1; mkdir");
