@@ -35,7 +35,8 @@ fn yaml_events_alone(bencher: divan::Bencher<'_, '_>) {
 
 #[divan::bench]
 fn client_resolves(bencher: divan::Bencher<'_, '_>) {
-    let (jaco, compose) = (jaco(), compose());
+    let jaco = jaco();
+    let compose = compose();
     bencher.bench(|| resolve(&jaco, &compose, &()).is_ok());
 }
 

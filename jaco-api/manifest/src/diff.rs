@@ -176,7 +176,8 @@ fn compare<K: Ord + ToString, V: Serialize>(
 ) {
     let keys: BTreeSet<&K> = old.keys().chain(new.keys()).collect();
     for key in keys {
-        let (before, after) = (old.get(key), new.get(key));
+        let before = old.get(key);
+        let after = new.get(key);
         let fields = changes(&fields(before), &fields(after), show_secrets);
         let effect = effect(before, after);
         let change = match (before, after) {

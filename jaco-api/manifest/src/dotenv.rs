@@ -402,7 +402,8 @@ mod tests {
     #[test]
     fn what_is_above_wins_and_what_is_below_fills_in() {
         let map = |name: &str, value: &str| Entries::from([(name.to_owned(), value.to_owned())]);
-        let (above, below) = (map("UP", "above"), map("DOWN", "below"));
+        let above = map("UP", "above");
+        let below = map("DOWN", "below");
         let around = OuterVariables { above: &above, below: &below };
         let text = "UP=own\nA=$UP\nB=$DOWN\nDOWN=own\nC=$DOWN\nDOWN\nUP";
         let out = read(text, around).unwrap().entries;

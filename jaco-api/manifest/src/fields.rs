@@ -95,7 +95,8 @@ pub(super) const fn planned<T>(name: &'static str, about: &'static str) -> Attri
 
 /// Counts the attributes of some groups.
 pub(super) const fn count<T>(groups: &[&[Attribute<T>]]) -> usize {
-    let (mut count, mut at) = (0, 0);
+    let mut count = 0;
+    let mut at = 0;
     while at < groups.len() {
         count += groups[at].len();
         at += 1;
@@ -108,14 +109,18 @@ pub(super) const fn joined<T, const COUNT: usize>(
     groups: &[&[Attribute<T>]],
 ) -> [Attribute<T>; COUNT] {
     let mut out = [groups[0][0]; COUNT];
-    let (mut group, mut at, mut filled) = (0, 0, 0);
+    let mut group = 0;
+    let mut at = 0;
+    let mut filled = 0;
     while group < groups.len() {
         if at == groups[group].len() {
-            (group, at) = (group + 1, 0);
+            group = group + 1;
+            at = 0;
             continue;
         }
         out[filled] = groups[group][at];
-        (at, filled) = (at + 1, filled + 1);
+        at = at + 1;
+        filled = filled + 1;
     }
     out
 }

@@ -92,7 +92,8 @@ impl Scan<'_, '_> {
     ) -> Result<T, InterpolationError> {
         let end = self.at.max(start + 1).min(self.text.len().max(start + 1));
         let hint = "write `$$` for a literal dollar sign".to_owned();
-        let (message, hint) = (message.into(), Some(hint));
+        let message = message.into();
+        let hint = Some(hint);
         Err(InterpolationError { start, end, message, hint, missing: None })
     }
 

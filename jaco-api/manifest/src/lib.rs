@@ -482,7 +482,8 @@ fn run(
         &mut ProblemList<'_>,
     ),
 ) -> Result<(Checked, compose::ComposeDraft), Vec<Diagnostic>> {
-    let (jaco_text, compose_text) = (without_bom(&jaco.text), without_bom(&compose.text));
+    let jaco_text = without_bom(&jaco.text);
+    let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut compose_report = ProblemList::new(&compose.name, compose_text);
     let mut jaco_draft =

@@ -50,8 +50,10 @@ pub fn read_deployment(jaco: &Source) -> Option<DeploymentName> {
 /// Returns a jaco.yaml with another `deployment`, or `None` if the file has no name that can be replaced.
 #[must_use]
 pub fn rename_deployment(jaco: &Source, name: &DeploymentName) -> Option<Source> {
-    let (mark, text) = (read(jaco)?.get("deployment")?.mark, without_bom(&jaco.text));
-    let (before, after) = (text.get(..mark.start as usize)?, text.get(mark.end as usize..)?);
+    let mark = read(jaco)?.get("deployment")?.mark;
+    let text = without_bom(&jaco.text);
+    let before = text.get(..mark.start as usize)?;
+    let after = text.get(mark.end as usize..)?;
     let renamed = Source { name: jaco.name.clone(), text: format!("{before}\"{name}\"{after}") };
     (read_deployment(&renamed).as_ref() == Some(name)).then_some(renamed)
 }

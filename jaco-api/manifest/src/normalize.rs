@@ -42,7 +42,8 @@ fn normalize_once(
     options: &ResolveOptions,
     unused: &mut UnusedEntries,
 ) -> Result<Json, Vec<Diagnostic>> {
-    let (jaco_text, compose_text) = (without_bom(&jaco.text), without_bom(&compose.text));
+    let jaco_text = without_bom(&jaco.text);
+    let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut report = ProblemList::new(&compose.name, compose_text);
     let draft =
@@ -81,8 +82,8 @@ pub fn read_variable(
     name: &str,
 ) -> Option<String> {
     let text = without_bom(&jaco.text);
-    let (mut jaco_report, mut report) =
-        (ProblemList::new(&jaco.name, text), ProblemList::new("", ""));
+    let mut jaco_report = ProblemList::new(&jaco.name, text);
+    let mut report = ProblemList::new("", "");
     let draft = jaco::decode(&yaml::read(text, &mut jaco_report)?, &mut jaco_report);
     let variables = fold::project_variables(&draft, options, files, &mut jaco_report, &mut report)?;
     variables.value(name).map(str::to_owned)

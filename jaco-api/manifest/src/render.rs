@@ -43,7 +43,9 @@ fn render_one(out: &mut String, d: &Diagnostic, p: &Palette) {
         (Severity::Warning, Some(hazard)) => (p.error, format!("hazard[{hazard}]")),
         (Severity::Warning, None) => (p.warning, "warning".to_owned()),
     };
-    let (frame, reset, bold) = (p.frame, p.reset, p.bold);
+    let frame = p.frame;
+    let reset = p.reset;
+    let bold = p.bold;
     let message = printable(&d.message);
     let _ = writeln!(out, "{color}{word}{reset}{bold}: {message}{reset}");
     let number = d.line.to_string();
@@ -76,9 +78,11 @@ fn has_document_path(d: &Diagnostic) -> bool {
 
 /// Returns the source line with tabs as four spaces, the width before the mark and the width of the mark.
 fn quoted(d: &Diagnostic) -> (String, usize, usize) {
-    let (from, length) = (d.column.max(1) as usize - 1, d.length.max(1) as usize);
+    let from = d.column.max(1) as usize - 1;
+    let length = d.length.max(1) as usize;
     let mut line = String::new();
-    let (mut before, mut marked) = (0, 0);
+    let mut before = 0;
+    let mut marked = 0;
     for (index, c) in d.source.chars().enumerate() {
         let width = if c == '\t' { 4 } else { 1 };
         if index < from {

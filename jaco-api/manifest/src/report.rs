@@ -162,7 +162,8 @@ impl<'s> ProblemList<'s> {
 
     /// Runs `f` with `key` added to the path.
     pub(super) fn within<R>(&mut self, key: &str, f: impl FnOnce(&mut Self) -> R) -> R {
-        let (length, part) = (self.path.len(), self.part);
+        let length = self.path.len();
+        let part = self.part;
         if !self.path.is_empty() {
             self.path.push('.');
         }
@@ -176,9 +177,11 @@ impl<'s> ProblemList<'s> {
 
     /// Runs `f` with an empty path, for problems in another file or of a whole file.
     pub(super) fn at_root<R>(&mut self, f: impl FnOnce(&mut Self) -> R) -> R {
-        let (path, part) = (std::mem::take(&mut self.path), std::mem::take(&mut self.part));
+        let path = std::mem::take(&mut self.path);
+        let part = std::mem::take(&mut self.part);
         let result = f(self);
-        (self.path, self.part) = (path, part);
+        self.path = path;
+        self.part = part;
         result
     }
 
@@ -244,7 +247,8 @@ impl<'s> ProblemList<'s> {
         }
         if let Some((index, count)) = self.notices.get_mut(attribute) {
             *count += 1;
-            let (index, count) = (*index, *count);
+            let index = *index;
+            let count = *count;
             let places = if count == 1 { "place" } else { "places" };
             self.found[index].message =
                 format!("`{attribute}` has no effect, here and in {count} more {places}: {reason}");

@@ -526,7 +526,8 @@ fn written(shape: &Shape) -> Map<String, Value> {
         Tables(items) => json!({"type": ["array"], "items": table(items)}),
         Either(simple, more) => {
             // The rules for mappings do not apply to simple values, so both can be in one schema.
-            let (mut either, mut more) = (written(simple), table(more));
+            let mut either = written(simple);
+            let mut more = table(more);
             more.remove("type");
             if let Some(Value::Array(types)) = either.get_mut("type") {
                 types.push(json!("object"));

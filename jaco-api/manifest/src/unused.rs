@@ -89,7 +89,9 @@ pub(super) fn remove(section: &str, node: &mut YamlNode, left_out: &BTreeSet<Str
 pub(super) fn retry_without<T>(
     mut read: impl FnMut(&mut UnusedEntries) -> Result<T, Vec<Diagnostic>>,
 ) -> Result<(T, Vec<Diagnostic>), Vec<Diagnostic>> {
-    let (mut unused, mut warnings, mut attempts) = (UnusedEntries::default(), Vec::new(), 0);
+    let mut unused = UnusedEntries::default();
+    let mut warnings = Vec::new();
+    let mut attempts = 0;
     loop {
         let (mut problems, before) = match read(&mut unused) {
             Ok(read) => return Ok((read, warnings)),

@@ -194,7 +194,8 @@ fn path_mount(
     draft: &MountDraft,
     declared: Option<(&VolumeName, &VolumeDraft)>,
 ) -> Option<PathMount> {
-    let (mut content, mut declared_as) = (draft.client.content, None);
+    let mut content = draft.client.content;
+    let mut declared_as = None;
     let given = draft.client.path.clone();
     let (path, proposal) = match (&draft.mount.source, declared, &draft.node) {
         (MountSource::Bind { path, .. }, _, Some(node)) if !is_system_path(path) => {
@@ -242,7 +243,8 @@ pub(super) fn bind(compose: &mut ComposeDraft, bindings: &StorageBindings) {
     for (key, bound) in &bindings.volumes {
         let volume = compose.volumes.entry(key.clone()).or_default();
         volume.name = Some(bound.engine_name.clone());
-        (volume.content, volume.delivery) = (bound.content, bound.delivery);
+        volume.content = bound.content;
+        volume.delivery = bound.delivery;
         if let Some(options) = &bound.driver_opts {
             volume.driver_opts.clone_from(options);
         }

@@ -15,7 +15,8 @@ mod tests {
 
     #[test]
     fn a_delay_doubles_up_to_its_maximum() {
-        let (first, longest) = (Duration::from_secs(1), Duration::from_secs(5));
+        let first = Duration::from_secs(1);
+        let longest = Duration::from_secs(5);
         let delays = [0, 1, 2, 3, u32::MAX].map(|times| backoff(first, times, longest).as_secs());
         assert_eq!(delays, [1, 2, 4, 5, 5]);
         assert_eq!(backoff(longest, 1, first), longest);

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn a_panic_does_not_lock_others_out() {
-        let (mutex, lock) = (Mutex::new(1), RwLock::new(1));
+        let mutex = Mutex::new(1);
+        let lock = RwLock::new(1);
         let panicked = std::thread::scope(|scope| {
             let holder = scope.spawn(|| {
                 let _guards = (mutex.lock(), lock.write());

@@ -332,7 +332,8 @@ pub(crate) fn constraint(text: &str) -> Result<String, String> {
         .map(|(k, v)| (k, "==", v))
         .or_else(|| text.split_once("!=").map(|(k, v)| (k, "!=", v)))
         .ok_or_else(|| format!("the constraint `{}` has neither == nor !=", cut(text)))?;
-    let (key, value) = (key.trim(), value.trim());
+    let key = key.trim();
+    let value = value.trim();
     let label = key.strip_prefix("node.labels.").is_some_and(|l| !l.is_empty());
     let known = ["node.id", "node.hostname", "node.platform.os", "node.platform.arch"];
     if !label && !known.contains(&key) {

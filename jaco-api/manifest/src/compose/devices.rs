@@ -117,7 +117,8 @@ pub(super) fn devices(draft: &mut ServiceDraft, node: &YamlNode, report: &mut Pr
         draft.privileged_at.push(node.mark);
     }
     if !cdi.is_empty() {
-        let (driver, device_ids) = (DeviceRequest::CDI.to_owned(), cdi);
+        let driver = DeviceRequest::CDI.to_owned();
+        let device_ids = cdi;
         let request = DeviceRequest { driver, device_ids, ..DeviceRequest::default() };
         draft.spec.device_requests.push(request);
     }

@@ -171,7 +171,8 @@ pub(super) fn uses(
 ) {
     let from = out.len();
     values::items(node, report, |item, report| {
-        let (source, mark) = (String::new(), item.mark);
+        let source = String::new();
+        let mark = item.mark;
         let mut file =
             FileUseDraft { mark, kind, source, target: None, uid: 0, gid: 0, mode: None };
         match &item.value {

@@ -144,7 +144,8 @@ pub(super) fn volumes_from(
             return report.error(item.mark, format!("`{}` is listed twice", cut(name)));
         }
         let shared = SharedNamespace::Volumes(read_only);
-        let (mark, service) = (item.mark, name.to_owned());
+        let mark = item.mark;
+        let service = name.to_owned();
         let names_container = container.is_some();
         draft.joins.push(JoinDraft { mark, service, names_container, shared });
     });

@@ -79,7 +79,8 @@ static OPERATIONS: Schema<OfDisk<u64>> = Schema {
 
 /// Lists every key of `blkio_config`.
 pub(super) fn describe() -> Vec<Supported> {
-    let (all, weight) = (BLOCK_IO.describe(), WEIGHT.describe());
+    let all = BLOCK_IO.describe();
+    let weight = WEIGHT.describe();
     all.chain(weight).chain(RATE.describe()).chain(OPERATIONS.describe()).collect()
 }
 
@@ -177,7 +178,8 @@ pub(super) fn oom_kill_disable(
 
 /// Reports invalid combinations of limits.
 pub(super) fn check(mark: Mark, draft: &ServiceDraft, report: &mut ProblemList<'_>) {
-    let (old, limits) = (&draft.old_resources, &draft.deploy.limits);
+    let old = &draft.old_resources;
+    let limits = &draft.deploy.limits;
     if let Some(at) = draft.quota_at
         && (old.cpu_millis > 0 || limits.cpu_millis > 0)
     {

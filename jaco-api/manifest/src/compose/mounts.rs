@@ -239,7 +239,8 @@ static TMPFS: Schema<LongMount> = Schema {
 
 /// Lists every key of the long form.
 pub(super) fn describe() -> Vec<Supported> {
-    let (long, bind) = (LONG.describe(), BIND.describe());
+    let long = LONG.describe();
+    let bind = BIND.describe();
     long.chain(bind)
         .chain(VOLUME.describe())
         .chain(TMPFS.describe())
@@ -337,7 +338,8 @@ pub(super) fn finish(
         return None;
     };
     let read_only = long.read_only || kind == MountKind::Image;
-    let (node, client) = (long.node.clone(), long.client.clone());
+    let node = long.node.clone();
+    let client = long.client.clone();
     let mut key = None;
     let source = match kind {
         MountKind::Volume => {
@@ -435,7 +437,9 @@ fn bind(
     if let Some(problem) = problem {
         report.error_hint(node.mark, problem, "remove `selinux`, and label the files on the host");
     }
-    let (propagation, selinux, recursive) = (long.propagation, long.selinux, long.recursive);
+    let propagation = long.propagation;
+    let selinux = long.selinux;
+    let recursive = long.recursive;
     if recursive == Some(Recursion::Readonly) && propagation.as_deref() != Some("rprivate") {
         let hint = "add that to `bind`";
         report.error_hint(node.mark, "`recursive: readonly` needs `propagation: rprivate`", hint);

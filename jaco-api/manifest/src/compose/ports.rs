@@ -88,7 +88,8 @@ fn is_ingress_port(port: &PublishedPort) -> bool {
 
 /// Decodes `ports`.
 pub(super) fn decode(draft: &mut ServiceDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
-    let (mut out, mut bound) = (Vec::new(), Vec::new());
+    let mut out = Vec::new();
+    let mut bound = Vec::new();
     values::items(node, report, |item, report| {
         let mut entry = PortDraft::default();
         match &item.value {

@@ -107,7 +107,8 @@ fn entries<'m>(model: &'m YamlNode, section: &str) -> &'m [MappingEntry] {
 fn read_mount(item: &YamlNode) -> Option<(&str, Mark, &str, bool)> {
     if let Some(text) = item.as_text() {
         let mut parts = text.split(':');
-        let (source, target) = (parts.next()?, parts.next()?);
+        let source = parts.next()?;
+        let target = parts.next()?;
         let read_only = parts.any(|options| options.split(',').any(|o| o == "ro"));
         return Some((source, item.mark, target, read_only));
     }

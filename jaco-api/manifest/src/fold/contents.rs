@@ -62,7 +62,8 @@ impl Folding<'_> {
                 else {
                     continue;
                 };
-                let (path, mark) = (path.trim().to_owned(), option.mark);
+                let path = path.trim().to_owned();
+                let mark = option.mark;
                 if matches!(&*path, "unconfined" | "builtin") || path.starts_with('{') {
                     continue;
                 }
@@ -125,7 +126,8 @@ impl Folding<'_> {
     ) -> Option<YamlNode> {
         match self.read_relative_bytes(mark.file, path) {
             Ok(bytes) if bytes.len() > MAX_FILE_BYTES => {
-                let (path, length) = (cut(path), bytes.len());
+                let path = cut(path);
+                let length = bytes.len();
                 let message =
                     format!("the file `{path}` has {length} bytes; the limit is {MAX_FILE_BYTES}");
                 report.error_hint(mark, message, "mount a volume for larger files");

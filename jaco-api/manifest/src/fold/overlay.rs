@@ -122,7 +122,8 @@ fn merge_usual(
     rule: impl Fn(&str) -> MergeRule,
     report: &mut ProblemList<'_>,
 ) -> YamlNode {
-    let (mark, merging) = (over.mark, over.merging);
+    let mark = over.mark;
+    let merging = over.merging;
     let value = match (base.value, over.value) {
         (Value::Map(base), Value::Map(over)) => Value::Map(mappings(base, over, rule, report)),
         (Value::List(mut base), Value::List(over)) => {

@@ -163,7 +163,8 @@ pub(super) fn warn_references(
     let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     for ReferenceWarning { line, column, name, reason } in warnings {
         let length = narrow(name.chars().count() + 1);
-        let (line, column) = (narrow(*line), narrow(*column));
+        let line = narrow(*line);
+        let column = narrow(*column);
         let mark = Mark { line, column, length, file, ..Mark::default() };
         match reason {
             WarningReason::Unset => {

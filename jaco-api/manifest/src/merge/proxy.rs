@@ -11,7 +11,8 @@ impl Merge<'_, '_, '_> {
     /// Gives the domains that no route claims to the services that publish port 80 or 443, because the ingress has these ports
     /// on every node. Skips services with routes.
     pub(super) fn web_ports(&mut self, routes: &mut Vec<RouteSpec<Password>>) {
-        let (compose, routed) = (self.compose, self.jaco.list_routed_services());
+        let compose = self.compose;
+        let routed = self.jaco.list_routed_services();
         let candidates = compose.services.iter().filter(|(name, _)| {
             self.enabled.contains(name.as_str()) && !routed.contains(name.as_str())
         });
@@ -23,7 +24,8 @@ impl Merge<'_, '_, '_> {
         ports.sort_by_key(|(_, _, port, _)| port.published);
         ports.dedup_by_key(|(_, _, port, _)| port.published);
         for (name, draft, port, mark) in ports {
-            let (target, is_tls) = (port.target, port.published == Some(443));
+            let target = port.target;
+            let is_tls = port.published == Some(443);
             let present =
                 routes.iter().position(|route| route.domain.is_empty() && route.path == "/");
             if present.is_none() {

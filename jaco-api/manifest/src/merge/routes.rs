@@ -94,7 +94,8 @@ impl Merge<'_, '_, '_> {
                 });
             }
         }
-        let (mut options, mut extras) = (draft.options.clone(), draft.extras.clone());
+        let mut options = draft.options.clone();
+        let mut extras = draft.extras.clone();
         if let Some(to) = &mut extras.passthrough {
             let mut ports =
                 self.compose.services.get(&to.service).into_iter().flat_map(|s| &s.web_ports);

@@ -319,11 +319,12 @@ r.warn(mark, message, Some("set `update_config.order`".to_owned()));
             for (port, mark) in draft.ports.iter().chain(&draft.web_ports) {
                 let Some(published) = port.published else { continue };
                 let key = (published, port.protocol);
-                let Some((owner, first)) = owners.insert(key, (name, *mark)) else {
+                let Some((owner, other)) = owners.insert(key, (name, *mark)) else {
                     continue;
                 };
                 // The ports of a service are ordered by number, not by line.
-                let (first, mark) = (first.min(*mark), first.max(*mark));
+                let first = other.min(*mark);
+                let mark = other.max(*mark);
                 if !reported.insert((mark.file, mark.start)) {
                     continue;
                 }
@@ -425,7 +426,8 @@ fn update_config(given: &UpdateDraft, alone: bool) -> UpdateConfig {
 /// Returns the resources of `deploy.resources`, and those of old formats where it sets none.
 pub(super) fn resources(draft: &ServiceDraft) -> Resources {
     let mut out = draft.old_resources.clone();
-    let (limits, reservations) = (&draft.deploy.limits, &draft.deploy.reservations);
+    let limits = &draft.deploy.limits;
+    let reservations = &draft.deploy.reservations;
     if limits.cpu_millis > 0 {
         out.cpu_millis = limits.cpu_millis;
     }

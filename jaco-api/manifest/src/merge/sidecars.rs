@@ -71,7 +71,9 @@ impl<'a> Merge<'a, '_, '_> {
 
     /// Resolves a reference to the main service. Reports an invalid one and then returns `None`.
     fn main_service(&mut self, name: &ServiceName, join: &JoinDraft) -> Option<&'a ServiceName> {
-        let (target, mark, compose) = (join.service.as_str(), join.mark, self.compose);
+        let target = join.service.as_str();
+        let mark = join.mark;
+        let compose = self.compose;
         let file = self.report.file();
         let path = format!("services.{name}.{}", join.shared.attribute());
         let cron = self.cron_of(target).is_some();
@@ -151,7 +153,8 @@ impl<'a> Merge<'a, '_, '_> {
         if let Some(mark) = at {
             self.jaco_report.within("services", |r| r.error_hint(mark, &*placed, &*there));
         }
-        let (deploy, others) = (&draft.deploy, self.compose.services.get(main).map(|d| &d.deploy));
+        let deploy = &draft.deploy;
+        let others = self.compose.services.get(main).map(|d| &d.deploy);
         if let Some(mark) = deploy.global.filter(|_| !main_schedule.is_global()) {
             self.report.within(&format!("{path}.deploy.mode"), |r| {
                 r.error_hint(mark, &*placed, &*there);
@@ -286,7 +289,9 @@ fn attach(
         own.depends_on.entry(main.clone()).or_insert(DependencyCondition::Started);
     }
     own.beside = Some(main.clone());
-    (own.placement, own.max_replicas_per_node, own.reschedule_after) = (None, 0, None);
+    own.placement = None;
+    own.max_replicas_per_node = 0;
+    own.reschedule_after = None;
     own.constraints.clear();
     own.spread_over.clear();
     own.update.order = UpdateOrder::StopFirst;

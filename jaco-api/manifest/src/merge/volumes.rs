@@ -92,10 +92,13 @@ impl Merge<'_, '_, '_> {
         used: &mut BTreeMap<VolumeName, VolumeSpec>,
     ) -> Storage {
         let mut volumes = BTreeSet::new();
-        let (mut stateful, mut written, mut described) = (false, None, Vec::new());
+        let mut stateful = false;
+        let mut written = None;
+        let mut described = Vec::new();
         let describes = self.compose.describes_storage;
-        let (mut nodes, mut mounted, mut contents) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
+        let mut nodes = BTreeSet::new();
+        let mut mounted = BTreeSet::new();
+        let mut contents = BTreeMap::new();
         // As in Compose, the last mount at a path replaces the others.
         let last: BTreeMap<&str, usize> =
             draft.mounts.iter().enumerate().map(|(at, m)| (m.mount.target.as_str(), at)).collect();

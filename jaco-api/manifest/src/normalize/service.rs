@@ -259,7 +259,9 @@ fn long_volume(entries: &[MappingEntry]) -> Map<String, Json> {
 
 fn short_volume(written: &str) -> Map<String, Json> {
     let mut parts = written.splitn(3, ':');
-    let (first, second, options) = (parts.next().unwrap_or_default(), parts.next(), parts.next());
+    let first = parts.next().unwrap_or_default();
+    let second = parts.next();
+    let options = parts.next();
     let (source, target) = second.map_or((None, first), |target| (Some(first), target));
     let is_path = source.is_some_and(|source| source.starts_with(['/', '.', '~']));
     let mut out = Map::new();

@@ -113,11 +113,13 @@ pub(super) fn duration(node: &YamlNode) -> Json {
 }
 
 fn go_duration(span: Span) -> String {
-    let (seconds, ms) = (span.0 / 1000, span.0 % 1000);
+    let seconds = span.0 / 1000;
+    let ms = span.0 % 1000;
     if seconds == 0 && ms > 0 {
         return format!("{ms}ms");
     }
-    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
     let rest = match ms {
         0 => format!("{}s", seconds % 60),
         ms => format!("{}.{}s", seconds % 60, format!("{ms:03}").trim_end_matches('0')),

@@ -112,8 +112,10 @@ pub(super) fn isolate_storage(
         if volume.external || volume.name.is_some() || !volume.driver_opts.is_empty() {
             replaced.push(key.to_string());
         }
-        (volume.external, volume.name, volume.driver, volume.driver_opts) =
-            (false, None, String::new(), BTreeMap::new());
+        volume.external = false;
+        volume.name = None;
+        volume.driver = String::new();
+        volume.driver_opts = BTreeMap::new();
     }
     for draft in compose.services.values_mut().flat_map(|service| &mut service.mounts) {
         if let MountSource::Bind { path, .. } = &draft.mount.source

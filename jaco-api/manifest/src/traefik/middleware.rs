@@ -61,12 +61,11 @@ impl<'a> MiddlewareChain<'a> {
         found: &'a RuleMatch,
         mut route: Json,
     ) -> Self {
-        (route["domain"], route["path"], route["exact_path"]) =
-            (json!(found.host), json!(found.path), json!(found.is_exact.then_some(true)));
-        let (host, path) = (
-            found.host.as_deref().unwrap_or_default(),
-            found.path.as_deref().unwrap_or_default().trim_end_matches('/'),
-        );
+        route["domain"] = json!(found.host);
+        route["path"] = json!(found.path);
+        route["exact_path"] = json!(found.is_exact.then_some(true));
+        let host = found.host.as_deref().unwrap_or_default();
+        let path = found.path.as_deref().unwrap_or_default().trim_end_matches('/');
         Self { config, protocol, host, path, added: 0, route, requires_https: false }
     }
 

@@ -72,7 +72,8 @@ impl LabelRouter<'_> {
 
     /// Returns whether a `priority` puts it before another router.
     fn outranks(&self, other: &Self) -> bool {
-        let ((own, own_default), (theirs, their_default)) = (self.priority(), other.priority());
+        let (own, own_default) = self.priority();
+        let (theirs, their_default) = other.priority();
         own.or(theirs).is_some() && own.unwrap_or(own_default) > theirs.unwrap_or(their_default)
     }
 }
@@ -89,7 +90,8 @@ pub(super) fn add_routes(
     compose: &mut ComposeDraft,
     report: &mut ProblemList<'_>,
 ) {
-    let (named, routed) = (jaco.list_named_services(), jaco.list_routed_services());
+    let named = jaco.list_named_services();
+    let routed = jaco.list_routed_services();
     let active = compose
         .services
         .iter()
@@ -230,7 +232,8 @@ fn compare_nested(
     path: &str,
     report: &mut ProblemList<'_>,
 ) {
-    let (router, entry) = (&inner.router, &inner.translated.entry);
+    let router = &inner.router;
+    let entry = &inner.translated.entry;
     if outer.router.outranks(router) {
         router.refuse(
             &format!(
@@ -269,8 +272,8 @@ fn settle_tls(
     }));
     let drafts = routes.into_iter().map(|((domain, _), LabelRoute { mut draft, .. })| {
         let tls = modes.get(&domain).filter(|_| draft.extras.passthrough.is_none());
-        (draft.mark, draft.tls) =
-            (at, tls.cloned().unwrap_or(Some(TlsMode::Off)).map(|tls| (tls, at)));
+        draft.mark = at;
+        draft.tls = tls.cloned().unwrap_or(Some(TlsMode::Off)).map(|tls| (tls, at));
         draft.domain.iter_mut().chain(&mut draft.service).for_each(|(_, mark)| *mark = at);
         draft
     });

@@ -62,7 +62,8 @@ pub(super) fn integer(
     match number {
         Some(n) if range.contains(&n) => Some(n),
         _ => {
-            let (low, high) = (*range.start(), *range.end());
+            let low = *range.start();
+            let high = *range.end();
             let expected = match (low, high) {
                 (i64::MIN, i64::MAX) => "a whole number".to_owned(),
                 (low, i64::MAX) => format!("a whole number of at least {low}"),

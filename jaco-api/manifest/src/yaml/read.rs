@@ -327,7 +327,8 @@ impl TreeBuilder<'_, '_> {
             self.report.coded(ErrorCode::ParseFailed, mark, message, None);
             return Err(ParsingStopped);
         };
-        let (height, size) = (anchored.height, anchored.size);
+        let height = anchored.height;
+        let size = anchored.size;
         self.nodes = self.nodes.saturating_add(size);
         if self.stack.len() + height > MAX_DEPTH {
             self.too_deep(mark);

@@ -38,7 +38,8 @@ pub(super) fn explain(
         | ErrorKind::TabInIndentation
         | ErrorKind::TabNotAllowed => {
             let mark = tab(text, mark).unwrap_or(mark);
-            let (message, hint) = ("a tab cannot indent", "use spaces");
+            let message = "a tab cannot indent";
+            let hint = "use spaces";
             SyntaxProblem { mark, message: message.to_owned(), hint: Some(hint.to_owned()) }
         }
         ErrorKind::InvalidTrailingDoubleQuotedScalar => open_quote(text, mark, '"'),

@@ -95,7 +95,8 @@ fn bytes_that_are_no_text_arrive_as_they_are() {
 
 #[test]
 fn another_content_is_another_container_of_its_users_alone() {
-    let (old, new) = (stack(b"one").document, stack(b"two").document);
+    let old = stack(b"one").document;
+    let new = stack(b"two").document;
     let digest = |d: &jaco_model::model::ManifestDocument, s: &str| d.services[s].1.digest();
     assert_ne!(digest(&old, "web"), digest(&new, "web"));
     assert_eq!(digest(&old, "other"), digest(&new, "other"));

@@ -204,7 +204,8 @@ fn port_80_is_a_route_for_every_domain_and_443_is_ended_by_the_ingress() {
     let published = document.services["web"].0.ports.iter().map(|port| port.published);
     assert_eq!(published.collect::<Vec<_>>(), [Some(5000)]);
     let named = "deployment: shop\nroutes: [{domain: shop.example, service: web, port: 3000}]\n";
-    let (jaco, compose) = (jaco(named), compose(text));
+    let jaco = jaco(named);
+    let compose = compose(text);
     let options = ResolveOptions::default();
     let resolved = resolve_with(&jaco, &compose, &Memory::default(), &options).unwrap();
     let domains = resolved.document.routes.iter().map(|route| route.domain.as_str());

@@ -99,7 +99,8 @@ fn a_manifest_is_valid_whatever_it_asks_for_and_a_check_alone_says_what_that_is(
     let warnings = |checks_only| -> Vec<Diagnostic> {
         let mut options = ResolveOptions::default();
         options.checks_only = checks_only;
-        let (jaco, compose_file) = (jaco(NAME), compose(&text));
+        let jaco = jaco(NAME);
+        let compose_file = compose(&text);
         let resolved = resolve_with(&jaco, &compose_file, &Memory::default(), &options).unwrap();
         check(&jaco, &compose(&resolved.compose)).unwrap();
         resolved.warnings

@@ -26,7 +26,8 @@ fn files() -> Memory {
 /// Resolves and checks two texts. Checks that nothing panics, that positions are valid, and that the daemon gets the
 /// same document.
 fn exercise(jaco_text: &str, compose_text: &str) {
-    let (j, c) = (jaco(jaco_text), compose(compose_text));
+    let j = jaco(jaco_text);
+    let c = compose(compose_text);
     let _ = check(&j, &c).map_err(|p| render(&p, true));
     match resolve(&j, &c, &files()) {
         Ok(resolved) => same_when_checked(&resolved),
@@ -209,7 +210,8 @@ fn hostile_manifests(most: usize) -> [(&'static str, String); 12] {
 
 #[test]
 fn hostile_manifests_are_refused_in_bounded_time() {
-    let (small, large) = (32 << 10, 512 << 10);
+    let small = 32 << 10;
+    let large = 512 << 10;
     let refusal_time = |what: &str, text: &str| {
         let began = thread_time();
         let problems = check(&jaco(NAME), &compose(text)).map(|_| ()).unwrap_err();
@@ -220,7 +222,8 @@ fn hostile_manifests_are_refused_in_bounded_time() {
     {
         assert!(much.len() <= large + 1);
         // The text is sixteen times as long.
-        let (short, long) = (refusal_time(what, little), refusal_time(what, &much));
+        let short = refusal_time(what, little);
+        let long = refusal_time(what, &much);
         assert!(long < short * 64 + Duration::from_millis(100), "{what}: {short:?}, {long:?}");
     }
 }

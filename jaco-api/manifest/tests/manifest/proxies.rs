@@ -91,10 +91,8 @@ fn incomplete_authentication_is_refused() {
 
 #[test]
 fn pages_travel_unchanged_and_restart_nothing() {
-    let (jaco, web) = (
-        format!("{NAME}maintenance_page: m.html\nerror_pages: {{503: m.html}}\n"),
-        web_with("", ""),
-    );
+    let jaco = format!("{NAME}maintenance_page: m.html\nerror_pages: {{503: m.html}}\n");
+    let web = web_with("", "");
     let (schedule, spec) =
         &resolved(&jaco, &web, &Memory::with(&[("m.html", "$5 ü")])).document.services["web"];
     assert_eq!(Vec::from_iter(schedule.pages()), [("503", "$5 ü"), ("maintenance", "$5 ü")]);

@@ -59,7 +59,8 @@ fn a_port_that_was_stored_without_it_asks_for_none() {
 #[test]
 fn a_change_of_it_is_shown() {
     let manifest = |port| resolved(NAME, &published(port), &Memory::default()).document;
-    let (old, new) = (manifest("protocol: tcp"), manifest("x-jaco-proxy-protocol: v2"));
+    let old = manifest("protocol: tcp");
+    let new = manifest("x-jaco-proxy-protocol: v2");
     let shown = format!("{:?}", diff(Some(&old), &new, false));
     assert!(shown.contains("8080:80/tcp (PROXY v2)"), "{shown}");
 }

@@ -31,7 +31,9 @@ fn timed(work: impl FnOnce()) -> f64 {
 /// Returns the time for resolving a manifest, as a multiple of the time for parsing its YAML. Stops as soon as it is below
 /// `limit`, because further runs could only make it shorter.
 fn cost(text: &str, limit: f64) -> f64 {
-    let (jaco, compose, files) = (jaco(NAME), compose(text), Memory::default());
+    let jaco = jaco(NAME);
+    let compose = compose(text);
+    let files = Memory::default();
     let parse = |_| timed(|| assert!(Parser::new_from_str(text).all(|event| event.is_ok())));
     let events = (0..RUNS).map(parse).fold(f64::INFINITY, f64::min);
     let mut cost = f64::INFINITY;

@@ -9,7 +9,8 @@ use crate::{
 impl From<model::Finding> for pb::Finding {
     fn from(finding: model::Finding) -> Self {
         let outcome: pb::FindingOutcome;
-        let (mut cause, mut fix) = (String::new(), String::new());
+        let mut cause = String::new();
+        let mut fix = String::new();
         match finding.outcome {
             FindingOutcome::Ok => outcome = pb::FindingOutcome::Ok,
             FindingOutcome::Repaired { cause: was } => {
@@ -18,7 +19,8 @@ impl From<model::Finding> for pb::Finding {
             }
             FindingOutcome::Failed { cause: is, fix: todo } => {
                 outcome = pb::FindingOutcome::Failed;
-                (cause, fix) = (is, todo);
+                cause = is;
+                fix = todo;
             }
             FindingOutcome::Skipped { why } => {
                 outcome = pb::FindingOutcome::Skipped;
@@ -39,7 +41,8 @@ impl TryFrom<pb::Finding> for model::Finding {
     type Error = InvalidMessage;
     fn try_from(finding: pb::Finding) -> Result<Self, InvalidMessage> {
         let outcome = finding.outcome();
-        let (cause, fix) = (finding.cause, finding.fix);
+        let cause = finding.cause;
+        let fix = finding.fix;
         Ok(Self {
             check: parse("check", &finding.check)?,
             subject: finding.subject,

@@ -17,7 +17,8 @@ impl TryFrom<pb::TerminalSize> for model::TerminalSize {
         let characters = |field, n: u32| {
             u16::try_from(n).map_err(|_| InvalidMessage::new(field, "is not a valid terminal size"))
         };
-        let (rows, columns) = (characters("rows", t.rows)?, characters("columns", t.columns)?);
+        let rows = characters("rows", t.rows)?;
+        let columns = characters("columns", t.columns)?;
         Ok(Self { rows, columns })
     }
 }

@@ -13,8 +13,8 @@ use crate::{
 impl From<ClusterProblem> for pb::ClusterProblem {
     fn from(v: ClusterProblem) -> Self {
         let ClusterProblem { id, title, cause, effects, last_output, command, .. } = v;
-        let (kind, deployments) =
-            (v.kind.to_string(), v.deployments.iter().map(ToString::to_string).collect());
+        let kind = v.kind.to_string();
+        let deployments = v.deployments.iter().map(ToString::to_string).collect();
         Self {
             id,
             kind,
@@ -33,10 +33,8 @@ impl From<ClusterProblem> for pb::ClusterProblem {
 impl From<pb::ClusterProblem> for ClusterProblem {
     fn from(m: pb::ClusterProblem) -> Self {
         let pb::ClusterProblem { id, title, cause, effects, last_output, command, .. } = m;
-        let (kind, deployments) = (
-            m.kind.parse().unwrap_or_default(),
-            m.deployments.iter().flat_map(|name| name.parse()).collect(),
-        );
+        let kind = m.kind.parse().unwrap_or_default();
+        let deployments = m.deployments.iter().flat_map(|name| name.parse()).collect();
         Self {
             id,
             kind,

@@ -73,7 +73,9 @@ impl Hazard {
     /// Creates the error `confirmation_required` from the warnings that describe hazards. Returns `None` if there are none.
     #[must_use]
     pub fn to_error<'a>(warnings: impl IntoIterator<Item = &'a Diagnostic>) -> Option<ApiError> {
-        let (mut hazards, mut messages, mut hints) = (Vec::new(), Vec::new(), Vec::new());
+        let mut hazards = Vec::new();
+        let mut messages = Vec::new();
+        let mut hints = Vec::new();
         for warning in warnings {
             let Some(hazard) = Self::from_warning(warning) else { continue };
             push_once(&mut hazards, hazard.as_str());
@@ -83,7 +85,8 @@ impl Hazard {
         if hazards.is_empty() {
             return None;
         }
-        let (hazards, hints) = (hazards.join(","), hints.join("; "));
+        let hazards = hazards.join(",");
+        let hints = hints.join("; ");
         let hint = format!("{hints}; to apply it anyway, pass `--allow {hazards}`");
         let error = ApiError::new(ErrorCode::ConfirmationRequired, messages.join("; "));
         Some(error.with(HAZARDS_DETAIL, hazards).with("hint", hint))

@@ -7,7 +7,8 @@ pub fn runs_on(wanted: &str, platform: &str) -> bool {
     if platform.is_empty() {
         return true;
     }
-    let ((wanted_os, wanted_architecture), (os, architecture)) = (split(wanted), split(platform));
+    let (wanted_os, wanted_architecture) = split(wanted);
+    let (os, architecture) = split(platform);
     let same = canonical_architecture(wanted_architecture) == canonical_architecture(architecture);
     wanted_os.eq_ignore_ascii_case(os) && (wanted_architecture.is_empty() || same)
 }

@@ -123,7 +123,8 @@ impl FromStr for RegistryPath {
             return invalid("does not begin with a valid host name and port");
         }
         // Names of images have only lower case, but those of users and organizations may not.
-        let (host, path) = (canonical_host(host), path.to_ascii_lowercase());
+        let host = canonical_host(host);
+        let path = path.to_ascii_lowercase();
         let is_api_version = ["v1", "v2"].contains(&path.as_str())
             && (without_scheme.is_some() || host == DOCKER_HUB);
         let path = if is_api_version { String::new() } else { path };

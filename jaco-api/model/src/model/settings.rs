@@ -134,7 +134,8 @@ impl Settings {
             _ => "mesh_pool",
         };
         let refused = |problem| InvalidSetting::Addresses { key, value: value.to_owned(), problem };
-        let (nodes, services) = (self.mesh_pool, self.service_pool);
+        let nodes = self.mesh_pool;
+        let services = self.service_pool;
         nodes
             .apart_from(&self.address_pools)
             .and_then(|()| services.apart_from(&self.address_pools))

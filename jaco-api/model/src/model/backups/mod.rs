@@ -241,7 +241,8 @@ impl BackupSettings {
                 next.recipients = recipients.ok_or_else(|| invalid("recovery_key", expected))?;
             }
             _ => {
-                let (key, known) = (key.to_owned(), Self::KEYS.join(", "));
+                let key = key.to_owned();
+                let known = Self::KEYS.join(", ");
                 return Err(InvalidSetting::Unknown { key, known });
             }
         }

@@ -214,7 +214,8 @@ mod tests {
 
     #[test]
     fn the_layers_of_an_image_are_in_its_configuration() {
-        let (one, two) = (Digest::of(b"1"), Digest::of(b"2"));
+        let one = Digest::of(b"1");
+        let two = Digest::of(b"2");
         let config = format!(r#"{{"rootfs": {{"diff_ids": ["sha256:{one}", "sha256:{two}"]}}}}"#);
         assert_eq!(layers_in_config(config.as_bytes()), Some(vec![one, two]));
         assert_eq!(layers_in_config(br#"{"rootfs": {"diff_ids": null}}"#), Some(Vec::new()));

@@ -41,7 +41,8 @@ impl From<[f32; 7]> for UsagePoint {
 
 impl std::ops::AddAssign for UsagePoint {
     fn add_assign(&mut self, other: Self) {
-        let (own, other) = (self.to_array(), other.to_array());
+        let own = self.to_array();
+        let other = other.to_array();
         *self = std::array::from_fn(|at| own[at] + other[at]).into();
     }
 }
