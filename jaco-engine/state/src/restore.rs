@@ -41,7 +41,8 @@ pub fn begin_incarnation(
     let cluster = backup.cluster()?;
     // Rises even if a clock is wrong.
     let incarnation = (at.0 / 1000).max(cluster.last_node + 1);
-    let (position, id) = (first_position(incarnation), NodeId(incarnation + 1));
+    let position = first_position(incarnation);
+    let id = NodeId(incarnation + 1);
     let last_key = u32::try_from(incarnation).unwrap_or_default().max(cluster.last_key);
     let actor = Actor::system(Some(host.name.clone()));
     let index = position.max(backup.index()) + 1;

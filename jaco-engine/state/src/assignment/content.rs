@@ -34,9 +34,12 @@ impl Content {
         let header = first.header();
         // An entry without an owner belongs to root.
         let id = |id: io::Result<u64>| id.ok().and_then(|id| u32::try_from(id).ok()).unwrap_or(0);
-        let (uid, gid, mode) = (id(header.uid()), id(header.gid()), header.mode()? & 0o7777);
+        let uid = id(header.uid());
+        let gid = id(header.gid());
+        let mode = header.mode()? & 0o7777;
         if header.entry_type().is_dir() {
-            let (bytes, mode) = (FileContent(archive.into()), mode | AssignedFile::DIRECTORY);
+            let bytes = FileContent(archive.into());
+            let mode = mode | AssignedFile::DIRECTORY;
             return Ok(Self { bytes, uid, gid, mode });
         }
         let mut bytes = Vec::new();

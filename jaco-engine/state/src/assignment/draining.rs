@@ -139,7 +139,8 @@ pub fn has_clients(state: &State, replica: &AssignedReplica) -> bool {
 
 /// Tells if a route or published port of the replica's own revision leads clients to its service.
 pub fn is_published(state: &State, replica: &AssignedReplica) -> bool {
-    let (deployment, service) = (&replica.id.deployment, &replica.id.service);
+    let deployment = &replica.id.deployment;
+    let service = &replica.id.service;
     let kept = state.revision(deployment, replica.revision);
     // A revision that no longer exists may have had a route.
     kept.or_else(|| state.revision_in_force(deployment)).is_none_or(|revision| {

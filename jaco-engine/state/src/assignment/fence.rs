@@ -66,7 +66,8 @@ mod tests {
         fence_jobs(&mut assignment);
         assert_eq!(fenced(&assignment), [true, true, false]);
         let run = assignment.replicas.values_mut().next().unwrap();
-        (run.fenced, run.tick) = (false, Some(Timestamp(1)));
+        run.fenced = false;
+        run.tick = Some(Timestamp(1));
         run.restart.condition = RestartCondition::None;
         fence_jobs(&mut assignment);
         assert_eq!(fenced(&assignment), [false, true, false], "it never starts again");

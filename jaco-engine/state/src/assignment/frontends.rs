@@ -99,7 +99,8 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
                     finder.find(&Entrance::Tls(spec.domain.clone()), &to.service, to.port),
                 );
             }
-            let (deployment, spec) = (deployment.name.clone(), spec.clone());
+            let deployment = deployment.name.clone();
+            let spec = spec.clone();
             let backends = backends(Entrance::from_route(&spec), &spec.service, spec.port);
             frontends.routes.push(FrontRoute { deployment, spec, backends });
         }

@@ -237,7 +237,8 @@ fn files(
     spec: Option<&ContainerSpec>,
     documents: &dyn Documents,
 ) -> (Vec<AssignedFile>, Vec<String>) {
-    let (mut files, mut missing) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut missing = Vec::new();
     for mount in spec.into_iter().flat_map(|s| &s.files) {
         let content = match &mount.source {
             FileSource::Content(content) => Some(content.clone()),
@@ -259,7 +260,9 @@ fn files(
             }
         };
         let target = mount.target.clone();
-        let (uid, gid, mode) = (mount.uid, mount.gid, mount.mode);
+        let uid = mount.uid;
+        let gid = mount.gid;
+        let mode = mount.mode;
         files.extend(content.map(|content| AssignedFile { target, content, uid, gid, mode }));
     }
     (files, missing)
@@ -287,7 +290,8 @@ fn assign_network(
     let mut specs =
         revisions.into_iter().flatten().filter_map(|r| r.networks.get(name)).chain(of_task);
     let spec = specs.find_map(open).unwrap_or_default();
-    let (deployment, network) = (deployment.clone(), name.clone());
+    let deployment = deployment.clone();
+    let network = name.clone();
     let key = SubnetKey { deployment, network, node: replica.node };
     let subnet = state.subnet(&key).filter(|s| s.released.is_none()).map(|s| assigned_subnet(s));
     AssignedNetwork { deployment: key.deployment, network: key.network, spec, subnet }

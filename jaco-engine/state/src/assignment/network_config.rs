@@ -32,7 +32,8 @@ pub fn node_network_config(
     let settings = state.settings();
     let mut networks: BTreeMap<NetworkId, NodeNetwork> = BTreeMap::new();
     for subnet in in_use(state.subnets()) {
-        let (deployment, network) = (subnet.key.deployment.clone(), subnet.key.network.clone());
+        let deployment = subnet.key.deployment.clone();
+        let network = subnet.key.network.clone();
         let id = NetworkId { deployment, network };
         let described = networks.entry(id).or_insert_with_key(|id| describe(state, id));
         described.blocks.insert(subnet.prefix);

@@ -13,7 +13,8 @@ const MIN_RUN_TIME: Span = Span::secs(2);
 
 /// Returns the check for a replica that has not counted as running yet, while its deployment has an unfinished rollout.
 pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> Option<StartCheck> {
-    let (deployment, service) = (&replica.id.deployment, &replica.id.service);
+    let deployment = &replica.id.deployment;
+    let service = &replica.id.service;
     let outgoing = state.outgoing_revision(deployment).filter(|_| !replica.is_running())?;
     let revision = state.defining_revision(replica)?;
     let schedule = &revision.services.get(service)?.schedule;

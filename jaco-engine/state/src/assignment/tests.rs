@@ -83,7 +83,8 @@ fn files_come_from_the_document_and_from_the_cluster() {
     assert_eq!((given.len(), given[1].uid, given[1].gid, given[1].mode), (2, 1, 2, 0o400));
     assert_eq!(missing, [""; 0]);
 
-    let (content, deployments) = (sealed(b"y"), vec!["blog".to_owned()]);
+    let content = sealed(b"y");
+    let deployments = vec!["blog".to_owned()];
     state.run(Command::SetFile(SetFile { id: name("secret/db"), content, size: 1, deployments }));
     let (given, missing) = files(&state.state, &name("shop"), Some(&spec), &Opened::default());
     assert_eq!(
@@ -242,7 +243,8 @@ fn after_an_outage_a_replica_waits_again_for_what_it_depends_on() {
         lines.sort();
         lines
     };
-    let (api, web) = ("shop.api.1: db to be healthy", "shop.web.1: api to start");
+    let web = "shop.web.1: api to start";
+    let api = "shop.api.1: db to be healthy";
     assert_eq!(unmet(&world, None), [""; 0]);
     // All nodes start again and still know the replicas as running.
     let before = world.state().clone();

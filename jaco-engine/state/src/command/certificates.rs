@@ -217,7 +217,8 @@ impl ImportCertificate {
 
 impl DeleteCertificate {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let (domain, view) = (&self.domain, tx.view());
+        let domain = &self.domain;
+        let view = tx.view();
         let is_removable = |certificate: &Arc<StoredCertificate>| match certificate.source {
             CertificateSource::Imported => true,
             CertificateSource::Acme => {

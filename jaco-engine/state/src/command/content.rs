@@ -107,7 +107,8 @@ fn refuse_removed_volumes(state: &State, content: &RevisionContent) -> Result<()
         state.volume_records().filter(|record| !record.spare).map(|record| &record.volume);
     match volumes.filter(|volume| volume.removing).find(is_used) {
         Some(volume) if can_remove_left_volumes(state) => {
-            let (name, node) = (&volume.name, state.node_name(volume.node));
+            let name = &volume.name;
+            let node = state.node_name(volume.node);
             Err(Rejection::conflict(format!("volume {name} is being removed from {node}"))
                 .hint("try again when `jaco get volumes` no longer shows it"))
         }
@@ -140,7 +141,9 @@ pub(super) fn put_in_force(
     origin: RevisionOrigin,
 ) -> u64 {
     let number = tx.view().next_revision(&deployment);
-    let (state, services, at) = (tx.view(), &content.services, tx.at());
+    let state = tx.view();
+    let services = &content.services;
+    let at = tx.at();
     let rollout = match origin {
         // An apply also starts the deployment.
         RevisionOrigin::Apply => next_rollout(state, &deployment, services, number, at),

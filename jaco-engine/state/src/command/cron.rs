@@ -66,7 +66,9 @@ impl StartScheduledRun {
         }
         let fate = decide(tx, &mut row, &history, cron, self);
         if let Some(history) = row.ticks.get_mut(service) {
-            let (decided_at, replica, node) = (tx.at(), None, None);
+            let decided_at = tx.at();
+            let replica = None;
+            let node = None;
             history.last = *scheduled_at;
             history.runs.push(Run { tick: *scheduled_at, decided_at, fate, replica, node });
             trim(history);
@@ -174,7 +176,8 @@ pub(super) fn start(
     }
     let mut row = deployment(tx, name)?;
     if let Some(run) = row.ticks.get_mut(service).and_then(|t| t.run_mut(scheduled_at)) {
-        (run.replica, run.node) = (Some(id), Some(node));
+        run.replica = Some(id);
+        run.node = Some(node);
     }
     tx.put_deployment(row);
     Ok(())

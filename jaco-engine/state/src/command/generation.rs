@@ -23,7 +23,8 @@ pub(super) fn new_replica(
     plan: &PlannedService,
     revision: u64,
 ) -> Replica {
-    let (generation, at) = (tx.view().next_number(0), tx.at());
+    let generation = tx.view().next_number(0);
+    let at = tx.at();
     Replica {
         id,
         node,

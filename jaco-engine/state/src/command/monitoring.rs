@@ -55,7 +55,9 @@ impl StoredTarget {
 
 impl UpdateMonitoring {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let (at, state, mut news) = (tx.at(), tx.edit_monitoring(), None);
+        let at = tx.at();
+        let state = tx.edit_monitoring();
+        let mut news = None;
         match self {
             Self::SetTarget(name, target) => return set_target(tx, name, target.clone()),
             Self::Announce(problem)
@@ -95,8 +97,9 @@ fn set_target(
     name: &str,
     new: Option<StoredTarget>,
 ) -> Result<Outcome, Rejection> {
-    let (at, state, action) =
-        (tx.at(), tx.edit_monitoring(), if new.is_some() { "add" } else { "remove" });
+    let at = tx.at();
+    let state = tx.edit_monitoring();
+    let action = if new.is_some() { "add" } else { "remove" };
     let refuse = |message| Err(Rejection::new(ErrorCode::ValidationFailed, message));
     match (state.targets.remove(name), new) {
         (None, None) => return refuse(format!("there is no notification target {name}")),

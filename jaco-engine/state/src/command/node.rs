@@ -99,7 +99,8 @@ impl UpdateNode {
         if let Some(facts) = mesh_key_change(&old, &new) {
             tx.audit(AuditKind::MeshKeyRotated, facts);
         }
-        let (held, holds) = (old.condition.holds_replicas(), new.condition.holds_replicas());
+        let held = old.condition.holds_replicas();
+        let holds = new.condition.holds_replicas();
         let lost = held && !holds;
         let why = lost.then(|| why_lost(&new));
         let could_keep_volumes = delete::can_remove_left_volumes(tx.view());
@@ -122,7 +123,8 @@ impl UpdateNode {
 
 /// Returns the payload of the audit event for a changed mesh key. The first key is not a change.
 fn mesh_key_change(old: &Node, new: &Node) -> Option<BTreeMap<String, String>> {
-    let (former, present) = (old.facts.mesh.as_ref()?, new.facts.mesh.as_ref()?);
+    let former = old.facts.mesh.as_ref()?;
+    let present = new.facts.mesh.as_ref()?;
     (former.public_key != present.public_key).then(|| {
         payload([
             ("node", new.name.to_string()),

@@ -60,7 +60,9 @@ pub(super) fn roll(
         service.epoch += 1;
     }
     let number = revision.number;
-    let (state, services, at) = (tx.view(), &revision.services, tx.at());
+    let state = tx.view();
+    let services = &revision.services;
+    let at = tx.at();
     let rollout = content::next_rollout_unless_stopped(state, deployment, services, number, at);
     tx.put_revision(&deployment.name, revision);
     tx.put_deployment(Deployment {

@@ -26,7 +26,9 @@ pub struct SetSetting {
 
 impl SetSetting {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let (key, value, before) = (self.key.as_str(), &self.value, tx.view());
+        let key = self.key.as_str();
+        let value = &self.value;
+        let before = tx.view();
         let invalid =
             |e: InvalidSetting| Rejection::new(ErrorCode::ValidationFailed, e.to_string());
         let old = before.setting_entries().remove(key).unwrap_or_default();

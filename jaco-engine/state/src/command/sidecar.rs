@@ -95,7 +95,8 @@ pub(super) fn remove_sidecars(tx: &mut Transaction<'_>, main: &Replica) {
             tx.remove_replica(&sidecar.id);
             delete::finish(tx, &sidecar.id.deployment);
         } else if sidecar.intent == Intent::Run {
-            let (intent, preparation) = (Intent::Remove, None);
+            let intent = Intent::Remove;
+            let preparation = None;
             tx.put_replica(Replica { intent, preparation, ..Replica::clone(&sidecar) });
         }
     }

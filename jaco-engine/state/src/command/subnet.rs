@@ -42,7 +42,8 @@ pub(super) fn provide(
         network: jaco_model::model::NetworkName::clone(network),
         node,
     };
-    let (mut missing, mut released) = (Vec::new(), Vec::new());
+    let mut missing = Vec::new();
+    let mut released = Vec::new();
     for key in schedule.networks.iter().map(key) {
         match tx.view().subnet(&key) {
             None => missing.push(key),

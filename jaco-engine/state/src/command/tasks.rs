@@ -54,7 +54,8 @@ pub struct StopTask {
 
 impl CreateTask {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let (Self { deployment, task, .. }, node) = (self, self.node);
+        let Self { deployment, task, .. } = self;
+        let node = self.node;
         let mut row = Deployment::clone(&*content::find_deployment(tx.view(), deployment)?);
         content::refuse_deleting(&row)?;
         self.refuse_overlap(tx.view(), &row)?;
@@ -76,7 +77,8 @@ impl CreateTask {
             while history.run(tick).is_some() {
                 tick.0 += 2;
             }
-            let (fate, replica) = (RunFate::Wanted, Some(id.clone()));
+            let fate = RunFate::Wanted;
+            let replica = Some(id.clone());
             history.runs.push(Run { tick, decided_at: tx.at(), fate, replica, node: Some(node) });
         }
         let replica = generation::new_replica(tx, id.clone(), node, &task.planned, row.revision);
@@ -92,7 +94,8 @@ impl CreateTask {
 
     /// Refuses a manual run while another run is open, and more tasks than the limit.
     fn refuse_overlap(&self, state: &State, row: &Deployment) -> Result<(), Rejection> {
-        let (name, service) = (&row.name, &self.task.service);
+        let name = &row.name;
+        let service = &self.task.service;
         if state.tasks_of(name).filter(|(task, _)| !task.has_ended()).count() >= MAX_OPEN_TASKS {
             return Err(Rejection::conflict(format!("{name} already has {MAX_OPEN_TASKS} tasks"))
                 .hint(format!("`jaco status {name}` lists them, and `jaco stop TASK` stops one")));

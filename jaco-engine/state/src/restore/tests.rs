@@ -17,7 +17,8 @@ fn host(named: &str) -> RestoredHost {
 
 fn restore(scenario: &mut Scenario, named: &str) -> NodeId {
     let (state, id) = begin_incarnation(&scenario.state, &host(named), AT).unwrap();
-    (scenario.state, scenario.now) = (state, AT);
+    scenario.state = state;
+    scenario.now = AT;
     id
 }
 
@@ -26,7 +27,8 @@ fn join(scenario: &mut Scenario, named: &str) -> Outcome {
     let expires_at = Timestamp(scenario.now.0 + 1_000);
     let token = JoinToken { hash, issued_at: scenario.now, expires_at, consumed_by: None };
     scenario.run(Command::IssueJoinToken(IssueJoinToken { token }));
-    let (name, facts) = (name(named), node(8).facts);
+    let name = name(named);
+    let facts = node(8).facts;
     scenario.run(Command::AdmitNode(Box::new(AdmitNode { token: hash, name, facts })))
 }
 
@@ -42,7 +44,8 @@ fn a_fresh_host_knows_everything_and_waits_for_the_others() {
     assert!(down.map(|node| node.id).eq([NodeId(1), NodeId(2)]));
     assert!(s.state.is_former_member(NodeId(1)) && s.state.is_former_member(NodeId(3)));
     for id in &ids {
-        let (now, then) = (s.replica(id), former.replica(id).unwrap());
+        let now = s.replica(id);
+        let then = former.replica(id).unwrap();
         assert_eq!((now.node, now.generation), (then.node, then.generation));
         assert_eq!(now.observed.state, ReplicaState::Lost);
     }
@@ -69,7 +72,8 @@ fn a_host_that_joins_again_has_what_it_had_under_a_new_number() {
         assert!(s.state.node(NodeId(1)).is_none());
         assert_eq!(s.state.node_named(&name("node-1")).unwrap().id, id);
         for replica in &ids {
-            let (now, then) = (s.replica(replica), former.replica(replica).unwrap());
+            let now = s.replica(replica);
+            let then = former.replica(replica).unwrap();
             assert_eq!(now.node, id);
             assert_eq!((now.generation, now.container), (then.generation, then.container));
         }
@@ -88,7 +92,8 @@ fn a_host_that_joins_again_has_what_it_had_under_a_new_number() {
 fn no_number_is_given_out_that_the_former_cluster_can_have_given_out() {
     let mut s = Scenario::new();
     let ids = s.deploy(Stack::new("shop").stateful("db", "db:1"));
-    let (audit, index) = (s.state.cluster().unwrap().last_audit, s.state.index());
+    let audit = s.state.cluster().unwrap().last_audit;
+    let index = s.state.index();
     restore(&mut s, "node-1");
     let position = first_position(INCARNATION);
     assert!(s.state.index() > position && position > index && position > audit);
@@ -103,7 +108,8 @@ fn no_number_is_given_out_that_the_former_cluster_can_have_given_out() {
     assert!(s.replica(&ids[0]).generation > INCARNATION);
     s.run(Stack::new("new").service("web", "web:1", 1));
     let node = s.state.node_named(&name("node-1")).unwrap().id;
-    let (service, slot) = (name("web"), None);
+    let service = name("web");
+    let slot = None;
     let create = Action::Create { service, node, slot };
     s.run(ready(node));
     assert_eq!(s.reconcile("new", vec![create]), Outcome::Done);
@@ -142,7 +148,8 @@ fn a_volume_that_was_being_removed_stays_because_it_may_have_new_data() {
 #[test]
 fn tokens_that_may_have_been_used_since_admit_nobody() {
     let mut s = Scenario::new();
-    let (hash, expires_at) = (jaco_model::model::Digest::of(b"x"), Timestamp(AT.0 + 1_000));
+    let hash = jaco_model::model::Digest::of(b"x");
+    let expires_at = Timestamp(AT.0 + 1_000);
     let token = JoinToken { hash, issued_at: s.now, expires_at, consumed_by: None };
     s.run(Command::IssueJoinToken(IssueJoinToken { token }));
     restore(&mut s, "node-1");
@@ -156,10 +163,12 @@ fn tokens_that_may_have_been_used_since_admit_nobody() {
 #[test]
 fn a_host_that_repeats_its_join_gets_no_number_of_the_former_cluster() {
     let mut s = Scenario::new();
-    let (token, expires_at) = (jaco_model::model::Digest::of(b"x"), Timestamp(AT.0 + 1_000));
+    let token = jaco_model::model::Digest::of(b"x");
+    let expires_at = Timestamp(AT.0 + 1_000);
     let issued = JoinToken { hash: token, issued_at: s.now, expires_at, consumed_by: None };
     s.run(Command::IssueJoinToken(IssueJoinToken { token: issued }));
-    let (name, facts) = (name("next"), node(8).facts);
+    let name = name("next");
+    let facts = node(8).facts;
     let join = Command::AdmitNode(Box::new(AdmitNode { token, name, facts }));
     let first = s.run_as(Some("join"), join.clone());
     assert!(matches!(first, Outcome::Admitted { .. }), "{first:?}");

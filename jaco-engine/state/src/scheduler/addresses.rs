@@ -53,7 +53,8 @@ impl AddressReservations {
             return AddressCheck::Complete;
         }
         if missing.len() as u64 > left {
-            let (needed, capacity) = (missing.len(), self.count.capacity);
+            let needed = missing.len();
+            let capacity = self.count.capacity;
             let pool = state.settings().service_pool;
             // The number of free addresses changes with every other service, and each change of the
             // reason is an entry in the log.

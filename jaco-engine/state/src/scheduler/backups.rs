@@ -15,7 +15,8 @@ pub fn plan_backup(
     seed: &str,
     now: Timestamp,
 ) -> VolumeTransfer {
-    let (volume, mut group) = (state.volume_ref(record), state.owned_group(record));
+    let volume = state.volume_ref(record);
+    let mut group = state.owned_group(record);
     let kind = if state.backup_policy(&volume).is_dump {
         TransferKind::Dump
     } else {

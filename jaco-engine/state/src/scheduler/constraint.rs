@@ -40,7 +40,8 @@ impl<'a> Constraint<'a> {
             (None, Some((left, value))) => (left, false, value),
             (None, None) => return None,
         };
-        let (left, value) = (left.trim(), value.trim());
+        let left = left.trim();
+        let value = value.trim();
         let subject = match left {
             "node.hostname" => Subject::Hostname,
             "node.id" => Subject::Id,

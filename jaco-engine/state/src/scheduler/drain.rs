@@ -151,7 +151,8 @@ fn obstacles_of_service<'a>(
 
 /// Returns the reason why the scheduler does not move a replica.
 fn why_it_stays(state: &State, service: &ServiceInput<'_>, replica: &Replica) -> String {
-    let (schedule, node) = (&service.planned.schedule, state.node_name(replica.node));
+    let schedule = &service.planned.schedule;
+    let node = state.node_name(replica.node);
     match state.volume_ids_of(replica).as_slice() {
         [volume] => format!("its data is on {node}: volume {volume}"),
         volumes @ [_, ..] => format!("its data is on {node}: volumes {}", volumes.join(", ")),

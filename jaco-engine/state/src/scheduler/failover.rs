@@ -68,7 +68,8 @@ pub fn plan_failover(
         from.name.clone(),
         to.name.clone(),
     );
-    (transfer.copy, transfer.services) = (copy.id.clone(), group.service_ids());
+    transfer.copy = copy.id.clone();
+    transfer.services = group.service_ids();
     transfer.reason = Some(format!(
         "its data is from {taken_at}: up to {} of writes on {} are lost",
         measure_loss(copy, from),

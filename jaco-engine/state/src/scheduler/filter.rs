@@ -197,7 +197,8 @@ fn satisfies_constraints(requirements: &NodeRequirements<'_>, node: &Node) -> Op
 }
 
 fn platform(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
-    let (schedule, own) = (requirements.schedule, &node.facts.platform);
+    let schedule = requirements.schedule;
+    let own = &node.facts.platform;
     match &schedule.platform {
         Some(wanted) => (!runs_on(wanted, own)).then(|| wanted.clone()),
         None => (!schedule.has_image_for(own)).then(|| schedule.image_platforms().join(" or ")),

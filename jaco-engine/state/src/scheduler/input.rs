@@ -200,7 +200,8 @@ impl<'a> ServiceInput<'a> {
             return;
         }
         let ids: BTreeSet<&ReplicaId> = self.current.iter().map(|r| &r.id).collect();
-        let (mut replaced, mut failed) = (BTreeSet::new(), BTreeSet::new());
+        let mut replaced = BTreeSet::new();
+        let mut failed = BTreeSet::new();
         for replica in &self.current {
             let Some(old) = replica.replaces.as_ref().filter(|old| ids.contains(old)) else {
                 continue;
@@ -214,7 +215,10 @@ impl<'a> ServiceInput<'a> {
             if failed.contains(&replica.id) {
                 self.given_up.push(replica);
             } else if replaced.contains(&replica.id) {
-                let (moves, outdated, forced, lost) = (true, false, false, false);
+                let moves = true;
+                let outdated = false;
+                let forced = false;
+                let lost = false;
                 self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
             } else {
                 self.current.push(replica);
@@ -255,7 +259,8 @@ impl<'a> ServiceInput<'a> {
         pass: &Pass<'_>,
         replica: &Replica,
     ) -> Option<Option<Timestamp>> {
-        let (schedule, settings) = (&self.planned.schedule, pass.state.settings());
+        let schedule = &self.planned.schedule;
+        let settings = pass.state.settings();
         let node = pass.state.node(replica.node)?;
         // Its anonymous volumes pass to the successor only when it is gone.
         let has_volumes = pass.state.volumes_of_replica(&replica.id).next().is_some();

@@ -94,7 +94,8 @@ pub(super) fn planned_fate(
     placement: &Placement,
     node: &Node,
 ) -> Option<Fate> {
-    let (settings, readings) = (pass.state.settings(), pass.readings);
+    let settings = pass.state.settings();
+    let readings = pass.readings;
     let may_join = pass.state.is_former_member(node.id) && !node.gives_up_replicas();
     match fate(replica, schedule, placement, node, settings, readings)? {
         Fate::Moves(at) if may_join => {

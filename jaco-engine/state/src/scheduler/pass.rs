@@ -128,8 +128,8 @@ impl<'a> Pass<'a> {
         node: NodeId,
         replaced: u32,
     ) -> Option<Refusal> {
-        let (limit, name) =
-            (self.state.access_settings().node_replica_limit, &service.deployment.name);
+        let limit = self.state.access_settings().node_replica_limit;
+        let name = &service.deployment.name;
         if self.load(node) < limit {
             return None;
         }

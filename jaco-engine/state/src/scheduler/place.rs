@@ -329,7 +329,8 @@ impl<'a> CandidateNodes<'a> {
 
     fn rank(&self, pass: &Pass<'_>, candidate: &Candidate<'_>) -> Rank {
         let load = u64::from(pass.load(candidate.node.id));
-        let (current, all) = (u64::from(candidate.current), u64::from(candidate.all));
+        let current = u64::from(candidate.current);
+        let all = u64::from(candidate.all);
         let groups = candidate.groups.iter().map(|at| self.groups.counts[*at]).collect();
         let counts =
             if self.pack { [u64::MAX - load, u64::MAX - all, 0] } else { [current, all, load] };
@@ -349,7 +350,8 @@ impl<'a> CandidateNodes<'a> {
         service: &ServiceInput<'a>,
         at: usize,
     ) -> Option<Refusal> {
-        let (candidate, schedule) = (&self.candidates[at], &service.planned.schedule);
+        let candidate = &self.candidates[at];
+        let schedule = &service.planned.schedule;
         if self.limit > 0 && candidate.current >= self.limit {
             return Some(Refusal::Full(self.limit));
         }
@@ -364,7 +366,8 @@ impl<'a> CandidateNodes<'a> {
         }
         pass.keep_room();
         let taken = pass.reserved(candidate.node.id);
-        let (replaced, facts) = (u64::from(candidate.outgoing), &candidate.node.facts);
+        let replaced = u64::from(candidate.outgoing);
+        let facts = &candidate.node.facts;
         let free = |capacity: u64, taken: u64, each: u64| {
             capacity == 0
                 || each == 0

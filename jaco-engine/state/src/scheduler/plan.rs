@@ -48,7 +48,8 @@ pub fn plan_with(
     readings: &Readings,
 ) -> Plan {
     let mut pass = Pass::new(state, now, readings);
-    let (mut batches, mut wakes) = (Vec::new(), BTreeMap::new());
+    let mut batches = Vec::new();
+    let mut wakes = BTreeMap::new();
     let mut deployments: Vec<_> =
         touched.iter().filter_map(|name| state.deployment(name)).collect();
     deployments.sort_by_key(|deployment| !successors::are_due(state, deployment));

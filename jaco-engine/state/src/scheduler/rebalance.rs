@@ -314,7 +314,8 @@ impl<'a> Search<'a> {
                 u32::try_from(there_used).unwrap_or(u32::MAX)
             }
         };
-        let (here, there) = (&self.node.facts, &to.facts);
+        let here = &self.node.facts;
+        let there = &to.facts;
         let cpu = part(load.cpu, here.cpu_millis, there.cpu_millis);
         cpu.max(part(load.memory, here.memory_bytes, there.memory_bytes))
     }

@@ -125,7 +125,8 @@ fn give_up(
     rollout: &Rollout,
     reason: &str,
 ) -> Option<RolloutEnd> {
-    let (reason, deployment) = (reason.to_owned(), service.deployment);
+    let reason = reason.to_owned();
+    let deployment = service.deployment;
     // The failure action of an update applies to a rollback only if the manifest has settings for
     // rollbacks.
     let holds =

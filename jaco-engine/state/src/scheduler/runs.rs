@@ -42,7 +42,8 @@ pub(super) fn steps<'a>(pass: &mut Pass<'a>, service: &ServiceInput<'a>) -> Vec<
         match decide(pass, service, cron, run) {
             RunDecision::Stays => {}
             RunDecision::Ends(reason) => {
-                let (service, tick) = (service.name.clone(), run.tick);
+                let service = service.name.clone();
+                let tick = run.tick;
                 actions.push(Action::CancelRun { service, tick, reason });
             }
             RunDecision::Starts => {
@@ -50,7 +51,8 @@ pub(super) fn steps<'a>(pass: &mut Pass<'a>, service: &ServiceInput<'a>) -> Vec<
                     nodes.get_or_insert_with(|| CandidateNodes::new(pass, service, |_| true));
                 match nodes.take(pass, service) {
                     Ok(node) => {
-                        let (service, tick) = (service.name.clone(), run.tick);
+                        let service = service.name.clone();
+                        let tick = run.tick;
                         actions.push(Action::StartRun { service, tick, node });
                     }
                     Err(why) => unplaced = Some(why),
@@ -134,7 +136,8 @@ fn waits_for_stopped_run(state: &State, service: &ServiceInput<'_>, cron: &CronS
     let stops = |r: &Arc<Replica>| {
         r.tick.is_some() && r.intent == Intent::Remove && !r.has_ended() && state.may_still_run(r)
     };
-    let (deployment, name) = (&service.deployment.name, service.name);
+    let deployment = &service.deployment.name;
+    let name = service.name;
     let manual = state.open_manual_runs(deployment, name);
     cron.concurrency != Concurrency::Allow
         && state.replicas_of_service(deployment, name).chain(manual).any(stops)

@@ -33,7 +33,9 @@ impl<'a> ServiceInput<'a> {
             Some(_) if !self.has_current_content(replica) => {
                 let node = state.node(replica.node);
                 let lost = node.is_none_or(|n| !n.condition.holds_replicas());
-                let (moves, outdated, forced) = (false, true, false);
+                let moves = false;
+                let outdated = true;
+                let forced = false;
                 self.outgoing.push(OutgoingReplica { replica, moves, outdated, forced, lost });
             }
             Some(_) => self.current.push(replica),

@@ -23,7 +23,8 @@ use crate::state::State;
 /// Successors that can start now come first: the others get only room that these do not need.
 pub(super) fn keep_room(pass: &mut Pass<'_>) {
     let state = pass.state;
-    let (mut waiting, mut due) = (Vec::new(), Vec::new());
+    let mut waiting = Vec::new();
+    let mut due = Vec::new();
     for deployment in state.deployments().filter(|d| d.phase == DeploymentPhase::Running) {
         let revision = state.revision(&deployment.name, deployment.revision);
         let Some(revision) = revision else { continue };

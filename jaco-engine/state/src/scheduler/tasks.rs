@@ -34,7 +34,8 @@ pub fn place_task(
     if let Some(node) = best.filter(|node| is_bound || node.status == NodeStatus::Ready) {
         return Ok(node.id);
     }
-    let (readings, name) = (Readings::default(), task.service.for_tasks());
+    let readings = Readings::default();
+    let name = task.service.for_tasks();
     let mut pass = Pass::new(state, Timestamp(0), &readings);
     let service = ServiceInput::new(&pass, deployment, revision, &name, &task.planned);
     CandidateNodes::new(&pass, &service, |_| true).take(&mut pass, &service)

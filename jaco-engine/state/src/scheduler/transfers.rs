@@ -63,7 +63,8 @@ pub fn refuse_new_target(state: &State, group: &DataGroup<'_>, node: &Node) -> O
             .is_some_and(|there| !there.location().starts_with('/'))
     };
     refuse_target(state, group, node).or_else(|| {
-        let (id, node) = (&group.volumes.iter().find(is_there)?.id, &node.name);
+        let id = &group.volumes.iter().find(is_there)?.id;
+        let node = &node.name;
         Some(format!(
             "{node} has another volume {id}, which `jaco volume remove {id} --node {node}` deletes"
         ))

@@ -34,7 +34,8 @@ impl Gaps {
 
     /// Marks a range as free. All of it must be in use. O(log gaps).
     pub(super) fn give_back(&mut self, range: &RangeInclusive<u128>) {
-        let (mut first, mut last) = (*range.start(), *range.end());
+        let mut first = *range.start();
+        let mut last = *range.end();
         if let Some(before) =
             self.last_up_to(first).filter(|g| g.end().checked_add(1) == Some(first))
         {

@@ -57,7 +57,8 @@ impl State {
     /// Lists the revisions that deployments run or may return to by themselves.
     pub fn live_revisions(&self) -> impl Iterator<Item = (&DeploymentName, &Revision)> {
         self.deployments().flat_map(move |deployment| {
-            let (name, numbers) = (&deployment.name, needed_revisions(deployment).into_iter());
+            let name = &deployment.name;
+            let numbers = needed_revisions(deployment).into_iter();
             numbers.filter_map(move |number| Some((name, &**self.revision(name, number)?)))
         })
     }

@@ -53,7 +53,8 @@ impl State {
 
     /// Returns whether a replica has a port or a network that the active version of its service lacks.
     pub(crate) fn has_dropped_endpoint(&self, replica: &Replica) -> bool {
-        let (deployment, service) = (&replica.id.deployment, &replica.id.service);
+        let deployment = &replica.id.deployment;
+        let service = &replica.id.service;
         let versions = self.service_of(replica).zip(self.service(deployment, service));
         let ports = self.revision_in_force(deployment).map(|active| list_ports(active, service));
         versions
@@ -149,7 +150,8 @@ pub fn rollout_floor(
 ) -> Option<RolloutFloor> {
     let schedule = &state.service(deployment, service)?.schedule;
     let origin = state.revision_in_force(deployment)?.origin;
-    let (mut covered, mut running) = (0, 0);
+    let mut covered = 0;
+    let mut running = 0;
     for replica in state.replicas_of_service(deployment, service).filter(|r| r.tick.is_none()) {
         let on_node = matches!(replica.id.slot, Slot::Node(_));
         let there = state.node(replica.node).is_some_and(|n| n.condition.holds_replicas());

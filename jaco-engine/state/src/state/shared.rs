@@ -10,7 +10,8 @@ impl State {
     /// Lists the ports that are open on single addresses. A port for all addresses takes precedence, and otherwise the
     /// deployment that had it first.
     pub fn bound_ports(&self) -> Vec<(&DeploymentName, &ServiceName, BoundPort)> {
-        let (users, mut open) = (LazyCell::new(|| self.resource_users()), BTreeMap::new());
+        let users = LazyCell::new(|| self.resource_users());
+        let mut open = BTreeMap::new();
         for (deployment, service, planned) in self.services_in_force() {
             for port in planned.schedule.bound_ports() {
                 let key = (port.address, port.protocol);

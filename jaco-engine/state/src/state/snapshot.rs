@@ -340,7 +340,8 @@ fn settings(
     entries: &BTreeMap<String, String>,
 ) -> Result<(Settings, BackupSettings, AccessSettings), SnapshotError> {
     let read = || {
-        let (mut backup, mut access) = (BackupSettings::default(), AccessSettings::default());
+        let mut backup = BackupSettings::default();
+        let mut access = AccessSettings::default();
         let mut other = Vec::new();
         for (key, value) in entries.iter().map(|(key, value)| (key.as_str(), value.as_str())) {
             if BackupSettings::KEYS.contains(&key) {

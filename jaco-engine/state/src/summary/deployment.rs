@@ -169,7 +169,8 @@ fn service(
         DeploymentPhase::Stopped | DeploymentPhase::Deleting { .. } => 0,
     };
     let (shown, reason) = service_state(state, row, name, planned, &wanted, desired);
-    let (image, cron) = (planned.schedule.image.clone(), None);
+    let image = planned.schedule.image.clone();
+    let cron = None;
     let name = name.clone();
     ServiceStatus { name, image, desired, running, updated, state: shown, reason, cron }
 }

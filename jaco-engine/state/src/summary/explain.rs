@@ -25,14 +25,16 @@ pub fn explain(
     now: Timestamp,
     is_visible: impl Fn(&DeploymentName) -> bool,
 ) -> Vec<Explanation> {
-    let (problems, mut all) = (fold_symptoms(find_symptoms(state, now), &is_visible), Vec::new());
+    let problems = fold_symptoms(find_symptoms(state, now), &is_visible);
+    let mut all = Vec::new();
     let address = name.split_once("://").map_or(name, |(_, rest)| rest);
     let (host, path) = address.split_at(address.find('/').unwrap_or(address.len()));
     for deployment in
         summary::deployments(state).into_iter().filter(|deployment| is_visible(&deployment.name))
     {
         let own = Explainer { state, deployment, now };
-        let (owner, services) = (&own.deployment.name, &own.deployment.services);
+        let owner = &own.deployment.name;
+        let services = &own.deployment.services;
         let mut found = Vec::from_iter((*owner == name).then(|| own.explain_deployment()));
         found.extend(
             services
@@ -99,7 +101,8 @@ pub fn explain(
 
 fn begin(subject: String, state: String) -> Explanation {
     let mut text = Explanation::default();
-    (text.subject, text.state) = (subject, state);
+    text.subject = subject;
+    text.state = state;
     text
 }
 
@@ -181,7 +184,8 @@ impl Explainer<'_> {
     }
 
     fn add_replica(&self, text: &mut Explanation, replica: &Replica) {
-        let (status, id) = (summary::replica(self.state, replica), &replica.id);
+        let status = summary::replica(self.state, replica);
+        let id = &replica.id;
         if text.waits_for.len() >= MAX_LINES {
             return;
         }
@@ -207,7 +211,8 @@ impl Explainer<'_> {
 
     /// Returns the rule that decides where a replica is.
     fn justify(&self, replica: &Replica) -> Option<String> {
-        let (state, schedule) = (self.state, &self.state.service_of(replica)?.schedule);
+        let state = self.state;
+        let schedule = &self.state.service_of(replica)?.schedule;
         let has_data = state
             .local_volumes_on(replica.node)
             .any(|record| state.mounts_volume(replica, &record.volume.name));
@@ -259,10 +264,8 @@ fn explain_volume(
     details: &VolumeDetails,
     now: Timestamp,
 ) -> Explanation {
-    let (mut text, node) = (
-        begin(format!("volume {}", volume.id), details.state.as_str().replace('_', " ")),
-        &details.summary.node,
-    );
+    let mut text = begin(format!("volume {}", volume.id), details.state.as_str().replace('_', " "));
+    let node = &details.summary.node;
     text.placement.push(format!(
         "it is on {node}, as {}; only a move, a restore or a failover takes it elsewhere",
         details.location()

@@ -42,7 +42,8 @@ fn nodes(
     network: &NetworkName,
 ) -> impl Iterator<Item = jaco_model::model::NodeName> {
     state.nodes().filter_map(move |node| {
-        let (deployment, network) = (deployment.clone(), network.clone());
+        let deployment = deployment.clone();
+        let network = network.clone();
         let subnet = state.subnet(&SubnetKey { deployment, network, node: node.id })?;
         subnet.released.is_none().then(|| node.name.clone())
     })

@@ -16,8 +16,8 @@ pub fn protection_gaps(state: &State) -> Vec<ProtectionGap> {
         .filter(|r| r.confirmed && state.dependants_of_volume(r).next().is_some())
     {
         let volume = state.volume_ref(record);
-        let (is_off, status) =
-            (state.backup_policy(&volume).is_off, state.backup_status(&volume.name));
+        let is_off = state.backup_policy(&volume).is_off;
+        let status = state.backup_status(&volume.name);
         let copies = state
             .copies()
             .filter(|c| c.role == CopyRole::Standing && c.find_volume(&volume.name).is_some());
@@ -54,7 +54,9 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
     if let Some(copy) =
         state.standing_copies_of(replica).find(|copy| plan_failover(state, copy, "").is_ok())
     {
-        let (id, to, loss) = (&copy.volumes[0].id, &copy.node, measure_loss(copy, node));
+        let id = &copy.volumes[0].id;
+        let to = &copy.node;
+        let loss = measure_loss(copy, node);
         return Some(match find_automatic_policy(state, copy, node) {
             Some(FailoverPolicy { after, .. }) => format!("it fails over to {to} after {after}"),
             None => format!(

@@ -41,7 +41,8 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
             VolumeUser { deployment: deployment.clone(), service: service.clone(), writes }
         };
         let mut details = VolumeDetails::from_summary(summarize(state, record));
-        (details.id, details.kind) = (state.volume_id(record), state.volume_kind(record));
+        details.id = state.volume_id(record);
+        details.kind = state.volume_kind(record);
         details.users = list_users(state, record).map(user).collect();
         let copies = state.copies().filter(|copy| {
             !record.spare && copy.role != CopyRole::Temporary && copy.find_volume(name).is_some()

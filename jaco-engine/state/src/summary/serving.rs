@@ -59,16 +59,15 @@ pub fn to_serve(state: &State, node: &Node, domain: &str) -> ToServe {
     let meshed = node.facts.mesh.is_some();
     let mut desired = ToServe::default();
     for (deployment, route) in state.routes_of_domain(domain) {
-        let (finder, entrance) = (
-            assignment::BackendFinder::new(state, deployment),
-            assignment::Entrance::from_route(route),
-        );
+        let finder = assignment::BackendFinder::new(state, deployment);
+        let entrance = assignment::Entrance::from_route(route);
         let backends = finder.find(&entrance, &route.service, route.port).into_iter();
         let reached = backends.filter(|(backend, _)| meshed || backend.node == node.name);
         let replicas = reached
             .map(|(b, port)| (b.replica, (SocketAddr::new(b.address, port), b.draining)))
             .collect();
-        let (deployment, service) = (deployment.clone(), route.service.clone());
+        let deployment = deployment.clone();
+        let service = route.service.clone();
         let to_serve = RouteToServe { deployment, service, replicas };
         desired.routes.insert(route.path.clone(), to_serve);
         desired.leaf = (route.tls != TlsMode::Off).then(|| leaf(state, domain));

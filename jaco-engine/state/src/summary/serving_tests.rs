@@ -56,8 +56,11 @@ fn every_domain_says_where_it_is_on_the_way_to_its_certificate() {
     import(&mut s, "*.example.com");
     import(&mut s, "spare.example.com");
     let mut row = IssuanceProgress::new(Timestamp(0));
-    (row.phase, row.attempt, row.failures) = (IssuancePhase::Failed, 3, 3);
-    (row.retry, row.deadline) = (Some(IssuanceAttempt::Promoting), Timestamp(600_000));
+    row.phase = IssuancePhase::Failed;
+    row.attempt = 3;
+    row.failures = 3;
+    row.retry = Some(IssuanceAttempt::Promoting);
+    row.deadline = Timestamp(600_000);
     row.reason = Some("rateLimited: too many".to_owned());
     let issuance = Issuance { domain: name(SHOP), row, challenges: Vec::new(), version: 0 };
     let step = AdvanceIssuance { issuance, certificate: None };

@@ -183,7 +183,8 @@ impl Stack {
     /// Adds a service with a volume of the same name.
     #[must_use]
     pub fn stateful(mut self, service: &str, image: &str) -> Self {
-        let (deployment, volume) = (self.command.deployment.clone(), name::<VolumeName>(service));
+        let deployment = self.command.deployment.clone();
+        let volume = name::<VolumeName>(service);
         let engine_name = VolumeSpec::engine_name(&deployment, &volume);
         let volumes = vec![engine_name.clone()];
         let spec = VolumeSpec { engine_name, ..VolumeSpec::default() };
@@ -287,7 +288,8 @@ impl Scenario {
         let nodes: Vec<_> = self.state.nodes().map(|n| (n.id, n.facts.clone())).collect();
         for (node, facts) in nodes {
             let facts = Some(NodeFacts { version: version.to_owned(), ..facts });
-            let (condition, closed_listeners) = (None, None);
+            let condition = None;
+            let closed_listeners = None;
             self.run(Command::UpdateNode(UpdateNode { node, facts, condition, closed_listeners }));
         }
     }

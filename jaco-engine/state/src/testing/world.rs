@@ -212,7 +212,8 @@ impl World {
     pub fn set_node(&mut self, named: &str, change: impl FnOnce(&mut Node)) {
         let mut row = Node::clone(self.state.node_named(&name(named)).expect("a known node"));
         row.condition = NodeCondition::Ready;
-        (row.availability, row.forced) = (Availability::Active, false);
+        row.availability = Availability::Active;
+        row.forced = false;
         change(&mut row);
         self.edit_nodes(|state| {
             state.nodes.put(row.id, Arc::new(row.settled()));
@@ -451,7 +452,9 @@ impl World {
     pub fn replicas(&self) -> Vec<String> {
         let line = |r: &Arc<Replica>| {
             let node = self.state.node(r.node).map(|n| n.name.to_string()).unwrap_or_default();
-            let (state, generation, revision) = (r.observed.state, r.generation, r.revision);
+            let state = r.observed.state;
+            let generation = r.generation;
+            let revision = r.revision;
             let going = if r.intent == Intent::Remove { ", going" } else { "" };
             let id = &r.id;
             format!("{id} on {node}: {state}, generation {generation}, revision {revision}{going}")
@@ -469,8 +472,8 @@ impl World {
     /// Returns a service of the current revision.
     #[must_use]
     pub fn planned(&self, deployment: &str, service: &str) -> Option<&PlannedService> {
-        let (deployment, service): (DeploymentName, ServiceName) =
-            (name(deployment), name(service));
+        let deployment: DeploymentName = name(deployment);
+        let service: ServiceName = name(service);
         self.state.service(&deployment, &service)
     }
 

@@ -76,7 +76,8 @@ fn intents(assignment: &Assignment) -> BTreeMap<String, Intent> {
 #[test]
 fn a_replica_with_clients_goes_on_until_it_is_drained() {
     let mut world = world();
-    let (mut draining, present) = (DrainingReplicas::default(), assignment(&world));
+    let mut draining = DrainingReplicas::default();
+    let present = assignment(&world);
     delete(&mut world);
     let (delayed, requests) = next(&world, &mut draining, &present);
     let [request] = &requests[..] else { panic!("{requests:?}") };
@@ -102,7 +103,8 @@ fn a_replica_with_clients_goes_on_until_it_is_drained() {
 #[test]
 fn another_generation_waits_for_the_one_before() {
     let world = world();
-    let (mut draining, mut present) = (DrainingReplicas::default(), assignment(&world));
+    let mut draining = DrainingReplicas::default();
+    let mut present = assignment(&world);
     let mut newer = assignment(&world);
     newer.index += 1;
     newer.replicas.get_mut(&name("shop.web.1")).unwrap().generation = 2;
@@ -144,7 +146,8 @@ fn what_serves_nobody_is_not_held() {
     }
     assert_eq!(drained(&present, true, true), [], "it may run elsewhere already");
     for replica in present.replicas.values_mut() {
-        (replica.fenced, replica.observed.state) = (false, ReplicaState::Degraded);
+        replica.fenced = false;
+        replica.observed.state = ReplicaState::Degraded;
     }
     assert_eq!(drained(&present, true, true).len(), 2, "clients use unhealthy replicas, too");
     for replica in present.replicas.values_mut() {

@@ -77,7 +77,8 @@ fn a_non_member_has_no_network() {
 #[test]
 fn a_network_is_known_on_all_its_nodes_and_described_where_it_is() {
     let world = world();
-    let (a, b) = (of(&world, 1), of(&world, 2));
+    let a = of(&world, 1);
+    let b = of(&world, 2);
     let ids = |network_config: &NodeNetworkConfig| -> Vec<String> {
         network_config.networks.keys().map(ToString::to_string).collect()
     };
@@ -87,7 +88,8 @@ fn a_network_is_known_on_all_its_nodes_and_described_where_it_is() {
         network_config.networks.values().last().cloned().unwrap()
     };
     assert_eq!(shop(&a).blocks.len(), 2);
-    let (here, there) = (shop(&a).local.unwrap(), shop(&b).local.unwrap());
+    let here = shop(&a).local.unwrap();
+    let there = shop(&b).local.unwrap();
     assert_ne!(here.prefix, there.prefix);
     assert_eq!(here.bridge, there.bridge);
     assert_eq!(a.members.values().next().unwrap().blocks.len(), 2, "b has one of each");
@@ -164,7 +166,8 @@ fn nodes_of_the_former_cluster_get_no_tunnels_and_keep_their_blocks() {
 
 #[test]
 fn a_dropped_network_does_not_regain_the_host_access_of_an_earlier_revision() {
-    let (mut scenario, network) = (Scenario::new(), NetworkName::default_network());
+    let mut scenario = Scenario::new();
+    let network = NetworkName::default_network();
     let labels = [(NetworkSpec::HOST_ACCESS_LABEL.to_owned(), "true".to_owned())].into();
     let open = NetworkSpec { labels, ..NetworkSpec::default() };
     for spec in [Some(open), Some(NetworkSpec::default()), None] {

@@ -29,7 +29,8 @@ pub(super) fn replace_paths(state: &State, replica: &Replica, spec: &mut Arc<Con
         };
         let mut source = Mount::volume(&record.location(), "").source;
         if let MountSource::Volume { nocopy, subpath, .. } = &mut source {
-            (*nocopy, *subpath) = (true, (!rest.is_empty()).then(|| rest.to_owned()));
+            *nocopy = true;
+            *subpath = (!rest.is_empty()).then(|| rest.to_owned());
         }
         Arc::make_mut(spec).mounts[at].source = source;
     }

@@ -74,7 +74,8 @@ pub(in crate::assignment) fn waits_for_handover(
     let replicas = state.replicas_of_service(deployment, service);
     let outdated = replicas.filter(|r| r.intent == Intent::Run && !state.is_current(r));
     let outdated: Vec<_> = outdated.filter_map(|replica| revision_of(state, replica)).collect();
-    let (mut open, mut seen) = (vec![dependency], BTreeSet::new());
+    let mut open = vec![dependency];
+    let mut seen = BTreeSet::new();
     while let Some(next) = open.pop().filter(|_| !outdated.is_empty()) {
         if outdated.iter().any(|old| are_rivals((old, service), (active, next))) {
             return true;
@@ -105,13 +106,15 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
     let (Some(theirs), Some(own)) = (revision_of(state, other), revision_of(state, replica)) else {
         return false;
     };
-    let (deployment, service) = (&other.id.deployment, &other.id.service);
+    let deployment = &other.id.deployment;
+    let service = &other.id.service;
     if *deployment == replica.id.deployment {
         return are_rivals((theirs, service), (own, &replica.id.service));
     }
     // Admission has accepted the sharing between deployments, so only the data that the other one gives up is handed over.
     let kept = state.revision_in_force(deployment).map(|active| written_by(active, service));
-    let (kept, needed) = (kept.unwrap_or_default(), written_by(own, &replica.id.service));
+    let kept = kept.unwrap_or_default();
+    let needed = written_by(own, &replica.id.service);
     is_new && written_by(theirs, service).iter().any(|d| needed.contains(d) && !kept.contains(d))
 }
 

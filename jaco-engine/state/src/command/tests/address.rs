@@ -117,7 +117,8 @@ fn a_service_that_changes_networks_has_both_until_nothing_old_is_left() {
     let old = s.create("shop", "web", 1);
     s.run(on(&["front", "side"], "web:2"));
     s.create("shop", "web", 1);
-    let (back, front) = ("shop back web 10.242.0.1", "shop front web 10.242.0.2");
+    let back = "shop back web 10.242.0.1";
+    let front = "shop front web 10.242.0.2";
     let side = "shop side web 10.242.0.3";
     assert_eq!(addresses(&s), [back, front, side]);
     s.reconcile("shop", vec![Action::Remove { replica: old[0].clone() }]);

@@ -33,7 +33,8 @@ fn secured(deployment: &str, domain: &str, tls: TlsMode) -> Command {
     let mut command = Stack::new(deployment).service("web", "web:1", 1).command();
     let path = "/".to_owned();
     let domain = domain.to_owned();
-    let (service, options) = (name("web"), RouteOptions::default());
+    let service = name("web");
+    let options = RouteOptions::default();
     command.routes.push(RouteSpec { domain, path, service, port: 80, tls, options });
     Command::ApplyDeployment(Box::new(command))
 }
@@ -56,7 +57,9 @@ fn advance(s: &Scenario, change: impl FnOnce(&mut IssuanceProgress)) -> Command 
 fn ordering() -> Scenario {
     let mut s = deployed();
     let command = advance(&s, |row| {
-        (row.phase, row.attempt, row.deadline) = (IssuancePhase::Promoting, 1, Timestamp(600_000));
+        row.phase = IssuancePhase::Promoting;
+        row.attempt = 1;
+        row.deadline = Timestamp(600_000);
         row.order = Some(AcmeOrder {
             directory: "https://ca.example".into(),
             url: "https://ca.example/1".into(),
@@ -101,7 +104,8 @@ fn certificates_are_obtained_for_public_names_of_routes_that_ask_for_it() {
 #[test]
 fn a_step_from_an_older_row_changes_nothing() {
     let mut s = deployed();
-    let (first, second) = (advance(&s, |_| {}), advance(&s, |row| row.attempt = 7));
+    let first = advance(&s, |_| {});
+    let second = advance(&s, |row| row.attempt = 7);
     assert_eq!(s.run(first), Outcome::Done);
     assert_eq!(refused(&s.run(second)), ErrorCode::Conflict);
     assert_eq!(row(&s).unwrap().row.attempt, 0);
@@ -119,7 +123,8 @@ fn a_certificate_comes_with_the_row_that_says_so_and_is_told() {
     {
         assert_eq!(s.state.certificates().contains(&shop()), stored);
         let mut issuance = row(&s).unwrap();
-        (issuance.row.phase, issuance.row.order) = (IssuancePhase::Issued, None);
+        issuance.row.phase = IssuancePhase::Issued;
+        issuance.row.order = None;
         let certificate = Some(certificate(SHOP, CertificateSource::Acme));
         let command = AdvanceIssuance { issuance, certificate };
         assert_eq!(s.run(Command::AdvanceIssuance(Box::new(command))), Outcome::Done);
@@ -132,7 +137,8 @@ fn a_failure_is_told_once_with_its_reason() {
     let mut s = ordering();
     for _ in 0..2 {
         let command = advance(&s, |row| {
-            (row.phase, row.retry) = (IssuancePhase::Failed, Some(IssuanceAttempt::Promoting));
+            row.phase = IssuancePhase::Failed;
+            row.retry = Some(IssuanceAttempt::Promoting);
             row.reason = Some("the CA said no".into());
         });
         assert_eq!(s.run(command), Outcome::Done);
@@ -164,7 +170,8 @@ fn challenges_belong_to_an_attempt_and_end_with_its_order() {
 /// Stores a certificate from a CA that expires at this time, with the row that says so.
 fn issue(s: &mut Scenario, not_after: Timestamp) {
     let Command::AdvanceIssuance(mut issued) = advance(s, |row| {
-        (row.phase, row.order) = (IssuancePhase::Issued, None);
+        row.phase = IssuancePhase::Issued;
+        row.order = None;
     }) else {
         unreachable!()
     };

@@ -185,7 +185,8 @@ fn a_run_that_goes_on_is_not_rolled_renewed_or_restarted() {
     for n in [1, 2] {
         propose_run(&mut s, n, 0);
     }
-    let (running, failed) = (start(&mut s, 1), start(&mut s, 2));
+    let running = start(&mut s, 1);
+    let failed = start(&mut s, 2);
     s.observe(&running, ReplicaState::Running);
     s.observe(&failed, ReplicaState::Failed);
     let before = s.replicas("shop");
@@ -213,7 +214,8 @@ fn a_stop_ends_what_has_not_ended_and_a_deletion_everything() {
     for n in [1, 2, 3] {
         propose_run(&mut s, n, 0);
     }
-    let (done, running) = (start(&mut s, 1), start(&mut s, 2));
+    let done = start(&mut s, 1);
+    let running = start(&mut s, 2);
     s.observe(&done, ReplicaState::Completed);
     s.observe(&running, ReplicaState::Running);
     s.run(Command::HoldDeployment(SetStopped { deployment: name("shop"), stopped: true }));
@@ -235,7 +237,8 @@ fn a_run_starts_once_unless_its_node_is_lost() {
     let again = |node| Action::StartRun { service: name("backup"), tick: minute(1), node };
     let first = start(&mut s, 1);
     assert_eq!(refused(&s.reconcile("shop", vec![again(NodeId(2))])), ErrorCode::Conflict);
-    let (node, condition) = (NodeId(1), Some((jaco_model::model::NodeCondition::Down, None)));
+    let node = NodeId(1);
+    let condition = Some((jaco_model::model::NodeCondition::Down, None));
     let down = crate::command::UpdateNode { node, facts: None, condition, closed_listeners: None };
     s.run(Command::UpdateNode(down));
     assert_eq!(s.reconcile("shop", vec![again(NodeId(2))]), Outcome::Done);
@@ -254,7 +257,8 @@ fn a_run_is_dropped_after_its_end_and_given_up_before() {
     let mut s = with(Concurrency::Forbid);
     propose_run(&mut s, 1, 0);
     let id = start(&mut s, 1);
-    let (service, tick) = (name("backup"), minute(1));
+    let service = name("backup");
+    let tick = minute(1);
     let drop = vec![Action::DropRun { service, tick }];
     let give_up = |reason: &str| {
         vec![Action::CancelRun { service: name("backup"), tick, reason: reason.to_owned() }]
@@ -329,7 +333,8 @@ proptest! {
     fn every_scheduled_time_is_decided_exactly_once(rounds in rounds(), late in any::<bool>()) {
         let mut s = with(Concurrency::Allow);
         let mut states = vec![s.state.clone()];
-        let (mut due_runs, mut pending) = (Vec::new(), Vec::new());
+        let mut due_runs = Vec::new();
+        let mut pending = Vec::new();
         let began = s.now;
         for round in &rounds {
             s.pass(Span::secs(round.after));

@@ -105,8 +105,8 @@ fn a_rollback_restores_the_whole_content() {
     s.run(shop("web:1").route("shop.example", "/", "web"));
     s.run(shop("web:2").service("api", "api:1", 1));
     assert_eq!(s.run(rollback(None)), Outcome::RolledBack { restored: 1, number: 3 });
-    let (one, three) =
-        (s.state.revision(&name("shop"), 1).unwrap(), s.state.revision(&name("shop"), 3).unwrap());
+    let one = s.state.revision(&name("shop"), 1).unwrap();
+    let three = s.state.revision(&name("shop"), 3).unwrap();
     assert_eq!((&one.services, &one.routes), (&three.services, &three.routes));
     assert_eq!(s.state.route_owner("shop.example", "/"), Some(&name("shop")));
 

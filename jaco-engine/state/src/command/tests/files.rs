@@ -13,7 +13,8 @@ use crate::{
 };
 
 fn set(id: &str, content: &[u8]) -> Command {
-    let (content, size) = (sealed(content), content.len() as u64);
+    let size = content.len() as u64;
+    let content = sealed(content);
     Command::SetFile(SetFile { id: name(id), content, size, deployments: Vec::new() })
 }
 

@@ -43,12 +43,14 @@ fn admit(secret: &str, called: &str) -> Command {
 
 fn condition(node: u64, condition: NodeCondition) -> Command {
     let condition = Some((condition, None));
-    let (node, closed_listeners) = (NodeId(node), None);
+    let node = NodeId(node);
+    let closed_listeners = None;
     Command::UpdateNode(UpdateNode { node, facts: None, condition, closed_listeners })
 }
 
 fn available(node: u64, availability: Availability) -> Command {
-    let (node, forced) = (NodeId(node), false);
+    let node = NodeId(node);
+    let forced = false;
     Command::SetAvailability(SetAvailability { node, availability, forced })
 }
 

@@ -101,7 +101,8 @@ impl RandomStep {
     }
 
     fn of_run(&self, state: &State) -> Vec<Action> {
-        let (service, reason) = (name("backup"), "why".to_owned());
+        let service = name("backup");
+        let reason = "why".to_owned();
         let history = state.deployment(&self.deployment()).and_then(|d| d.ticks.get("backup"));
         let runs = history.map(|t| t.runs.as_slice()).unwrap_or_default();
         let tick =
@@ -409,7 +410,8 @@ fn check_bounds(state: &State) {
 fn scenario() -> Scenario {
     let mut s = Scenario::new();
     for (key, value) in [("address_pools", POOLS[1]), ("service_pool", RANGES[0])] {
-        let (key, value) = (key.to_owned(), value.to_owned());
+        let key = key.to_owned();
+        let value = value.to_owned();
         assert_eq!(s.run(Command::SetSetting(SetSetting { key, value })), Outcome::Done);
     }
     s.with_nodes(2)

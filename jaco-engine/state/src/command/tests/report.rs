@@ -151,7 +151,8 @@ fn a_container_that_is_gone_ends_only_a_replica_that_was_to_go() {
 fn upgrade(s: &mut Scenario, version: &str) {
     let mut facts = s.state.node(NodeId(1)).unwrap().facts.clone();
     facts.version = version.to_owned();
-    let (node, facts) = (NodeId(1), Some(facts));
+    let node = NodeId(1);
+    let facts = Some(facts);
     s.run(Command::UpdateNode(UpdateNode { node, facts, condition: None, closed_listeners: None }));
 }
 

@@ -126,7 +126,8 @@ fn scaling_during_a_rollback_does_not_make_the_failed_revision_a_good_one() {
     s.deploy(shop("web:1"));
     s.run(shop("web:2"));
     end(&mut s, failed("exited"));
-    let (deployment, replicas) = (name("shop"), [(name("web"), 3)].into());
+    let deployment = name("shop");
+    let replicas = [(name("web"), 3)].into();
     let scale = Command::ScaleDeployment(ScaleDeployment { deployment, replicas });
     assert_eq!(s.run(scale), changed(4));
     end(&mut s, RolloutEnd::Completed);

@@ -69,7 +69,8 @@ pub(in crate::command) fn note_start(tx: &mut Transaction<'_>, replica: &Replica
             tx.put_volume_record(VolumeRecord { confirmed: true, ..VolumeRecord::clone(&record) });
         }
     }
-    let (deployment, service) = (&replica.id.deployment, &replica.id.service);
+    let deployment = &replica.id.deployment;
+    let service = &replica.id.service;
     let loss = tx.view().data_loss(deployment, service);
     let Some(loss) = loss.filter(|loss| loss.successor.is_none() && replica.created_at >= loss.at)
     else {

@@ -150,7 +150,8 @@ impl RecordVolumes {
 impl AdoptVolumes {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         for record in &self.volumes {
-            let (name, node) = (&record.volume.name, record.volume.node);
+            let name = &record.volume.name;
+            let node = record.volume.node;
             check_node(tx.view(), node)?;
             let has_volume = |t: &&VolumeTransfer| {
                 !t.has_ended()
@@ -264,7 +265,8 @@ fn remove_with_main(tx: &mut Transaction<'_>, replica: &Replica) {
 /// Makes a recorded volume the one that its services use. Volumes of the same name on other nodes become spares, and their
 /// replicas stop. Global services, network volumes and files have one on each node instead.
 fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
-    let (name, node) = (&record.volume.name, record.volume.node);
+    let name = &record.volume.name;
+    let node = record.volume.node;
     let dependants = tx.view().dependants_of_volume(record).count();
     if name.starts_with(FILE_VOLUME_PREFIX) || dependants < tx.view().volume_users(record).count() {
         return;
@@ -300,7 +302,8 @@ fn refuse_split_service(state: &State, record: &VolumeRecord) -> Result<(), Reje
         let mut volumes =
             planned.schedule.local_volumes().filter(|name| !state.has_volume_on(name, node));
         if let Some(other) = volumes.find_map(|name| state.volume(name)) {
-            let (id, there) = (state.describe_volume(&other.name), state.node_name(other.node));
+            let id = state.describe_volume(&other.name);
+            let there = state.node_name(other.node);
             let message =
                 format!("{deployment}/{service} also uses volume {id}, which is on {there}");
             let hint = format!(
@@ -310,7 +313,8 @@ fn refuse_split_service(state: &State, record: &VolumeRecord) -> Result<(), Reje
             return Err(Rejection::conflict(message).hint(hint));
         }
         if let Some(row) = state.find_stranded_volume(deployment, service, node) {
-            let (id, there) = (state.describe_volume(&row.name), state.node_name(row.node));
+            let id = state.describe_volume(&row.name);
+            let there = state.node_name(row.node);
             let message =
                 format!("{deployment}/{service} also uses the anonymous volume {id} on {there}");
             let hint = format!(

@@ -49,7 +49,8 @@ impl VolumeRemoval {
     /// Refuses the removal of a volume that a container or a service uses, or could use again without a change of its
     /// manifest.
     fn check_unused(&self, state: &State, volume: &Volume) -> Result<(), Rejection> {
-        let (name, id) = (&volume.name, state.describe_volume(&volume.name));
+        let name = &volume.name;
+        let id = state.describe_volume(&volume.name);
         if volume.external {
             let node = state.node_name(volume.node);
             let location = volume_location(name);
@@ -89,7 +90,8 @@ impl VolumeRemoval {
         deployment: &Deployment,
         volume: &str,
     ) -> Result<(), Rejection> {
-        let (name, rollout) = (&deployment.name, deployment.rollout.as_ref());
+        let name = &deployment.name;
+        let rollout = deployment.rollout.as_ref();
         let id = state.describe_volume(volume);
         let restored = rollout.filter(|r| r.ended_at.is_none()).map(|rollout| rollout.from);
         let restored = restored.and_then(|number| state.revision(name, number));

@@ -150,7 +150,8 @@ impl<'a> Steps<'_, 'a> {
 
     /// Decides the next step for a replica with old content.
     fn next_step(&mut self, pass: &mut Pass<'a>, outgoing: &OutgoingReplica<'_>) -> NextStep {
-        let (replica, planned) = (outgoing.replica, self.service.planned);
+        let replica = outgoing.replica;
+        let planned = self.service.planned;
         if pass.state.is_awaited_job(replica) && !outgoing.lost && !outgoing.forced {
             self.waiting = true;
             return NextStep::Wait;

@@ -140,7 +140,8 @@ impl<'a> Steps<'_, 'a> {
     /// Requests the virtual addresses that the service lacks. Returns `true` if it may have
     /// replicas: the first one waits for the addresses, but existing ones run without them.
     fn request_addresses(&mut self, pass: &mut Pass<'a>) -> bool {
-        let (state, service) = (pass.state, self.service);
+        let state = pass.state;
+        let service = self.service;
         let mut there = state.replicas_of_service(&service.deployment.name, service.name);
         let is_first = there.next().is_none();
         let follows = service.planned.schedule.beside.is_some();
@@ -198,7 +199,8 @@ impl<'a> Steps<'_, 'a> {
     fn find_node(&mut self, pass: &mut Pass<'a>) -> Option<NodeId> {
         let mut nodes = self.take_nodes(pass);
         let place = nodes.take(pass, self.service);
-        (self.searched, self.nodes) = (true, Some(nodes));
+        self.searched = true;
+        self.nodes = Some(nodes);
         place.map_err(|reason| self.unplaced = Some(reason)).ok()
     }
 
@@ -213,7 +215,8 @@ impl<'a> Steps<'_, 'a> {
     fn create_on(&mut self, pass: &mut Pass<'a>, node: NodeId) -> bool {
         let mut nodes = self.take_nodes(pass);
         let place = nodes.take_on(pass, self.service, node);
-        (self.searched, self.nodes) = (true, Some(nodes));
+        self.searched = true;
+        self.nodes = Some(nodes);
         match place {
             Some(node) => {
                 let service = self.service.name.clone();

@@ -119,7 +119,8 @@ impl<'a> Steps<'_, 'a> {
 
     /// Tells if the main replica will be replaced, so that the sidecar is replaced with it. That includes jobs.
     pub(super) fn is_replaced_with_main(&self, pass: &Pass<'_>, replica: &Replica) -> bool {
-        let (state, deployment) = (pass.state, self.service.deployment);
+        let state = pass.state;
+        let deployment = self.service.deployment;
         let Some(main) = state.main_replica_of(replica) else { return false };
         let planned = state.service(&deployment.name, &main.id.service);
         let schedule = &planned.unwrap_or(self.service.planned).schedule;

@@ -10,7 +10,8 @@ fn on(networks: &[&str], replicas: u32) -> ServiceSchedule {
 }
 
 fn set(world: &mut World, key: &str, value: &str) {
-    let (key, value) = (key.to_owned(), value.to_owned());
+    let key = key.to_owned();
+    let value = value.to_owned();
     assert_eq!(world.command(Command::SetSetting(SetSetting { key, value })), Outcome::Done);
 }
 

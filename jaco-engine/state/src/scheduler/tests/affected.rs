@@ -8,7 +8,8 @@ use crate::{
 };
 
 fn names(world: &World, change: impl FnOnce(&mut World)) -> Vec<String> {
-    let (old, mut world) = (world.state().clone(), world.clone());
+    let old = world.state().clone();
+    let mut world = world.clone();
     change(&mut world);
     touched(&old, world.state()).iter().map(ToString::to_string).collect()
 }

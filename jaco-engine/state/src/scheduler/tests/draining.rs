@@ -23,7 +23,8 @@ fn drain(world: &mut World, node: &str, forced: bool) {
 }
 
 fn serving(world: &World, service: &str) -> usize {
-    let (deployment, service) = (name("shop"), name(service));
+    let deployment = name("shop");
+    let service = name(service);
     world.state().replicas_of_service(&deployment, &service).filter(|r| r.is_running()).count()
 }
 
@@ -150,7 +151,8 @@ fn by_force_a_job_leaves_while_the_successor_of_another_one_waits_for_an_engine(
         let replica = world.state().replicas().find(|r| r.intent == intent).unwrap();
         world.state().node(replica.node).unwrap().name.to_string()
     };
-    let (stopping, running) = (node_with(Intent::Remove), node_with(Intent::Run));
+    let stopping = node_with(Intent::Remove);
+    let running = node_with(Intent::Run);
     world.node_condition(&stopping, NodeCondition::Degraded);
     drain(&mut world, &running, true);
     world.settle(&[]);

@@ -146,7 +146,8 @@ impl Machines {
     fn happen(&mut self, event: &Event) {
         self.world.say(&match event {
             Event::Apply(c, s) => {
-                let (p, u) = (s.placement.as_ref().map(ToString::to_string), &s.update);
+                let p = s.placement.as_ref().map(ToString::to_string);
+                let u = &s.update;
                 format!(
                     "# Apply {c} x{} {p:?} {:?} {:?} {}",
                     s.replicas, s.mode, u.order, u.parallelism
@@ -161,7 +162,8 @@ impl Machines {
             }
             Event::Singleton(content, there) => {
                 let one = self.services.get_mut("one").unwrap();
-                (one.0.replicas, one.1) = (u32::from(*there), *content);
+                one.0.replicas = u32::from(*there);
+                one.1 = *content;
                 self.apply();
             }
             Event::Data(content) => {
@@ -265,7 +267,8 @@ impl Machines {
     fn check_lost_replicas(world: &World, before: &State) -> Result<(), TestCaseError> {
         let state = world.state();
         let Some(planned) = world.planned("shop", "web") else { return Ok(()) };
-        let (shop, web) = (name("shop"), name("web"));
+        let shop = name("shop");
+        let web = name("web");
         let present = state.replicas_of_service(&shop, &web);
         let present = present.filter(|r| r.intent == Intent::Run).count();
         if planned.schedule.is_global() || present >= planned.schedule.replicas as usize {
@@ -323,7 +326,8 @@ proptest! {
             machines.agents();
             machines.wait(Span::secs(1));
         }
-        let (world, shop) = (&machines.world, name("shop"));
+        let world = &machines.world;
+        let shop = name("shop");
         let state = world.state();
         let deployment = state.deployment(&shop).unwrap();
         for (service, (schedule, _)) in &machines.services {

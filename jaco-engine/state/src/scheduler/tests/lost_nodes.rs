@@ -258,7 +258,8 @@ fn the_clocks_of_two_leaders_do_not_shorten_the_wait_of_a_singleton() {
     world.node_condition(&node, NodeCondition::Down);
     world.say("another leader, whose clock is half a minute ahead");
     world.pass_time(Span::secs(30));
-    let (id, now) = (world.node_id(&node), world.now());
+    let id = world.node_id(&node);
+    let now = world.now();
     world.readings().lost_since.insert(id, now);
     world.settle(&[]);
     let copies =

@@ -45,7 +45,8 @@ fn spread_never_puts_two_on_a_node_while_another_has_none() {
         world.settle(&[]);
         let counts: Vec<_> =
             spread(&world, &nodes).iter().zip(before).map(|(now, then)| now - then).collect();
-        let (low, high) = (counts.iter().min().unwrap(), counts.iter().max().unwrap());
+        let low = counts.iter().min().unwrap();
+        let high = counts.iter().max().unwrap();
         assert!(high - low <= 1, "{replicas}: {counts:?}");
     }
 }
@@ -279,7 +280,8 @@ fn a_job_runs_on_until_a_node_has_room_for_its_next_version() {
 fn a_node_at_its_limit_takes_only_small_deployments_and_replacements() {
     let mut world = World::new(&["a", "b"]);
     let set_limit = |world: &mut World, limit: &str| {
-        let (key, value) = ("node_replica_limit".to_owned(), limit.to_owned());
+        let key = "node_replica_limit".to_owned();
+        let value = limit.to_owned();
         world.command(crate::command::Command::SetSetting(crate::command::SetSetting {
             key,
             value,
@@ -311,7 +313,8 @@ fn a_node_at_its_limit_takes_only_small_deployments_and_replacements() {
 
 #[test]
 fn a_service_says_that_its_host_was_removed() {
-    let (mut world, mut db) = (World::new(&["a", "b"]), service(1));
+    let mut world = World::new(&["a", "b"]);
+    let mut db = service(1);
     db.placement = Some(Placement::Hosts(vec![name("gone")]));
     world.deploy("shop", &[("db", db, "db:1")]);
     world.settle(&[]);

@@ -129,7 +129,8 @@ pub(super) fn happen(world: &mut World, event: &Event) {
         Event::Deploy(services) => services
             .iter()
             .map(|(c, s)| {
-                let (p, u) = (s.placement.as_ref().map(ToString::to_string), &s.update);
+                let p = s.placement.as_ref().map(ToString::to_string);
+                let u = &s.update;
                 format!(" {c} x{} {p:?} {:?} {:?} {}", s.replicas, s.mode, u.order, u.parallelism)
                     + &format!(" {} {:?} {:?}", u.delay, u.failure_action, s.volumes)
             })
@@ -177,16 +178,19 @@ pub(super) fn happen(world: &mut World, event: &Event) {
             world.prepared(&replica.id.to_string(), result);
         }
         Event::Restart => {
-            let (deployment, services) = (name("shop"), Default::default());
+            let deployment = name("shop");
+            let services = Default::default();
             world.command(Command::RestartDeployment(RestartDeployment { deployment, services }));
         }
         Event::SetStopped(stopped) => {
-            let (deployment, stopped) = (name("shop"), *stopped);
+            let deployment = name("shop");
+            let stopped = *stopped;
             world.command(Command::HoldDeployment(SetStopped { deployment, stopped }));
         }
         Event::Room(large) => {
             // This is refused while more addresses are in use.
-            let (key, value) = ("service_pool".to_owned(), ["10.7.0.0/29", "10.7.0.0/24"]);
+            let key = "service_pool".to_owned();
+            let value = ["10.7.0.0/29", "10.7.0.0/24"];
             let value = value[usize::from(*large)].to_owned();
             world.command(Command::SetSetting(SetSetting { key, value }));
         }
@@ -196,7 +200,8 @@ pub(super) fn happen(world: &mut World, event: &Event) {
 
 /// Tells if every service with replicas has its addresses.
 pub(super) fn all_have_addresses(world: &World) -> bool {
-    let (state, shop) = (world.state(), name::<DeploymentName>("shop"));
+    let state = world.state();
+    let shop = name::<DeploymentName>("shop");
     let services = state.revision_in_force(&shop).into_iter().flat_map(|r| &r.services);
     services.filter(|(service, _)| state.replicas_of_service(&shop, service).next().is_some()).all(
         |(service, planned)| {
@@ -222,7 +227,8 @@ pub(super) fn plan_until_rest(
     let start = world.state().clone();
     let mut former: Option<(Arc<State>, Plan)> = None;
     for _ in 0..MAX_PLANS {
-        let (before, plan) = (world.state().clone(), world.plan());
+        let before = world.state().clone();
+        let plan = world.plan();
         if plan.batches.is_empty() {
             return Ok(());
         }

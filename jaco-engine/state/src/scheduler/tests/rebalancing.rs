@@ -149,7 +149,8 @@ fn a_replica_is_not_moved_away_from_data_that_only_its_image_declares() {
     let samples = samples(&world, 950, 100, 300);
     assert!(decided(&world, &samples).relocation.is_some());
     let volumes = [("/data".to_owned(), "jaco.shop.db.1_data".to_owned())].into();
-    let (node, replicas) = (world.node_id("hot"), [(name("shop.db.1"), volumes)].into());
+    let node = world.node_id("hot");
+    let replicas = [(name("shop.db.1"), volumes)].into();
     let note = NoteVolumes { node, replicas, removal: None };
     assert_eq!(world.command(Command::NoteVolumes(note)), Outcome::Done);
     assert_eq!(skipped(&world, &samples), "no replica that would relieve it can move now");
@@ -268,7 +269,8 @@ fn one_move_is_not_followed_by_others_for_the_same_heat() {
 fn averages_follow_slowly_and_forget_who_is_silent() {
     let world = world(&[("web", service(1))]);
     let mut rebalancer = Rebalancer::default();
-    let (calm, busy) = (samples(&world, 100, 0, 300), samples(&world, 1000, 0, 300));
+    let calm = samples(&world, 100, 0, 300);
+    let busy = samples(&world, 1000, 0, 300);
     rebalancer.cycle(world.state(), &calm, Duration::ZERO);
     let mut hot_after = 0;
     while rebalancer.cycle(world.state(), &busy, CYCLE).skipped.is_empty() {

@@ -21,13 +21,15 @@ fn restored(services: &[(&str, ServiceSchedule, &str)]) -> World {
 
 /// Lets the leader measure that `b` counts as lost in `ahead`.
 fn count_as_lost(world: &mut World, ahead: Span) {
-    let (node, at) = (world.node_id("b"), world.now().after(ahead.to_std()));
+    let node = world.node_id("b");
+    let at = world.now().after(ahead.to_std());
     world.readings().lost_since.insert(node, at);
 }
 
 /// Returns the names of the nodes that have replicas of a service, without those that are to go.
 fn nodes_of(world: &World, service: &str) -> Vec<String> {
-    let (shop, service) = (name("shop"), name(service));
+    let shop = name("shop");
+    let service = name(service);
     let rows = world.state().replicas_of_service(&shop, &service);
     let rows = rows.filter(|row| row.intent == Intent::Run);
     rows.map(|row| world.state().node(row.node).unwrap().name.to_string()).collect()

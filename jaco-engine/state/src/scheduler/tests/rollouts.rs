@@ -442,7 +442,8 @@ fn a_failed_replica_stays_failed_until_the_next_apply() {
 
 #[test]
 fn a_dropped_service_goes_when_the_rollout_that_drops_it_has_ended() {
-    let (web, cache) = (("web", service(1)), ("cache", service(1)));
+    let web = ("web", service(1));
+    let cache = ("cache", service(1));
     let mut world = running(&["a"], &[web.clone(), cache]);
     deploy(&mut world, &[web], 2);
     world.step();

@@ -477,7 +477,8 @@ proptest! {
 fn check(world: &World, schedule: &ServiceSchedule) {
     let state = world.state();
     let row = state.deployment(&name("shop")).unwrap();
-    let (history, cron) = (&row.ticks["backup"], schedule.cron.as_ref().unwrap());
+    let history = &row.ticks["backup"];
+    let cron = schedule.cron.as_ref().unwrap();
     let open = history.runs.iter().filter(|r| state.is_open(r)).count();
     let ended =
         history.runs.iter().filter(|r| r.fate == RunFate::Wanted && !state.is_open(r)).count();

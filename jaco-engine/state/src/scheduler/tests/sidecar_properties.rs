@@ -99,12 +99,14 @@ proptest! {
         if unplaced(&world) {
             return Ok(());
         }
-        let (state, shop) = (world.state(), name("shop"));
+        let state = world.state();
+        let shop = name("shop");
         let rollout = &state.deployment(&shop).unwrap().rollout;
         let ended = rollout.as_ref().map_or(&RolloutPhase::Completed, |r| &r.phase);
         prop_assert_eq!(ended, &RolloutPhase::Completed, "{}", world.transcript());
         let wanted = if again.is_global() { NODES.len() } else { again.replicas as usize };
-        let (web, side) = (name("web"), name("side"));
+        let web = name("web");
+        let side = name("side");
         let mains: Vec<_> = state.replicas_of_service(&shop, &web).cloned().collect();
         let sidecars: Vec<_> = state.replicas_of_service(&shop, &side).cloned().collect();
         prop_assert_eq!((mains.len(), sidecars.len()), (wanted, wanted), "{}", world.transcript());

@@ -39,7 +39,8 @@ fn assert_paired(world: &World) {
         let all = state.replicas().filter(move |r| r.id.service.as_str() == service);
         all.filter(|r| r.intent == Intent::Run).cloned().collect::<Vec<_>>()
     };
-    let (mains, sidecars) = (of("vpn"), of("app"));
+    let mains = of("vpn");
+    let sidecars = of("app");
     assert_eq!(mains.len(), sidecars.len(), "{}", world.transcript());
     for (main, sidecar) in mains.iter().zip(&sidecars) {
         let attached_to = sidecar.beside.as_ref().expect("a sidecar is attached");
@@ -64,7 +65,8 @@ fn phase(world: &World) -> RolloutPhase {
 fn roll(world: &mut World, least: usize) {
     for _ in 0..60 {
         world.step();
-        let (vpn, app) = (serving(world, "vpn"), serving(world, "app"));
+        let vpn = serving(world, "vpn");
+        let app = serving(world, "app");
         assert!(vpn >= least && app >= least, "{vpn} {app}\n{}", world.transcript());
         world.agents(&[]);
     }

@@ -180,7 +180,8 @@ proptest! {
     #[test]
     fn placement_evens_out(events in prop::collection::vec(event(), 1..20)) {
         let mut world = World::new(&["a", "b", "c", "d", "e", "f"]);
-        let (mut replicas, mut content) = (5, 1);
+        let mut replicas = 5;
+        let mut content = 1;
         for event in &events {
             happen(&mut world, event, &mut replicas, &mut content);
             for _ in 0..100 {

@@ -85,7 +85,8 @@ fn a_task_starts_again_neither_after_the_loss_of_its_node_nor_after_a_restore() 
 
 #[test]
 fn a_stopped_run_on_a_lost_node_blocks_no_other_run() {
-    let (mut world, web) = (running_with(service(0), true), name("web"));
+    let mut world = running_with(service(0), true);
+    let web = name("web");
     world.node_condition("b", NodeCondition::Down);
     assert_eq!(world.state().open_manual_runs(&name("shop"), &web).count(), 1);
     world.command(Command::StopTask(StopTask { replica: name(TASK) }));

@@ -51,7 +51,8 @@ fn found(world: &World) -> Vec<String> {
 fn an_update_stays_with_the_data() {
     let mut world = noted();
     let before = found(&world);
-    let (db, mut schedule) = (name("db"), service(1));
+    let db = name("db");
+    let mut schedule = service(1);
     bind_to_volumes(world.state(), &name("shop"), [(&db, &mut schedule)].into_iter());
     assert!(schedule.stateful && schedule.update.order == UpdateOrder::StopFirst);
     world.deploy("shop", &[("db", schedule, "db:2")]);
@@ -238,7 +239,8 @@ fn a_volume_with_a_name_counts_more_than_an_anonymous_one() {
 #[test]
 fn a_service_runs_on_until_the_node_with_its_volume_can_take_it() {
     let (mut world, home) = without_volume(1);
-    let (before, named) = (found(&world), node_name(&world, home));
+    let before = found(&world);
+    let named = node_name(&world, home);
     world.node_availability(&named, Availability::Cordoned, false);
     roll_back(&mut world);
     world.settle(&[]);

@@ -200,7 +200,8 @@ impl<'a> Transaction<'a> {
     /// Adds or replaces a node. Derives its status from its condition and availability.
     pub(crate) fn put_node(&mut self, node: Node) {
         let node = node.settled();
-        let (id, name) = (node.id, node.name.clone());
+        let id = node.id;
+        let name = node.name.clone();
         if let Some(old) = self.state.nodes.put(id, Arc::new(node)) {
             self.state.node_names.remove(&old.name);
         }
@@ -217,7 +218,8 @@ impl<'a> Transaction<'a> {
 
     /// Adds or replaces the token of its holder. Retires the hash of a replaced token.
     pub(crate) fn put_token(&mut self, token: OperatorToken) {
-        let (identity, hash) = (token.identity.clone(), token.hash);
+        let identity = token.identity.clone();
+        let hash = token.hash;
         let old = self.state.tokens.put(identity.clone(), Arc::new(token));
         if let Some(former) = old.and_then(|t| t.hash).filter(|former| Some(*former) != hash) {
             self.state.token_hashes.remove(&former);

@@ -81,7 +81,8 @@ impl Transaction<'_> {
 
     /// Records a warning when the usage of all blocks reaches one of [`WARNING_PERCENTAGES`].
     pub(super) fn warn_if_few_blocks(&mut self) {
-        let (before, now) = (self.blocks_before, self.state.blocks());
+        let before = self.blocks_before;
+        let now = self.state.blocks();
         let crossed = |at: &&u64| before.percent() < **at && now.percent() >= **at;
         let Some(at) = WARNING_PERCENTAGES.iter().rev().find(crossed) else { return };
         let BlockCount { capacity, taken, quarantined, .. } = now;

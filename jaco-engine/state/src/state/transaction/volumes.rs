@@ -43,7 +43,9 @@ impl Transaction<'_> {
                 return !copy.volumes.is_empty();
             }
             // This may be all that is left of the data. It must neither expire, nor be updated from an empty successor.
-            (copy.role, copy.expires_at, copy.error) = (CopyRole::Previous, None, None);
+            copy.role = CopyRole::Previous;
+            copy.expires_at = None;
+            copy.error = None;
             copy.taken_at.is_some()
         });
     }

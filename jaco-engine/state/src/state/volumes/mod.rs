@@ -34,7 +34,8 @@ impl VolumeRecord {
     /// Creates the row of a volume that a deployment is about to get on a node.
     #[must_use]
     pub fn new(name: &str, node: NodeId, deployment: &DeploymentName, external: bool) -> Self {
-        let (name, deployment) = (name.to_owned(), deployment.clone());
+        let name = name.to_owned();
+        let deployment = deployment.clone();
         let external = external || is_host_path(&name);
         Volume { name, node, deployment, external, removing: false }.into()
     }
@@ -193,7 +194,8 @@ impl State {
 
     /// Returns the kind of a volume.
     pub fn volume_kind(&self, record: &VolumeRecord) -> VolumeKind {
-        let (name, key) = (&record.volume.name, self.volume_key(record));
+        let name = &record.volume.name;
+        let key = self.volume_key(record);
         let is_network =
             |(.., service): ServiceInForce<'_>| service.schedule.network_address(name).is_some();
         if record.is_replaced_path() {

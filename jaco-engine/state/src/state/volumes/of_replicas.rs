@@ -78,7 +78,8 @@ impl State {
         deployment: &'a DeploymentName,
         service: &'a ServiceName,
     ) -> impl Iterator<Item = &'a ReplicaVolume> {
-        let (deployment_name, service_name) = (deployment.clone(), service.clone());
+        let deployment_name = deployment.clone();
+        let service_name = service.clone();
         let first =
             ReplicaId { deployment: deployment_name, service: service_name, slot: Slot::Index(0) };
         self.replica_volumes

@@ -123,7 +123,8 @@ impl State {
             .filter(|record| *record != seed)
             .map(|record| (record, list_mains(record)))
             .collect();
-        let (mut volumes, mut mains) = (vec![self.volume_ref(seed)], list_mains(seed));
+        let mut volumes = vec![self.volume_ref(seed)];
+        let mut mains = list_mains(seed);
         while let Some(at) =
             others.iter().position(|(_, users)| users.iter().any(|user| mains.contains(user)))
         {

@@ -19,7 +19,8 @@ pub(super) fn identify_outage(node: &Node) -> Option<String> {
 pub(super) fn check_nodes(state: &State) -> Vec<Symptom> {
     let mut found = Vec::new();
     for node in state.nodes() {
-        let (name, since) = (&node.name, node.condition_since);
+        let name = &node.name;
+        let since = node.condition_since;
         // An empty, drained node is down for maintenance.
         if let Some(id) =
             identify_outage(node).filter(|_| !node.is_being_emptied() || state.load(node.id) > 0)
@@ -73,10 +74,8 @@ pub(super) fn check_certificates(state: &State, now: Timestamp) -> impl Iterator
         let (title, since) = match &row.certificate {
             Some(served) => {
                 let margin = EXPIRY_WARNING.min(served.not_after.since(served.not_before) / 6);
-                let (since, verb) = (
-                    Timestamp(served.not_after.0 - margin.as_millis() as u64),
-                    if served.not_after > now { "expires" } else { "expired" },
-                );
+                let since = Timestamp(served.not_after.0 - margin.as_millis() as u64);
+                let verb = if served.not_after > now { "expires" } else { "expired" };
                 (now >= since).then(|| {
                     (
                         format!("The certificate of {domain} {verb} on {:.10}", served.not_after),

@@ -30,14 +30,18 @@ impl Symptom {
     #[must_use]
     pub fn new(kind: ProblemKind, id: String, title: String, since: Timestamp) -> Self {
         let mut problem = ClusterProblem::default();
-        (problem.kind, problem.id, problem.title, problem.since) = (kind, id, title, since);
+        problem.kind = kind;
+        problem.id = id;
+        problem.title = title;
+        problem.since = since;
         Self { problem, ..Self::default() }
     }
 
     /// Adds its cause, and the command to run next.
     #[must_use]
     pub fn with_advice(mut self, cause: impl ToString, command: impl ToString) -> Self {
-        (self.problem.cause, self.problem.command) = (cause.to_string(), command.to_string());
+        self.problem.cause = cause.to_string();
+        self.problem.command = command.to_string();
         self
     }
 
@@ -48,8 +52,8 @@ impl Symptom {
         deployments: impl IntoIterator<Item = &'a DeploymentName>,
         is_critical: bool,
     ) -> Self {
-        (self.problem.deployments, self.problem.is_critical) =
-            (deployments.into_iter().cloned().collect(), is_critical);
+        self.problem.deployments = deployments.into_iter().cloned().collect();
+        self.problem.is_critical = is_critical;
         self
     }
 

@@ -48,13 +48,12 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
     {
         let series = crashes.entry((&event.replica, event.generation)).or_default();
         if series.count == 0 || event.at.since(series.last) > CRASH_INTERVAL {
-            (series.first, series.count) = (event.at, 0);
+            series.first = event.at;
+            series.count = 0;
         }
-        (series.last, series.count, series.reason) = (
-            event.at,
-            series.count + 1,
-            event.reason.as_ref().map(|reason| reason.message.clone()),
-        );
+        series.last = event.at;
+        series.count = series.count + 1;
+        series.reason = event.reason.as_ref().map(|reason| reason.message.clone());
     }
     let running = state.deployments().filter(|row| row.phase == DeploymentPhase::Running);
     running
@@ -73,7 +72,8 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
 
 impl DeploymentCheck<'_> {
     fn run(&self) -> Vec<Symptom> {
-        let (name, status) = (&self.row.name, summary::deployment::status(self.state, self.row));
+        let name = &self.row.name;
+        let status = summary::deployment::status(self.state, self.row);
         let mut services: BTreeMap<_, _> = status
             .services
             .iter()
@@ -151,10 +151,9 @@ impl DeploymentCheck<'_> {
     }
 
     fn check_rollout(&self) -> Option<Symptom> {
-        let (name, rollout) = (
-            &self.row.name,
-            self.row.rollout.as_ref().filter(|rollout| rollout.to == self.row.revision)?,
-        );
+        let name = &self.row.name;
+        let rollout =
+            self.row.rollout.as_ref().filter(|rollout| rollout.to == self.row.revision)?;
         let (revision, verdict, command) =
             match (self.state.revision_in_force(name)?.origin, &rollout.phase) {
                 (_, RolloutPhase::Paused | RolloutPhase::Failed) => {
@@ -187,7 +186,8 @@ impl DeploymentCheck<'_> {
     }
 
     fn check_service(&self, service: &ServiceStatus) -> Option<Symptom> {
-        let (state, name) = (self.state, &self.row.name);
+        let state = self.state;
+        let name = &self.row.name;
         let id = format!("{name}/{}", service.name);
         let describe = |kind, verdict: &str, since, cause: &str| {
             let command = if kind == ProblemKind::ServiceBlocked {
@@ -262,7 +262,8 @@ impl DeploymentCheck<'_> {
         &self,
         replica: &Replica,
     ) -> Option<(ProblemKind, &'static str, Timestamp, String)> {
-        let (state, seen) = (self.state, &replica.observed);
+        let state = self.state;
+        let seen = &replica.observed;
         let node = state.node(replica.node)?;
         let crashes = self.crashes.get(&(&replica.id, replica.generation));
         let looping = crashes.filter(|series| {
@@ -281,10 +282,8 @@ impl DeploymentCheck<'_> {
         let status = summary::replica(state, replica);
         let has_error = status.reason.as_ref().is_some_and(|reason| reason.code.is_some())
             || state.find_awaited_volume(replica).is_some();
-        let (cause, since) = (
-            status.reason.map(|reason| reason.message).unwrap_or_default(),
-            crashes.map_or(status.since, |series| series.first),
-        );
+        let cause = status.reason.map(|reason| reason.message).unwrap_or_default();
+        let since = crashes.map_or(status.since, |series| series.first);
         Some(match (status.state, looping) {
             (ReplicaState::Lost, _) => {
                 (ProblemKind::ServiceBlocked, "waits for its node", node.condition_since, cause)

@@ -78,10 +78,8 @@ fn check_backup(
     volume: &VolumeRef,
     now: Timestamp,
 ) -> Option<(&'static str, &'static str, Timestamp, String)> {
-    let (status, policy) = (
-        state.backup_status(&volume.name)?,
-        Some(state.backup_policy(volume)).filter(|policy| !policy.is_off)?,
-    );
+    let status = state.backup_status(&volume.name)?;
+    let policy = Some(state.backup_policy(volume)).filter(|policy| !policy.is_off)?;
     if let Some(cause) = status.error.clone().or(status.warning.clone()) {
         return Some((
             "backup",
@@ -90,12 +88,10 @@ fn check_backup(
             cause,
         ));
     }
-    let (last, is_running) = (
-        status.taken_at?,
-        state
-            .transfers()
-            .any(|t| t.kind.is_backup() && !t.has_ended() && t.volumes.contains(volume)),
-    );
+    let last = status.taken_at?;
+    let is_running = state
+        .transfers()
+        .any(|t| t.kind.is_backup() && !t.has_ended() && t.volumes.contains(volume));
     let due =
         Timetable::of(&CronSchedule::new(policy.schedule?))?.next_after(status.attempted_at)?;
     (now.since(due) > BACKUP_GRACE[usize::from(is_running)])
@@ -111,7 +107,8 @@ fn check_failovers(state: &State) -> impl Iterator<Item = Symptom> {
         .map(|t| (&t.id, &t.volumes, &t.from, t.changed_at))
         .chain(diverged.map(|c| (&c.id, &c.volumes, &c.node, c.taken_at.unwrap_or_default())));
     all.filter_map(|(id, volumes, from, since)| {
-        let (first, loss) = (volumes.first()?, state.transfer(id).and_then(|t| t.reason.clone()));
+        let first = volumes.first()?;
+        let loss = state.transfer(id).and_then(|t| t.reason.clone());
         let symptom = Symptom::new(
             ProblemKind::Failover,
             format!("failover/{id}"),

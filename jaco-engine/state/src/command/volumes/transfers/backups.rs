@@ -12,10 +12,12 @@ pub(super) fn record_success(
     let now = tx.at();
     for stored in &backup.volumes {
         tx.update_backup_status(&stored.volume, |status| {
-            (status.taken_at, status.bytes, status.node) =
-                (Some(backup.taken_at), stored.bytes, backup.node.clone());
-            (status.attempted_at, status.error, status.warning) =
-                (now, None, transfer.reason.clone());
+            status.taken_at = Some(backup.taken_at);
+            status.bytes = stored.bytes;
+            status.node = backup.node.clone();
+            status.attempted_at = now;
+            status.error = None;
+            status.warning = transfer.reason.clone();
             status.count += 1;
         });
     }
@@ -38,7 +40,9 @@ pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
     let state = tx.view().clone();
     for status in state.backup_statuses().filter(|status| status.node.as_ref() == Some(node)) {
         tx.update_backup_status(&status.volume, |status| {
-            (status.taken_at, status.node, status.attempted_at) = (None, None, Timestamp(0));
+            status.taken_at = None;
+            status.node = None;
+            status.attempted_at = Timestamp(0);
             status.warning = Some(format!("its last backup has left the cluster with {node}"));
         });
     }

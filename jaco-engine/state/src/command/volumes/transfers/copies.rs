@@ -70,7 +70,8 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
 
 /// Records a verified copy. A standing copy supersedes the others of its volumes.
 pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age: Span) {
-    let (now, own) = (tx.at(), tx.view().copy(&transfer.copy));
+    let now = tx.at();
+    let own = tx.view().copy(&transfer.copy);
     let is_standing = own.is_some_and(|copy| copy.role == CopyRole::Standing);
     let fails_over = own.is_some_and(|copy| tx.view().failover_policy(copy).is_some());
     tx.update_copies(|copy| {
@@ -79,7 +80,9 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
                 transfer.volumes.iter().any(|volume| copy.find_volume(&volume.name).is_some());
             return !(overlaps && is_standing && copy.role == CopyRole::Standing);
         }
-        (copy.attempted_at, copy.consistency, copy.error) = (now, transfer.consistency, None);
+        copy.attempted_at = now;
+        copy.consistency = transfer.consistency;
+        copy.error = None;
         copy.fails_over = fails_over;
         copy.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
         copy.expires_at =
@@ -93,7 +96,8 @@ pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     let now = tx.at();
     tx.update_copies(|copy| {
         if copy.id == transfer.copy && transfer.kind == TransferKind::Copy {
-            (copy.attempted_at, copy.error) = (now, transfer.reason.clone());
+            copy.attempted_at = now;
+            copy.error = transfer.reason.clone();
         }
         copy.id != transfer.copy
             || (copy.role != CopyRole::Temporary && transfer.phase != TransferPhase::Installing)
@@ -108,10 +112,12 @@ pub(super) fn keep_previous(
     volumes: &[VolumeRef],
 ) {
     let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, volumes);
-    (copy.taken_at, copy.attempted_at, copy.expires_at) =
-        (Some(transfer.changed_at), tx.at(), Some(tx.at().after(PREVIOUS_LIFETIME)));
+    copy.taken_at = Some(transfer.changed_at);
+    copy.attempted_at = tx.at();
+    copy.expires_at = Some(tx.at().after(PREVIOUS_LIFETIME));
     if transfer.kind == TransferKind::Failover {
-        (copy.role, copy.expires_at) = (CopyRole::Diverged, None);
+        copy.role = CopyRole::Diverged;
+        copy.expires_at = None;
     }
     if !volumes.is_empty() {
         tx.put_copy(copy);

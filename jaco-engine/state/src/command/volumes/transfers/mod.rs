@@ -92,7 +92,9 @@ impl StartTransfer {
         {
             return Err(refuse_busy(other));
         }
-        (transfer.started_at, transfer.changed_at, transfer.reason) = (tx.at(), tx.at(), None);
+        transfer.started_at = tx.at();
+        transfer.changed_at = tx.at();
+        transfer.reason = None;
         audit(tx, &transfer, "started");
         tx.put_transfer(transfer);
         Ok(Outcome::Done)
@@ -144,7 +146,8 @@ impl AdvanceTransfer {
                 if phase == if is_move { Stopped } else { Copying } =>
             {
                 switch::check_source(tx.view(), &transfer)?;
-                (transfer.pause, transfer.sent_bytes) = (*pause, *bytes);
+                transfer.pause = *pause;
+                transfer.sent_bytes = *bytes;
                 copies::complete(tx, &transfer, *age);
                 match transfer.destination {
                     Some(_) => Ready,
@@ -156,12 +159,14 @@ impl AdvanceTransfer {
                 }
             }
             (Archiving, Event::Archived { backup, warning }) => {
-                (transfer.backup, transfer.reason) = (Some(backup.clone()), warning.clone());
+                transfer.backup = Some(backup.clone());
+                transfer.reason = warning.clone();
                 backups::record_success(tx, &transfer, backup);
                 Done
             }
             (Copying, Event::Extracted(warning)) => {
-                (transfer.reason, transfer.sent_bytes) = (warning.clone(), transfer.total_bytes);
+                transfer.reason = warning.clone();
+                transfer.sent_bytes = transfer.total_bytes;
                 Ready
             }
             (Ready, Event::Stop) if transfer.kind == TransferKind::Restore => {
@@ -218,7 +223,9 @@ fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
 }
 
 fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: TransferPhase) {
-    (transfer.phase, transfer.changed_at, transfer.step) = (phase, tx.at(), transfer.step + 1);
+    transfer.phase = phase;
+    transfer.changed_at = tx.at();
+    transfer.step = transfer.step + 1;
     // The source of a recovery may never return.
     if transfer.has_succeeded() && !transfer.has_ended() {
         audit(tx, &transfer, "switched");

@@ -11,7 +11,8 @@ use crate::{
 
 /// Ends the transfers that a recovery would otherwise wait for, because they wait for its lost source or read its copy.
 pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &VolumeTransfer) {
-    let (state, lost) = (tx.view().clone(), &recovery.from);
+    let state = tx.view().clone();
+    let lost = &recovery.from;
     if !recovery.kind.is_recovery() || !state.is_down(lost) {
         return;
     }
@@ -28,7 +29,8 @@ pub(super) fn begin_failover(
     tx: &mut Transaction<'_>,
     transfer: &mut VolumeTransfer,
 ) -> Result<(), Rejection> {
-    let (state, from) = (tx.view(), &transfer.from);
+    let state = tx.view();
+    let from = &transfer.from;
     let source = state
         .node_named(from)
         .filter(|_| state.is_down(from))
@@ -60,7 +62,8 @@ pub(super) fn switch(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
 ) -> Result<TransferPhase, Rejection> {
-    let (to, moves) = (switch::find_node(tx.view(), &transfer.to)?, transfer.from != transfer.to);
+    let to = switch::find_node(tx.view(), &transfer.to)?;
+    let moves = transfer.from != transfer.to;
     if moves {
         switch::move_group(tx, transfer, to)
             .map_err(|refusal| Rejection::conflict(refusal.error.message))?;

@@ -82,7 +82,8 @@ pub(super) fn stop_replicas(
     replicas.retain(|replica| replica.intent == Intent::Run && !tx.view().stays_ended(replica));
     replicas.sort_by_key(|replica| replica.beside.is_some());
     for old in replicas {
-        let (generation, at) = (tx.view().next_generation(old.generation), tx.at());
+        let generation = tx.view().next_generation(old.generation);
+        let at = tx.at();
         let main = tx
             .view()
             .main_replica_of(&old)
@@ -163,7 +164,8 @@ pub(super) fn move_group(
 fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
     let state = tx.view().clone();
     for replica in state.replicas_on(find_node(&state, &transfer.from)?) {
-        let (id, mounts) = (&replica.id, |v: &VolumeRef| state.mounts_volume(replica, &v.name));
+        let id = &replica.id;
+        let mounts = |v: &VolumeRef| state.mounts_volume(replica, &v.name);
         if let Some(tick) = replica.tick
             && replica.has_ended()
             && transfer.volumes.iter().any(mounts)
@@ -197,7 +199,8 @@ pub(super) fn record_filled(
     transfer: &VolumeTransfer,
     volumes: &[VolumeRef],
 ) -> Result<(), Rejection> {
-    let (node, mut replaced) = (find_node(tx.view(), &transfer.to)?, Vec::new());
+    let node = find_node(tx.view(), &transfer.to)?;
+    let mut replaced = Vec::new();
     for volume @ VolumeRef { id, name, deployment } in volumes {
         let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
         if old.as_ref().is_some_and(|old| !old.location().starts_with('/'))
@@ -247,7 +250,8 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 
 /// Replaces the source's rows with a copy. Volumes that JACO has not created stay in place as spares.
 pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    let (node, mut volumes) = (find_node(tx.view(), &transfer.from)?, transfer.volumes.clone());
+    let node = find_node(tx.view(), &transfer.from)?;
+    let mut volumes = transfer.volumes.clone();
     volumes.retain(|volume| {
         tx.view().volume_record(&volume.name, node).is_some_and(|record| record.may_retire())
     });

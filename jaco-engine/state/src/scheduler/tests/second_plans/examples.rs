@@ -15,9 +15,11 @@ use crate::{
 
 /// Plans twice, and checks that this change makes every step of the second plan possible.
 fn assert_enabled_by(world: &mut World, change: EnablingChange) {
-    let (before, first) = (Arc::clone(world.state()), world.plan());
+    let before = Arc::clone(world.state());
+    let first = world.plan();
     world.step();
-    let (between, second) = (Arc::clone(world.state()), world.plan());
+    let between = Arc::clone(world.state());
+    let second = world.plan();
     let pair = PlanPair { before: &before, first: &first, between: &between, second: &second };
     let mut found: Vec<_> = pair.explain().into_iter().map(|(.., change)| change).collect();
     found.dedup();
@@ -112,7 +114,8 @@ fn a_resumed_restart_counts_failures_of_the_services_that_it_reaches() {
 #[test]
 fn a_service_gets_the_addresses_that_an_update_of_another_one_releases() {
     let mut world = World::new(&["a"]);
-    let (key, value) = ("service_pool".to_owned(), "10.7.0.0/29".to_owned());
+    let key = "service_pool".to_owned();
+    let value = "10.7.0.0/29".to_owned();
     assert_eq!(world.command(Command::SetSetting(SetSetting { key, value })), Outcome::Done);
     let on = |networks: &[&str], schedule: ServiceSchedule| ServiceSchedule {
         networks: networks.iter().map(|network| name(network)).collect(),

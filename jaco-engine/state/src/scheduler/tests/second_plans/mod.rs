@@ -111,7 +111,9 @@ fn describe(state: &State) -> Vec<String> {
         }
     }
     lines.extend(state.replicas().map(|replica| {
-        let (id, node, seen) = (&replica.id, state.node_name(replica.node), &replica.observed);
+        let id = &replica.id;
+        let node = state.node_name(replica.node);
+        let seen = &replica.observed;
         let old = if state.is_current(replica) { "" } else { ", old content" };
         let goes = if replica.intent == Intent::Remove { ", is being removed" } else { "" };
         let fetched = replica.preparation.as_ref().map(|p| p.result.as_ref().map(Result::is_ok));
@@ -125,7 +127,8 @@ fn summarize(schedule: &ServiceSchedule) -> String {
     let ServiceSchedule { replicas, mode, volumes, update, max_replicas_per_node, .. } = schedule;
     let placement = schedule.placement.as_ref().map(ToString::to_string).unwrap_or_default();
     let UpdateConfig { order, parallelism, delay, .. } = update;
-    let (memory, networks) = (schedule.reserved_memory_bytes >> 30, schedule.networks.len());
+    let memory = schedule.reserved_memory_bytes >> 30;
+    let networks = schedule.networks.len();
     format!("x{replicas} {mode:?} {placement}, {order:?} by {parallelism}, delay {delay}")
         + &format!(", at most {max_replicas_per_node} on a node, {memory} GiB each")
         + &format!(", {networks} networks, volumes {volumes:?}")
