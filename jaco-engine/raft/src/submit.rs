@@ -249,7 +249,8 @@ mod tests {
     fn submitter_with(refusals: usize, obstacle: ErrorCode) -> (Arc<FailingLog>, Submitter) {
         let (publisher, state) = watch::channel(Arc::default());
         let seen = Mutex::default();
-        let (refusals, called_since) = (refusals.into(), Mutex::default());
+        let refusals = refusals.into();
+        let called_since = Mutex::default();
         let log = Arc::new(FailingLog { refusals, obstacle, publisher, seen, called_since });
         let clock = Arc::new(ManualClock::default());
         (log.clone(), Submitter::new(log, clock, state))

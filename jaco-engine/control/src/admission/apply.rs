@@ -199,7 +199,8 @@ impl<'a> RequestedManifest<'a> {
         keyring: &Keyring,
         facts: &StorageFacts,
     ) -> Result<Admitted, ApiError> {
-        let (deployment, proposed) = (self.deployment(), &self.proposed.document);
+        let deployment = self.deployment();
+        let proposed = &self.proposed.document;
         // An old document that cannot be read must not prevent a new one.
         let in_force = state
             .revision_in_force(deployment)
@@ -277,7 +278,8 @@ pub(super) fn seal_containers(
     keyring: &Keyring,
     document: &ManifestDocument,
 ) -> (PlannedServices, BTreeMap<Digest, Sealed>) {
-    let (mut services, mut documents) = (PlannedServices::new(), BTreeMap::new());
+    let mut services = PlannedServices::new();
+    let mut documents = BTreeMap::new();
     for (name, (schedule, container)) in &document.services {
         let digest = container.digest();
         if state.document(&digest).is_none() {

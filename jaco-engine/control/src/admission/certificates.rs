@@ -84,7 +84,8 @@ pub fn remove_certificate(who: &Principal, domain: Domain) -> Result<Command, Ap
 
 /// Extracts the certificates of a PEM file. Returns `None` if a PEM parser reads others from the whole file.
 fn extract_certificates(pem: &str) -> Option<String> {
-    let (begin, end) = ("-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----");
+    let begin = "-----BEGIN CERTIFICATE-----";
+    let end = "-----END CERTIFICATE-----";
     let mut kept = String::new();
     let mut inside = false;
     for line in pem.lines().map(str::trim) {
@@ -145,7 +146,8 @@ mod tests {
 
     #[test]
     fn the_same_again_is_no_change_and_the_log_never_holds_a_key() {
-        let (mut s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let mut s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let (chain, key) = self_signed("shop.example");
         // Many files contain the key together with the chain.
         let file = format!("subject=/CN=shop\r\n{}{key}", chain.replace('\n', "\r\n"));
@@ -165,7 +167,8 @@ mod tests {
 
     #[test]
     fn what_cannot_be_served_is_refused_with_what_to_do() {
-        let (s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let (chain, key) = self_signed("shop.example");
         let (_, other) = self_signed("shop.example");
         let big = "x".repeat(MAX_PEM_BYTES + 1);
@@ -186,7 +189,8 @@ mod tests {
 
     #[test]
     fn only_unlimited_admins_change_certificates() {
-        let (s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let (chain, key) = self_signed("shop.example");
         let domain = name::<Domain>("shop.example");
         for (caller, allowed) in [

@@ -103,7 +103,8 @@ fn describe_moves(
     service: &ServiceName,
     schedule: &ServiceSchedule,
 ) -> Vec<String> {
-    let (mut moving, mut staying) = (Vec::new(), Vec::new());
+    let mut moving = Vec::new();
+    let mut staying = Vec::new();
     let present = state.replicas_of_service(deployment, service).filter(|r| {
         r.intent == Intent::Run && r.tick.is_none() && !r.is_completed() && r.beside.is_none()
     });

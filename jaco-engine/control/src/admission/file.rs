@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn the_same_content_again_is_no_change() {
-        let (mut s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let mut s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let first = set(&s, &keyring, b"one", &[]).unwrap();
         assert_eq!(s.run(first), Outcome::Done);
         assert_eq!(set(&s, &keyring, b"one", &[]), None);
@@ -140,7 +141,8 @@ mod tests {
 
     #[test]
     fn only_unlimited_admins_change_what_belongs_to_the_cluster() {
-        let (s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         for (caller, allowed) in [
             (who(Role::Admin, &[]), true),
             (who(Role::Admin, &["shop"]), false),

@@ -101,7 +101,8 @@ fn search(
     document: &ManifestDocument,
     found: &PathsOfNodes,
 ) -> (Labels, BTreeMap<String, MissingPath>) {
-    let (mut labels, mut absent) = (Labels::new(), BTreeMap::new());
+    let mut labels = Labels::new();
+    let mut absent = BTreeMap::new();
     for (name, service @ (own, _)) in &document.services {
         // A sidecar runs on the node of its main service.
         let placed = own.beside.as_ref().unwrap_or(name);
@@ -199,7 +200,9 @@ mod tests {
     #[test]
     fn only_a_path_that_some_nodes_lack_says_where_replicas_go() {
         let world = World::new(&NODES);
-        let (every, some, none) = ("/var/run/docker.sock", "/srv/media", "/srv/new");
+        let every = "/var/run/docker.sock";
+        let some = "/srv/media";
+        let none = "/srv/new";
         let text =
             format!("volumes: ['{every}:/s', '{some}:/m:ro', '{none}:/n', '/etc/localtime:/t']");
         let mut admitted = apply_to(&world, &deployer(), &compose(&text)).unwrap();

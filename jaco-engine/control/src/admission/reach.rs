@@ -84,7 +84,8 @@ impl Reach<'_> {
 
     /// Connects an external network with the private one that Compose would call `<project>_<network>`.
     fn join_project(&mut self, own: &DeploymentName, name: &NetworkName, spec: &mut NetworkSpec) {
-        let (state, text) = (self.state, name.as_str());
+        let state = self.state;
+        let text = name.as_str();
         let splits = text.match_indices('_').filter_map(|(at, _)| {
             deployment_name(&text[..at]).parse().ok().zip(text[at + 1..].parse().ok())
         });
@@ -120,7 +121,9 @@ impl Reach<'_> {
 
     /// Leaves out the ports on single addresses that the nodes need themselves, and names those that others have.
     fn check_ports(&mut self, document: &mut ManifestDocument) {
-        let (state, settings, own) = (self.state, self.state.settings(), &document.deployment);
+        let state = self.state;
+        let settings = self.state.settings();
+        let own = &document.deployment;
         let mut taken = state.bound_ports();
         taken.retain(|(owner, ..)| *owner != own);
         let is_reserved = |port: &BoundPort| {

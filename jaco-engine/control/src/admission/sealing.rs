@@ -32,7 +32,8 @@ pub(super) fn seal_routes(
         }
     }
     let seal = |route: &RouteSpec<Password>| {
-        let (domain, path) = (route.domain.clone(), route.path.clone());
+        let domain = route.domain.clone();
+        let path = route.path.clone();
         let sealed = route.clone().try_with_passwords(|user, password| {
             let plain = password.0.as_bytes();
             let same = present.get(&(&*domain, &*path, user)).filter(|sealed| {
@@ -104,8 +105,9 @@ pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut Apply
     }
     let mut sealed = BTreeMap::new();
     if let Some(active) = state.revision_in_force(&command.deployment) {
-        let (mut volumes, mut networks, mut routes) =
-            (active.volumes.clone(), active.networks.clone(), active.routes.clone());
+        let mut volumes = active.volumes.clone();
+        let mut networks = active.networks.clone();
+        let mut routes = active.routes.clone();
         for stored in list_options(&mut volumes, &mut networks, &mut routes) {
             let plain = keyring.open_text(stored).ok().filter(|plain| plain != stored);
             sealed.extend(plain.map(|plain| (plain, stored.clone())));
@@ -182,7 +184,8 @@ mod tests {
 
     #[test]
     fn the_same_passwords_again_are_no_change_and_the_log_holds_none() {
-        let (mut s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let mut s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let revision = |number, changed| Outcome::Revision { number, changed };
         for (users, outcome) in [
             ("{ann: hunter2}", revision(1, true)),
@@ -204,7 +207,8 @@ mod tests {
 
     #[test]
     fn what_is_in_force_is_read_with_the_keys_it_was_sealed_with() {
-        let (mut s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let mut s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         applied(&mut s, &keyring, "{ann: hunter2}");
         // A new key encrypts new passwords only; those in force keep their ciphertext.
         keyring.rotate().unwrap();

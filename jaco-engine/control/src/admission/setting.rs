@@ -173,7 +173,8 @@ mod tests {
     #[test]
     fn an_unknown_key_is_answered_with_all_keys() {
         let admin = Principal { role: Role::Admin, ..deployer() };
-        let (key, value) = ("backup_shedule".to_owned(), String::new());
+        let key = "backup_shedule".to_owned();
+        let value = String::new();
         let error = set(world(&["a"]).state(), &admin, key, value).unwrap_err();
         for known in ["backup_schedule", "audit_retention"] {
             assert!(error.message.contains(known), "{}", error.message);

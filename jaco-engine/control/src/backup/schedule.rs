@@ -155,7 +155,8 @@ mod tests {
     /// Creates a cluster with this schedule at 00:16:40.
     fn world(schedule: &str) -> World {
         let mut world = World::new(&["a"]);
-        let (key, value) = ("backup_schedule".to_owned(), schedule.to_owned());
+        let key = "backup_schedule".to_owned();
+        let value = schedule.to_owned();
         world.command(Command::SetSetting(SetSetting { key, value }));
         world
     }
@@ -222,7 +223,8 @@ mod tests {
         let mut world = world("@hourly");
         world.command(Command::RecordAudit(record(&backup(61 * MINUTE))));
         let mut progress = ScheduleProgress::of(world.state());
-        let (key, value) = ("audit_retention".to_owned(), "100".to_owned());
+        let key = "audit_retention".to_owned();
+        let value = "100".to_owned();
         world.command(Command::SetSetting(SetSetting { key, value }));
         let other = RecordAudit { kind: AuditKind::LeaderElected, payload: Default::default() };
         for _ in 0..100 {

@@ -31,7 +31,8 @@ mod tests {
         let mut first = BTreeSet::new();
         for text in 0..64_u8 {
             let content = Digest::of(&[text]);
-            let (before, after) = (holders(&content, &three), holders(&content, &four));
+            let before = holders(&content, &three);
+            let after = holders(&content, &four);
             let left: Vec<_> = after.into_iter().filter(|node| *node != NodeId(4)).collect();
             assert_eq!(before, left);
             first.insert(before[0]);

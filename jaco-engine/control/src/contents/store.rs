@@ -196,8 +196,8 @@ mod tests {
     #[test]
     fn contents_are_sealed_on_disk_and_damaged_ones_are_gone() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, keyring) =
-            (ContentStore::new(dir.path().join("contents")), Keyring::ephemeral());
+        let store = ContentStore::new(dir.path().join("contents"));
+        let keyring = Keyring::ephemeral();
         let archive = b"server { listen 80; }";
         let content = Digest::of(archive);
         assert!(!store.has(&content) && store.read(&keyring, &content).is_none());
@@ -216,7 +216,8 @@ mod tests {
     #[test]
     fn the_same_content_can_arrive_twice_at_once() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, keyring) = (ContentStore::new(dir.path().to_owned()), Keyring::ephemeral());
+        let store = ContentStore::new(dir.path().to_owned());
+        let keyring = Keyring::ephemeral();
         let content = Digest::of(b"same");
         std::thread::scope(|scope| {
             for _ in 0..4 {
@@ -233,7 +234,8 @@ mod tests {
     #[test]
     fn only_contents_that_nobody_needs_are_discarded_and_not_at_once() {
         let dir = tempfile::tempdir().unwrap();
-        let (store, keyring) = (ContentStore::new(dir.path().to_owned()), Keyring::ephemeral());
+        let store = ContentStore::new(dir.path().to_owned());
+        let keyring = Keyring::ephemeral();
         let [kept, idle] = [b"kept", b"idle"].map(|archive| {
             store.put(&keyring, &Digest::of(archive), archive).unwrap();
             Digest::of(archive)

@@ -123,7 +123,8 @@ impl Control {
         status: watch::Receiver<T>,
         leads: impl Fn(&T) -> Option<u64> + Send + 'static,
     ) -> Self {
-        let (stop, statuses) = (CancellationToken::new(), options.board.clone());
+        let stop = CancellationToken::new();
+        let statuses = options.board.clone();
         let follow = term::follow(options, backups, status, leads, statuses.clone());
         let token = stop.clone();
         let join = tokio::spawn(async move {

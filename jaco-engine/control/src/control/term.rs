@@ -102,11 +102,13 @@ fn start_tasks(
     backups: Option<&Arc<dyn TakeBackup>>,
     statuses: &LeaderTaskStatuses,
 ) -> JoinSet<()> {
-    let (propose, clock) = (&options.propose, &options.clock);
+    let propose = &options.propose;
+    let clock = &options.clock;
     let mut tasks = TaskSet { options, set: JoinSet::new(), statuses: Vec::new() };
     tasks.start(Announce::new(number, options.node.clone(), propose.clone()));
     let sessions = &options.sessions;
-    let (id, group) = (options.id, options.group.clone());
+    let id = options.id;
+    let group = options.group.clone();
     let former = group.former_leader();
     tasks.start(Liveness::new(id, former, sessions.clone(), propose.clone(), clock.clone()));
     tasks.start(MembersTask::new(
@@ -129,12 +131,16 @@ fn start_tasks(
     tasks.start(PreviewExpiry { propose: propose.clone(), clock: clock.clone() });
     tasks.start(KeyRotation::new(options.keys.clone()));
     if let Some(backups) = backups.cloned() {
-        let (propose, clock, state) = (propose.clone(), clock.clone(), options.state.clone());
+        let propose = propose.clone();
+        let clock = clock.clone();
+        let state = options.state.clone();
         tasks.start(ScheduledBackups::new(backups, propose, clock, state));
     }
     if let Some(issuer) = options.issuer.clone() {
-        let (sessions, state) = (sessions.clone(), options.state.clone());
-        let (propose, clock) = (propose.clone(), clock.clone());
+        let sessions = sessions.clone();
+        let state = options.state.clone();
+        let propose = propose.clone();
+        let clock = clock.clone();
         let accounts = AccountLocks::default();
         let context = IssuerContext { issuer, state, propose, clock, sessions, accounts };
         tasks.start(Certs::new(context));
@@ -154,7 +160,8 @@ impl TaskSet<'_> {
         let (sender, receiver) =
             watch::channel(TaskStatus { name: task.name(), ..TaskStatus::default() });
         self.statuses.push(receiver);
-        let (state, clock) = (self.options.state.clone(), self.options.clock.clone());
+        let state = self.options.state.clone();
+        let clock = self.options.clock.clone();
         // Boxed, so that tokio's code for a task is compiled once for all of them.
         self.set.spawn(drive(task, state, clock, sender).boxed());
     }

@@ -39,7 +39,8 @@ impl certs_server::Certs for CertService {
         let key = Zeroizing::new(message.key);
         let domain = domain(&message.domain)?;
         let (membership, state) = self.0.state()?;
-        let (keyring, now) = (&membership.keyring, self.0.clock.now());
+        let keyring = &membership.keyring;
+        let now = self.0.clock.now();
         let given = (&domain, &*message.chain, key.as_str());
         let command = admission::import_certificate(&state, &who, keyring, now, given)?;
         let changed = command.is_some();

@@ -105,7 +105,8 @@ impl LoadedCertificate {
             what: "the node certificate",
             source: rustls_pki_types::pem::Error::NoItemsFound,
         })?;
-        let (peer, validity) = (peer_identity(leaf)?, validity(leaf)?);
+        let peer = peer_identity(leaf)?;
+        let validity = validity(leaf)?;
         let key = PrivateKeyDer::from_pem_slice(identity.key_pem.as_bytes())
             .map_err(pem("the node's private key"))?;
         let key = CertifiedKey::from_der(chain, key, &tls::provider())

@@ -57,7 +57,8 @@ async fn accept(
         if done.is_closed() {
             return;
         }
-        let (acceptor, done) = (acceptor.clone(), done.clone());
+        let acceptor = acceptor.clone();
+        let done = done.clone();
         tokio::spawn(async move {
             let _permit = permit;
             let _ = tcp.set_nodelay(true);

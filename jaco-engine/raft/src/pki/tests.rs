@@ -104,7 +104,8 @@ fn a_nodes_files_come_back_and_the_key_is_private() {
 #[tokio::test]
 async fn only_members_can_talk() {
     let ca = Authority::create(cluster(1), now()).unwrap();
-    let (a, b) = (credentials(&ca, 1, "a"), credentials(&ca, 1, "b"));
+    let a = credentials(&ca, 1, "a");
+    let b = credentials(&ca, 1, "b");
     let raft = server_config(ca.ca_pem(), &a, ClientAuth::Required).unwrap();
     let to = |node: &str| identity(1, node);
     let good = client_config(ca.ca_pem(), &b, to("a")).unwrap();
@@ -133,7 +134,8 @@ fn credentials_of(ca: &Authority, node: &str, at: Timestamp) -> Credentials {
 
 #[tokio::test]
 async fn dates_lock_no_member_out() {
-    let (long_ago, later) = (Timestamp(now().0 - 8_640_000_000), now().after(DAY * 100));
+    let long_ago = Timestamp(now().0 - 8_640_000_000);
+    let later = now().after(DAY * 100);
     for wrong in [long_ago, later] {
         let ca = Authority::create(cluster(1), wrong).unwrap();
         for (server, caller) in [(wrong, now()), (now(), wrong), (wrong, wrong)] {
@@ -156,7 +158,8 @@ async fn dates_lock_no_member_out() {
 #[tokio::test]
 async fn a_cluster_outlives_the_certificate_of_its_ca() {
     let ca = Authority::create(cluster(1), Timestamp(0)).unwrap();
-    let (a, b) = (credentials_of(&ca, "a", now()), credentials_of(&ca, "b", now()));
+    let a = credentials_of(&ca, "a", now());
+    let b = credentials_of(&ca, "b", now());
     let port = server_config(ca.ca_pem(), &a, ClientAuth::Optional).unwrap();
     let call = client_config(ca.ca_pem(), &b, identity(1, "a")).unwrap();
     talk(port.clone(), call).await.unwrap();
@@ -187,7 +190,8 @@ async fn only_the_api_port_takes_callers_without_a_certificate() {
 #[tokio::test]
 async fn a_replaced_certificate_is_shown_to_the_next_caller() {
     let ca = Authority::create(cluster(1), now()).unwrap();
-    let (a, b) = (credentials(&ca, 1, "old"), credentials(&ca, 1, "b"));
+    let a = credentials(&ca, 1, "old");
+    let b = credentials(&ca, 1, "b");
     let server = server_config(ca.ca_pem(), &a, ClientAuth::Required).unwrap();
     a.replace(&ca.issue(&identity(1, "new"), &[], now()).unwrap()).unwrap();
     let to_new = identity(1, "new");

@@ -101,7 +101,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_learned_address_is_tried_when_the_logged_one_is_silent() {
-        let (known, logged, moved) = (LearnedAddresses::default(), peer(7000), peer(8000));
+        let known = LearnedAddresses::default();
+        let logged = peer(7000);
+        let moved = peer(8000);
         let start = Instant::now();
         known.learn(logged.id, &logged.member, address(8000), address(8001));
         known.record_silence(logged.id, Some(start));

@@ -88,7 +88,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_minority_counts_from_the_call_that_lost_the_majority() {
-        let (contacts, me) = (Contacts::default(), NodeId(1));
+        let contacts = Contacts::default();
+        let me = NodeId(1);
         let voters = BTreeSet::from([1, 2, 3]);
         let pairs = BTreeSet::from([1, 2]);
         assert_eq!(contacts.minority_since(&voters, me), None, "no member was called");
@@ -114,7 +115,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn who_is_no_voter_counts_every_voter() {
-        let (contacts, learner) = (Contacts::default(), NodeId(9));
+        let contacts = Contacts::default();
+        let learner = NodeId(9);
         let voters = BTreeSet::from([1, 2, 3]);
         let now = Instant::now();
         contacts.record_silence(NodeId(1), now);

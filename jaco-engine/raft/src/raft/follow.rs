@@ -33,7 +33,8 @@ pub(super) fn follow_status(source: StatusSource) -> (watch::Receiver<RaftStatus
         loop {
             let open = source.changed().await;
             let (metrics, fault) = source.read(&mut recovery);
-            let (lease, caught_up) = (source.lease, recovery.caught_up);
+            let lease = source.lease;
+            let caught_up = recovery.caught_up;
             sender.send_if_modified(|shown| shown.update(&metrics, lease, caught_up, fault));
             if !open {
                 break;

@@ -27,7 +27,8 @@ impl Raft {
     /// Lets another voter lead, because this node is about to stop. Returns when it does, or after two seconds. Does nothing
     /// if this node does not lead, or if no other voter answers.
     pub async fn hand_over(&self) {
-        let (me, mut status) = (self.id(), self.status());
+        let me = self.id();
+        let mut status = self.status();
         let seen = status.borrow_and_update().clone();
         if seen.leader != Some(me) {
             return;

@@ -98,7 +98,8 @@ impl Raft {
             .map_err(|e| RaftError::Stopped(e.into()))??;
         let halt = machine.halt();
         let known = Arc::new(OnceLock::new());
-        let (contacts, learned) = (Contacts::default(), LearnedAddresses::default());
+        let contacts = Contacts::default();
+        let learned = LearnedAddresses::default();
         let network = PeerNetwork { me: id, transport, contacts, learned, group: known.clone() };
         let log = LogStore::new(storage.clone());
         let group = OpenraftHandle::new(id.0, config, network.clone(), log, machine)

@@ -80,7 +80,8 @@ impl PeerNetwork {
         let addresses = status.members.iter().map(|(id, seen)| {
             let logged = Peer { id: *id, member: seen.member.clone() };
             let Member { api_addr, raft_addr, .. } = self.learned.current(&logged).member;
-            let (api_addr, raft_addr) = (api_addr.to_string(), raft_addr.to_string());
+            let api_addr = api_addr.to_string();
+            let raft_addr = raft_addr.to_string();
             pb::MemberAddress { id: id.0, api_addr, raft_addr }
         });
         addresses.collect()

@@ -52,7 +52,8 @@ pub(crate) fn term_of(index: u64, storage: &dyn RaftStorage) -> Result<u64, Raft
 
 /// Applies the entries after `state` that the log has, committed or not: an acknowledged write may be among them.
 pub(crate) fn apply_rest(state: &State, storage: &dyn RaftStorage) -> Result<State, RaftError> {
-    let (next, first) = (state.index() + 1, storage.extent().start);
+    let next = state.index() + 1;
+    let first = storage.extent().start;
     if first > next {
         return Err(RaftError::Missing { first: next, last: first - 1 });
     }

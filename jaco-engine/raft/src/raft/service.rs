@@ -197,7 +197,8 @@ impl PeerService {
         beat: pb::HeartbeatRequest,
     ) -> Result<PeerReply, ApiError> {
         let network = &self.writer.network;
-        let (api_addr, raft_addr) = (beat.api_addr.clone(), beat.raft_addr.clone());
+        let api_addr = beat.api_addr.clone();
+        let raft_addr = beat.raft_addr.clone();
         network.learn(vec![pb::MemberAddress { id: caller.0, api_addr, raft_addr }]);
         // Earlier versions take every answer for a lease.
         let wants_addresses = beat.start != 0;

@@ -96,9 +96,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_is_read_as_soon_as_files_can_be_opened_again() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), SimulatedDisk::seeded(1));
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SimulatedDisk::seeded(1);
         let storage = Arc::new(disk.open(dir.path()).unwrap());
-        let (meta, data) = (Bytes::from_static(b"meta"), Bytes::from_static(b"state"));
+        let meta = Bytes::from_static(b"meta");
+        let data = Bytes::from_static(b"state");
         let stored = StoredSnapshot { meta, data };
         storage.save_snapshot(stored.clone()).unwrap();
         let store = SnapshotStore::new(storage, None);
@@ -112,10 +114,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_of_the_leader_is_stored_as_soon_as_there_is_space() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), SimulatedDisk::seeded(1));
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SimulatedDisk::seeded(1);
         let storage = Arc::new(disk.open(dir.path()).unwrap());
         let store = SnapshotStore::new(storage.clone(), None);
-        let (meta, snapshot) = (SnapshotMeta::default(), Bytes::from_static(b"state"));
+        let meta = SnapshotMeta::default();
+        let snapshot = Bytes::from_static(b"state");
         let received = Snapshot { meta, snapshot: snapshot.clone() };
         disk.set_full(true);
         let saving = tokio::spawn(async move { store.save(&received, StorageError::passes).await });

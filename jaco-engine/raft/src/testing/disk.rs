@@ -223,7 +223,8 @@ impl RaftStorage for OpenDisk {
     fn snapshot(&self) -> Result<Option<StoredSnapshot>, StorageError> {
         let contents = self.disk.lock();
         if contents.out_of_files {
-            let (operation, path) = ("read", self.path.clone());
+            let operation = "read";
+            let path = self.path.clone();
             return Err(StorageError::Io { operation, path, source: Errno::MFILE.into() });
         }
         contents.written.snapshot()
@@ -234,7 +235,8 @@ impl RaftStorage for OpenDisk {
             return Err(StorageError::Closed);
         }
         if contents.full {
-            let (path, source) = (self.path.clone(), io::ErrorKind::StorageFull.into());
+            let path = self.path.clone();
+            let source = io::ErrorKind::StorageFull.into();
             return Err(StorageError::DiskFull { path, source });
         }
         // Snapshots are separate files. They are durable when this returns, even if log entries still wait.
@@ -244,7 +246,8 @@ impl RaftStorage for OpenDisk {
     fn fault(&self) -> Option<Arc<StorageError>> {
         let full = self.disk.lock().full;
         full.then(|| {
-            let (path, source) = (self.path.clone(), io::ErrorKind::StorageFull.into());
+            let path = self.path.clone();
+            let source = io::ErrorKind::StorageFull.into();
             Arc::new(StorageError::DiskFull { path, source })
         })
     }
@@ -278,7 +281,8 @@ mod tests {
 
     #[test]
     fn it_conforms() {
-        let (dir, disk) = (tempfile::tempdir().unwrap(), SimulatedDisk::seeded(1));
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SimulatedDisk::seeded(1);
         conformance::check(|| disk.open(dir.path()).unwrap());
     }
 

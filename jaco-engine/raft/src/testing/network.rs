@@ -162,7 +162,8 @@ impl SimulatedNetwork {
     }
     /// Loses all messages between two places.
     pub fn cut(&self, a: impl Into<Place>, b: impl Into<Place>) {
-        let (a, b) = (a.into(), b.into());
+        let a = a.into();
+        let b = b.into();
         self.lock().cut_directions.extend([(a.clone(), b.clone()), (b, a)]);
     }
     /// Loses all messages between one place and all other places with nodes.
@@ -398,7 +399,8 @@ impl PeerTransport for SimulatedTransport {
         if !state.is_alive(&self.place, self.incarnation) {
             return;
         }
-        let (place, incarnation) = (self.place.clone(), self.incarnation);
+        let place = self.place.clone();
+        let incarnation = self.incarnation;
         state.plug(me.id, AttachedMember { place: place.clone(), incarnation, service: calls });
         let service = AdmissionService { place, incarnation, admits };
         state.admission_services.insert(me.member.api_addr.to_string(), service);

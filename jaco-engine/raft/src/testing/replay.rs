@@ -116,7 +116,8 @@ impl Replay {
     /// # Errors
     /// [`ReplayError`] if it cannot be read.
     pub fn apply(&mut self, bytes: Bytes) -> Result<ReplayedEntry, ReplayError> {
-        let (index, before) = (self.next(), self.newest());
+        let index = self.next();
+        let before = self.newest();
         let entry = format::read_entry(&Record { index, bytes: bytes.clone() })
             .map_err(|source| ReplayError::Entry { index, source })?;
         let (after, content) = match entry.payload {

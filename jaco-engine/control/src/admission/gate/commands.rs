@@ -134,7 +134,8 @@ fn refuse_excluded_users(state: &State, file: &SetFile) -> Result<(), ApiError> 
     let mut excluded =
         users.map(|(name, _)| name).filter(|name| !covers(&file.deployments, name.as_str()));
     let Some(user) = excluded.next() else { return Ok(()) };
-    let (kind, name) = (file.id.kind, &file.id.name);
+    let kind = file.id.kind;
+    let name = &file.id.name;
     let message = format!(
         "{user} uses {kind} {name}, and the limit {} excludes it",
         file.deployments.join(",")
@@ -154,7 +155,8 @@ fn permit_adoption(
     let facts = StorageFacts::default();
     let owners = Owners::new(state, &facts);
     for record in &adoption.volumes {
-        let (name, deployment) = (&record.volume.name, &record.volume.deployment);
+        let name = &record.volume.name;
+        let deployment = &record.volume.deployment;
         if let Some(present) = state.volume_record(name, record.volume.node) {
             permit_change(who, &present.volume.deployment)?;
             continue;

@@ -24,7 +24,8 @@ pub(crate) fn list_exceptions(
     });
     let holders: Vec<Principal> = valid.map(|token| holder_of(token)).collect();
     let facts = StorageFacts::default();
-    let (owners, mut findings) = (Owners::new(state, &facts), Vec::new());
+    let owners = Owners::new(state, &facts);
+    let mut findings = Vec::new();
     for name in state.deployments().map(|deployment| &deployment.name) {
         let changers: Vec<&Principal> =
             holders.iter().filter(|who| covers(&who.deployments, name.as_str())).collect();

@@ -23,7 +23,8 @@ pub(super) fn explain(
     let select = |is_wanted: fn(&Owner) -> bool| -> Vec<&Use> {
         refused.iter().copied().filter(|found| is_wanted(&found.owner)).collect()
     };
-    let (identity, file) = (&who.identity, select(|owner| matches!(owner, Owner::Deployments(_))));
+    let identity = &who.identity;
+    let file = select(|owner| matches!(owner, Owner::Deployments(_)));
     if let Some(Use {
         resource: resource @ Resource::File(FileId { kind, .. }),
         owner: Owner::Deployments(globs),

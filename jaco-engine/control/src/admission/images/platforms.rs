@@ -49,7 +49,8 @@ impl Admitted {
                 // What has become known since the last apply is no change by itself.
                 schedule.set_image_platforms(&known);
             } else if !state.nodes().any(|node| fits(node)) {
-                let (image, listed) = (&schedule.image, schedule.image_platforms().join(" and "));
+                let image = &schedule.image;
+                let listed = schedule.image_platforms().join(" and ");
                 let message = format!(
                     "no node can run {deployment}/{name}: {image} exists only for {listed}"
                 );

@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn a_login_is_stored_replaced_and_deleted() {
-        let (mut world, keyring) = (world(&["a"]), Keyring::ephemeral());
+        let mut world = world(&["a"]);
+        let keyring = Keyring::ephemeral();
         let missing = delete_login(world.state(), &admin(), &acme()).unwrap_err();
         assert_eq!(missing.code, ErrorCode::RegistryLoginNotFound);
         assert!(log_in(&mut world, &keyring, "one"));
@@ -149,8 +150,8 @@ mod tests {
         let events: Vec<_> = world.state().audit_after(0).cloned().collect();
         let of_logins = events.iter().filter(|event| event.payload.contains_key("registry"));
         let kinds: Vec<_> = of_logins.clone().map(|event| event.kind).collect();
-        let (set, removed) =
-            (AuditKind::RegistryCredentialUpsert, AuditKind::RegistryCredentialRemove);
+        let set = AuditKind::RegistryCredentialUpsert;
+        let removed = AuditKind::RegistryCredentialRemove;
         assert_eq!(kinds, [set, set, removed]);
         let limited = Principal { deployments: vec!["shop".to_owned()], ..deployer() };
         for event in of_logins {
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn only_unlimited_administrators_change_logins() {
-        let (mut world, keyring) = (world(&["a"]), Keyring::ephemeral());
+        let mut world = world(&["a"]);
+        let keyring = Keyring::ephemeral();
         log_in(&mut world, &keyring, "one");
         let limited = Principal { deployments: vec!["*".to_owned()], ..admin() };
         for who in [deployer(), limited] {
@@ -178,7 +180,8 @@ mod tests {
     fn a_login_that_no_registry_can_read_is_refused() {
         let world = world(&["a"]);
         let check = |username: &str, password: &str| {
-            let (username, password) = (username.to_owned(), password.to_owned());
+            let username = username.to_owned();
+            let password = password.to_owned();
             permit_login(world.state(), &admin(), &LoginSecret { username, password })
         };
         for (username, password, problem) in [
@@ -209,7 +212,8 @@ mod tests {
 
     #[test]
     fn no_container_gets_a_login_as_a_secret() {
-        let (mut world, keyring) = (world(&["a"]), Keyring::ephemeral());
+        let mut world = world(&["a"]);
+        let keyring = Keyring::ephemeral();
         log_in(&mut world, &keyring, "one");
         let text = format!(
             "services: {{web: {{image: 'web:1', secrets: [login]}}}}\n\

@@ -295,7 +295,8 @@ mod tests {
         }
 
         fn in_force(&self) -> Option<ManifestDocument> {
-            let (state, shop) = (self.world.state(), name("shop"));
+            let state = self.world.state();
+            let shop = name("shop");
             let revision = state.revision_in_force(&shop)?;
             Some(document_of(state, &self.keyring, &shop, revision).unwrap())
         }
@@ -309,7 +310,8 @@ mod tests {
 
         /// Applies services while the tag has this meaning.
         fn apply(&mut self, services: &str, meaning: TagMeaning) -> Applied {
-            let (mut admitted, in_force) = (self.admit(services), self.in_force());
+            let mut admitted = self.admit(services);
+            let in_force = self.in_force();
             let image = TaggedImage { name: TAG.to_owned(), platform: None, is_local: false };
             let tags = TagMeanings::from([(image, meaning)]);
             admitted.pin_images(self.world.state(), &self.keyring, in_force.as_ref(), &tags);

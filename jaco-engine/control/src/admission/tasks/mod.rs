@@ -134,8 +134,8 @@ impl TaskRequest {
         let has_own_command = self.command.command.is_empty() && self.entrypoint.is_none();
         let is_manual_run =
             has_own_command && (schedule.never_runs_twice() || schedule.cron.is_some());
-        let (mut spec, mut own) =
-            (self.adapt_container(spec, is_manual_run), adapt_schedule(schedule, spec));
+        let mut own = adapt_schedule(schedule, spec);
+        let mut spec = self.adapt_container(spec, is_manual_run);
         data::mount_anonymous_volumes(state, self, &mut own, &mut spec);
         let mut networks = source.networks.clone();
         networks.retain(|name, _| own.networks.contains(name));
@@ -198,7 +198,8 @@ impl TaskRequest {
         spec.environment.extend(environment.into_iter().map(|(name, value)| (name, Some(value))));
         spec.networks.iter_mut().for_each(|attachment| attachment.aliases.clear());
         if let Some(words) = &self.entrypoint {
-            (spec.entrypoint, spec.command) = (Some(words.clone()), None);
+            spec.entrypoint = Some(words.clone());
+            spec.command = None;
         }
         if !command.is_empty() {
             spec.command = Some(command);

@@ -63,7 +63,8 @@ pub(crate) fn forget_volume(
     if let Some(volume) = awaited.find(|volume| volume.id == name || volume.name == name) {
         permit_change(who, &volume.deployment)?;
         // No node has its data.
-        let (name, node) = (volume.name.clone(), NodeId(0));
+        let name = volume.name.clone();
+        let node = NodeId(0);
         return Ok(vec![(
             node,
             Command::ForgetVolume(ForgetVolume { name, node, is_present: false }),
@@ -72,7 +73,8 @@ pub(crate) fn forget_volume(
     let records = find_changeable(state, who, name, node)?;
     require_identity(state, "forget volumes")?;
     let command = |record: &VolumeRecord| {
-        let (name, node) = (record.volume.name.clone(), record.volume.node);
+        let name = record.volume.name.clone();
+        let node = record.volume.node;
         let is_present =
             inventories.get(&node).is_some_and(|inventory| inventory.volumes.contains_key(&name));
         (node, Command::ForgetVolume(ForgetVolume { name, node, is_present }))
@@ -105,7 +107,8 @@ pub(crate) fn adopt_volumes(
                 .ok_or_else(|| unknown(id))?,
         };
         permit_change(who, &known.volume.deployment)?;
-        let (name, deployment) = (&known.volume.name, &known.volume.deployment);
+        let name = &known.volume.name;
+        let deployment = &known.volume.deployment;
         if is_host_path(name) || (name.starts_with("jaco.") && known.volume.node != node.id) {
             let hint = format!("`jaco volume move {id} --to {}` moves it", node.name);
             let kind = if is_host_path(name) { "a directory of its node" } else { "anonymous" };

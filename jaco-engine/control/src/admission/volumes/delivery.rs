@@ -165,8 +165,8 @@ impl<'a> StorageChoice<'a> {
             || format!("{}.{service}.1", self.deployment),
             |replica| replica.id.to_string(),
         );
-        let (source, destination) =
-            (quote(&format!("{path}/.")), quote(&format!("{replica}:{target}")));
+        let source = quote(&format!("{path}/."));
+        let destination = quote(&format!("{replica}:{target}"));
         let hint = format!("`jaco cp {source} {destination}` overwrites the files there");
         self.warn(format!("{files} in {path} are not delivered: {reason}"), hint);
     }
@@ -244,7 +244,9 @@ impl<'a> StorageChoice<'a> {
         if is_data && sent.is_some() && sent != previous {
             let writer =
                 paths.iter().find(|other| other.path == *path && !other.read_only).unwrap_or(mount);
-            let (service, target, source) = (&writer.service, quote(&writer.target), quote(path));
+            let service = &writer.service;
+            let target = quote(&writer.target);
+            let source = quote(path);
             let hint = format!(
                 "`jaco exec -i {}/{service} -- tee {target} <{source} >/dev/null` overwrites it",
                 self.deployment

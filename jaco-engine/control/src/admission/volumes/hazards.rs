@@ -28,8 +28,8 @@ fn is_absolute(a: &DataAccess<'_>, b: &DataAccess<'_>) -> bool {
 
 impl StorageChoice<'_> {
     pub(super) fn find_hazards(&mut self, document: &ManifestDocument) {
-        let (accesses, previous) =
-            (list_accesses(document), self.in_force.map(list_accesses).unwrap_or_default());
+        let accesses = list_accesses(document);
+        let previous = self.in_force.map(list_accesses).unwrap_or_default();
         self.check_other_deployments(document);
         for access in accesses.iter().filter(|access| access.writes()) {
             if !previous.iter().any(|old| old.overlaps(access) && old.writes()) {
@@ -116,7 +116,8 @@ impl StorageChoice<'_> {
             && !is_absolute(access, other)
             && !is_known
         {
-            let (service, theirs) = (access.service, other.service);
+            let service = access.service;
+            let theirs = other.service;
             let message = format!(
                 "{service} would write to {id}, to which {deployment}/{theirs} may write with the same image until its rollout has succeeded"
             );
@@ -145,7 +146,8 @@ impl StorageChoice<'_> {
         is_new_image: bool,
         is_new: bool,
     ) {
-        let (service, theirs) = (access.service, format!("{deployment}/{}", other.service));
+        let service = access.service;
+        let theirs = format!("{deployment}/{}", other.service);
         let is_absolute = is_absolute(access, other);
         let hint = match &access.mount.source {
             MountSource::Volume { .. } if access.is_external() => {
@@ -278,8 +280,8 @@ impl StorageChoice<'_> {
                         || in_force.services.contains_key(new.service))
             });
             let successor = successors.next();
-            let (service, target) =
-                (successor.map_or(old.service, |new| new.service), &old.mount.target);
+            let service = successor.map_or(old.service, |new| new.service);
+            let target = &old.mount.target;
             let is_recreated = successor.is_some_and(|new| {
                 old.volume() != new.volume()
                     && original(in_force, old)

@@ -251,7 +251,8 @@ impl StorageChoice<'_> {
         for record in
             self.state.volume_records_named(name).filter(|record| record.confirmed && !has_device)
         {
-            let (node, there) = (record.volume.node, self.state.node_name(record.volume.node));
+            let node = record.volume.node;
+            let there = self.state.node_name(record.volume.node);
             let is_present =
                 self.inventory(node).map(|inventory| inventory.volumes.contains_key(*name));
             let is_selected = self.records.iter().any(|new| new.volume.name == *name);
@@ -315,7 +316,8 @@ impl StorageChoice<'_> {
     /// Refuses a volume on another node than the anonymous volumes of its service, which would then begin without them.
     fn check_anonymous_volumes(&self, document: &ManifestDocument) -> Result<(), ApiError> {
         for row in self.state.anonymous_volumes_of(self.deployment) {
-            let (service, here) = (&row.replica.service, self.state.node_name(row.node));
+            let service = &row.replica.service;
+            let here = self.state.node_name(row.node);
             let Some((schedule, container)) = document.services.get(service) else { continue };
             let target = container.mounts.iter().find(|mount| mount.target == row.path);
             let is_kept = match target.map(|mount| &mount.source) {
@@ -337,8 +339,8 @@ impl StorageChoice<'_> {
                 is_kept && !schedule.is_global() && !self.state.has_volume_on(name, row.node)
             };
             if let Some((name, there)) = elsewhere.filter(is_split) {
-                let (own, id) =
-                    (self.state.describe_volume(&row.name), self.describe_volume(document, name));
+                let own = self.state.describe_volume(&row.name);
+                let id = self.describe_volume(document, name);
                 let message = format!(
                     "{service} cannot run, because its data is on several nodes: {own} on {here}, {id} on {there}"
                 );
@@ -368,8 +370,8 @@ impl StorageChoice<'_> {
             return;
         }
         let target = self.state.nodes().find(|other| self.may_run_on(users, other.id));
-        let (there, target) =
-            (self.state.node_name(node), target.map_or("<node>", |target| target.name.as_str()));
+        let there = self.state.node_name(node);
+        let target = target.map_or("<node>", |target| target.name.as_str());
         let message = format!(
             "{id} is on {there}, where the placement of its services does not let them run"
         );

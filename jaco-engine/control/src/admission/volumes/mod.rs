@@ -76,7 +76,8 @@ impl<'a> StorageChoice<'a> {
     ) -> Self {
         let mut bindings = StorageBindings::default();
         bindings.describe = state.supports(Feature::VolumeIdentity);
-        let (records, warnings) = (Vec::new(), Vec::new());
+        let records = Vec::new();
+        let warnings = Vec::new();
         Self { state, keyring, deployment, in_force, facts, bindings, records, warnings }
     }
 

@@ -89,7 +89,8 @@ impl StorageChoice<'_> {
             true => self.is_written_file(mount),
             false => had_copy || (is_file && !self.will_contain(store, &mount.path, paths)),
         };
-        let (inner, outer) = (&mount.path, &store.path);
+        let inner = &mount.path;
+        let outer = &store.path;
         let can_mount = self.can_mount_inside(store);
         match (can_mount, store.is_new) {
             (true, _) if !keeps_copy => Ok(Some(store)),

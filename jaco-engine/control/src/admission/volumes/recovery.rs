@@ -22,7 +22,8 @@ use crate::{
 
 impl<'a> TransferPlanner<'a> {
     pub(crate) fn plan_backup(&self, id: &str, now: Timestamp) -> Result<VolumeTransfer, ApiError> {
-        let (state, record) = (self.state, self.find(id, None)?);
+        let state = self.state;
+        let record = self.find(id, None)?;
         if state.backup_policy(&state.volume_ref(record)).is_off {
             return Err(refuse(
                 format!("{id} has `backup: off`"),
@@ -40,7 +41,8 @@ impl<'a> TransferPlanner<'a> {
     }
 
     pub(crate) fn plan_promotion(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
-        let (state, record) = (self.state, self.find(id, None)?);
+        let state = self.state;
+        let record = self.find(id, None)?;
         let from = state.node_name(record.volume.node);
         if !state.is_down(&from) {
             return Err(refuse(
@@ -73,7 +75,8 @@ impl<'a> TransferPlanner<'a> {
         destination: Option<&str>,
         nearest: &NodeName,
     ) -> Result<Vec<VolumeTransfer>, ApiError> {
-        let (state, mut volumes) = (self.state, Vec::<VolumeRef>::new());
+        let state = self.state;
+        let mut volumes = Vec::<VolumeRef>::new();
         let mut stored = std::mem::take(&mut backup.volumes);
         stored.sort_by_key(|own| own.volume.id != id && own.volume.name != id);
         for own in stored.into_iter().take(destination.map_or(usize::MAX, |_| 1)) {
@@ -111,8 +114,9 @@ impl<'a> TransferPlanner<'a> {
                 images.join(", ")
             ));
         }
-        (transfer.services, transfer.total_bytes, transfer.consistency) =
-            (group.service_ids(), backup.bytes(), backup.consistency);
+        transfer.services = group.service_ids();
+        transfer.total_bytes = backup.bytes();
+        transfer.consistency = backup.consistency;
         transfer.backup = Some(Box::new(backup));
         Ok(targets
             .into_iter()

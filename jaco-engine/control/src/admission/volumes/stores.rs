@@ -76,7 +76,8 @@ impl StorageChoice<'_> {
         proposed: &ManifestDocument,
         request: &StorageRequest,
     ) -> (Vec<PathStore>, Vec<PathMount>) {
-        let (mut stores, mut paths) = (self.list_stores(), request.paths.clone());
+        let mut stores = self.list_stores();
+        let mut paths = request.paths.clone();
         for mount in paths
             .iter_mut()
             .filter(|mount| mount.path == unnamed_file_path(&mount.service, &mount.target))

@@ -195,11 +195,13 @@ impl<'a> TransferPlanner<'a> {
 
     /// Returns a move of a volume's group for each node that may take it, the best first. There is at least one.
     pub(crate) fn plan_moves(&self, seed: &VolumeRecord) -> Result<Vec<VolumeTransfer>, ApiError> {
-        let (state, group, from) =
-            (self.state, self.state.data_group(seed), self.state.node_name(seed.volume.node));
+        let state = self.state;
+        let group = self.state.data_group(seed);
+        let from = self.state.node_name(seed.volume.node);
         self.check_movable(&group, &from)?;
-        let (ids, mut moves, mut reasons) =
-            (VolumeRef::join(&group.volumes), Vec::new(), Vec::new());
+        let ids = VolumeRef::join(&group.volumes);
+        let mut moves = Vec::new();
+        let mut reasons = Vec::new();
         for node in self
             .to
             .map_or_else(|| rank_targets(state, &group.volumes, seed.volume.node), |to| vec![to])
@@ -269,8 +271,10 @@ impl<'a> TransferPlanner<'a> {
                 "name another destination, or a copy with `--copy`",
             ));
         }
-        (transfer.kind, transfer.to, transfer.destination, transfer.services) =
-            (TransferKind::Clone, import.to, import.destination, import.services);
+        transfer.kind = TransferKind::Clone;
+        transfer.to = import.to;
+        transfer.destination = import.destination;
+        transfer.services = import.services;
         Ok(transfer)
     }
 
@@ -302,7 +306,8 @@ impl<'a> TransferPlanner<'a> {
         );
         transfer.services =
             users.map(|(deployment, service, _)| format!("{deployment}/{service}")).collect();
-        (transfer.destination, transfer.consistency) = (Some(volume), CopyConsistency::Stop);
+        transfer.destination = Some(volume);
+        transfer.consistency = CopyConsistency::Stop;
         Ok(transfer)
     }
 

@@ -68,7 +68,8 @@ impl IssuerContext {
         client: &AcmeClient,
         refused: Option<&Zeroizing<String>>,
     ) -> Result<Zeroizing<String>, IssuanceFailure> {
-        let (directory, state) = (client.directory(), self.state.newest());
+        let directory = client.directory();
+        let state = self.state.newest();
         let contact = list_contact(&state, self.issuer.options.email.as_deref());
         let stored: Vec<_> = state
             .acme_accounts(directory)
@@ -148,7 +149,8 @@ impl IssuerContext {
     ) -> Result<(), IssuanceFailure> {
         let credentials =
             account.map(|account| self.issuer.keyring.seal(seal::ACCOUNT, account.as_bytes()));
-        let (directory, email) = (directory.to_owned(), email.to_owned());
+        let directory = directory.to_owned();
+        let email = email.to_owned();
         let command = Command::KeepAccount(KeepAccount { directory, email, credentials });
         let kept = self.propose.propose(None, command).await;
         kept.map(|_| ()).map_err(|error| local(format!("cannot store the ACME account: {error}")))

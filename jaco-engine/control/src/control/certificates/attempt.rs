@@ -146,7 +146,8 @@ impl IssuerContext {
         outcome: &IssuanceOutcome,
         certificate: Option<&Certificate>,
     ) -> Option<AdvanceIssuance> {
-        let (domain, now) = (&present.domain, self.clock.now());
+        let domain = &present.domain;
+        let now = self.clock.now();
         let state = self.state.newest();
         let facts = IssuanceFacts {
             now,

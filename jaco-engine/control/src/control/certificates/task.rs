@@ -200,7 +200,8 @@ impl Certs {
         let window = kept.and_then(|renewal| renewal.window);
         let renewal = RenewalInfo { certificate: fingerprint, window, next_query: None };
         self.renewals.insert(domain.clone(), renewal);
-        let (issuer, domain) = (Arc::clone(&self.context.issuer), domain.clone());
+        let issuer = Arc::clone(&self.context.issuer);
+        let domain = domain.clone();
         let chain = certificate.chain.clone();
         self.queries.spawn(async move {
             let answer = fetch_renewal_window(&issuer, &domain, &chain).await;

@@ -104,7 +104,8 @@ impl Task for ScheduledBackups {
 
     async fn pass(&mut self, _: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         self.wait_for_retry().await;
-        let (state, now) = (self.state.newest(), self.clock.now());
+        let state = self.state.newest();
+        let now = self.clock.now();
         self.progress.update(&state);
         let next = self.progress.next_backup(state.backup_settings(), now);
         let is_due = next.is_some_and(|next| next <= now);
@@ -154,8 +155,10 @@ mod tests {
         fn new(target: &str) -> Arc<Self> {
             let world = World::new(&["a"]);
             let (publisher, _) = channel(world.state().clone());
-            let (clock, attempts) = (ManualClock::at(world.now()), Mutex::default());
-            let (world, writable) = (Mutex::new(world), "/good");
+            let clock = ManualClock::at(world.now());
+            let attempts = Mutex::default();
+            let world = Mutex::new(world);
+            let writable = "/good";
             let cluster = Arc::new(Self { world, publisher, clock, attempts, writable });
             cluster.set("backup_target", target);
             cluster.set("backup_schedule", "*/10 * * * *");
@@ -170,7 +173,8 @@ mod tests {
         }
 
         fn set(&self, key: &str, value: &str) {
-            let (key, value) = (key.to_owned(), value.to_owned());
+            let key = key.to_owned();
+            let value = value.to_owned();
             self.run(Command::SetSetting(SetSetting { key, value }));
         }
 

@@ -128,9 +128,11 @@ mod tests {
     async fn former_members_are_called_every_two_seconds_while_there_are_any() {
         let mut world = World::new(&["a", "b", "c"]);
         world.restore_on("a");
-        let (b, c) = (world.node_id("b"), world.node_id("c"));
+        let b = world.node_id("b");
+        let c = world.node_id("c");
         let group = Arc::new(Hosts { running: vec![name("b")], ..Hosts::default() });
-        let (hosts, clock) = (FormerHosts::new(), Arc::new(ManualClock::at(world.now())));
+        let hosts = FormerHosts::new();
+        let clock = Arc::new(ManualClock::at(world.now()));
         let me = world.node_id("a");
         let mut task = FormerMembers::new(me, group.clone(), hosts.clone(), clock);
         for _ in 0..8 {

@@ -56,7 +56,8 @@ impl Liveness {
         propose: Arc<dyn Propose>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let (since, granted) = (Instant::now(), BTreeMap::new());
+        let since = Instant::now();
+        let granted = BTreeMap::new();
         Self { me, sessions, propose, clock, since, former, granted }
     }
 
@@ -190,7 +191,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_has_announced_a_restart_gets_a_minute_once() {
         let task = task(None, &[1]);
-        let (former, next) = (7, 8);
+        let former = 7;
+        let next = 8;
         task.sessions.set_restarting(NodeId(1), former, true);
         // The heartbeat before the announcement is handled after it.
         task.sessions.set_restarting(NodeId(1), former, false);

@@ -61,12 +61,14 @@ impl MembersTask {
         propose: Arc<dyn Propose>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let (steady_since, lost) = (BTreeMap::new(), LostNodes::default());
+        let steady_since = BTreeMap::new();
+        let lost = LostNodes::default();
         Self { me, group, sessions, propose, clock, steady_since, lost }
     }
 
     fn measure_reach(&mut self, state: &State) -> Reach {
-        let (now, at) = (Instant::now(), self.clock.now());
+        let now = Instant::now();
+        let at = self.clock.now();
         let mut steady = BTreeSet::new();
         for node in state.nodes() {
             let heard = self.sessions.heard_at(node.id);

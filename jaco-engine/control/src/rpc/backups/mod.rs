@@ -175,7 +175,8 @@ async fn send(
     who: Principal,
     reader: StreamClient<pb::BackupPiece>,
 ) -> Result<(), Gone> {
-    let (index, stale) = (source.state.index(), source.stale);
+    let index = source.state.index();
+    let stale = source.stale;
     let (sender, mut pieces) = mpsc::channel(MAX_WAITING_PIECES);
     let writing = tokio::task::spawn_blocking(move || {
         source.write(BufWriter::with_capacity(PIECE_BYTES, BackupPieceWriter { sender }))

@@ -140,7 +140,8 @@ pub(in crate::rpc) async fn collect_facts(
     who: &Principal,
     requested: &RequestedManifest<'_>,
 ) -> StorageFacts {
-    let (state, mut facts) = (membership.state.newest(), StorageFacts::default());
+    let state = membership.state.newest();
+    let mut facts = StorageFacts::default();
     if requested.needs_inventories(&state) {
         let query =
             VolumeQuery { deployment: Some(requested.deployment().clone()), measure: false };
@@ -172,7 +173,8 @@ async fn pin_images(
     who: &Principal,
     admitted: &mut Admitted,
 ) -> (Arc<State>, TagMeanings) {
-    let (deployment, keyring) = (admitted.document.deployment.clone(), &membership.keyring);
+    let deployment = admitted.document.deployment.clone();
+    let keyring = &membership.keyring;
     // An old document that cannot be read must not prevent a new one.
     let in_force = |state: &State| {
         let revision = state.revision_in_force(&deployment)?;

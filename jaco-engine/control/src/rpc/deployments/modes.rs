@@ -45,7 +45,8 @@ impl DeploymentModes for ModeService {
         &self,
         request: Request<pb::SetMaintenanceRequest>,
     ) -> Result<Response<pb::SetModeResponse>, Status> {
-        let (who, message) = (caller(&request)?, request.into_inner());
+        let who = caller(&request)?;
+        let message = request.into_inner();
         let name: DeploymentName =
             parse("deployment", &message.deployment).map_err(ApiError::from)?;
         let ranges = message.allow.iter().map(|text| {
@@ -65,7 +66,8 @@ impl DeploymentModes for ModeService {
         &self,
         request: Request<pb::ReservePreviewRequest>,
     ) -> Result<Response<pb::SetModeResponse>, Status> {
-        let (who, message) = (caller(&request)?, request.into_inner());
+        let who = caller(&request)?;
+        let message = request.into_inner();
         let of = parse("of", &message.of).map_err(ApiError::from)?;
         let preview = PreviewSpec::new(of, &message.name, Span(message.ttl_ms))?;
         self.submit(

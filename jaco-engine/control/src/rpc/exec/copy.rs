@@ -125,7 +125,8 @@ mod tests {
 
     async fn received(pieces: Vec<Result<Piece, Status>>) -> (Vec<u8>, bool) {
         let mut tar = archive(futures::stream::iter(pieces).boxed());
-        let (mut bytes, mut broken) = (Vec::new(), false);
+        let mut bytes = Vec::new();
+        let mut broken = false;
         while let Some(piece) = tar.next().await {
             match piece {
                 Ok(piece) => bytes.extend_from_slice(&piece),

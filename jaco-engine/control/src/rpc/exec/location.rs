@@ -151,7 +151,8 @@ impl AuthorizedExec {
     fn note_later(&self, api: &Api, id: String, mut record: RecordAudit) {
         tracing::warn!(payload = ?record.payload, "executing a call that is not in the audit log yet");
         record.payload.insert("called_at".to_owned(), api.clock.now().to_string());
-        let (membership, who) = (Arc::clone(&self.membership), self.who.clone());
+        let membership = Arc::clone(&self.membership);
+        let who = self.who.clone();
         let stopping = api.stopping.clone();
         api.streams.spawn(async move {
             let mut state = membership.state.subscribe();

@@ -60,7 +60,8 @@ pub(in super::super) async fn run(
     inputs: BoxStream<'static, CommandInput>,
 ) -> Result<Response<Answers<pb::ExecOutput>>, Status> {
     let running = api.containers.run(container, command, inputs).await?;
-    let (own, replica) = (Arc::clone(api), replica.clone());
+    let own = Arc::clone(api);
+    let replica = replica.clone();
     Ok(answers(api, |client| {
         Box::pin(async move {
             match send_output(&own, &replica, running, &client).await? {

@@ -111,7 +111,8 @@ fn has_processes(state: ReplicaState) -> bool {
 }
 
 fn not_running(replica: &Replica) -> ApiError {
-    let (id, seen) = (&replica.id, &replica.observed);
+    let id = &replica.id;
+    let seen = &replica.observed;
     let error = ApiError::new(
         ErrorCode::ReplicaNotRunning,
         format!("replica {id} is {} and has no running container", seen.state),

@@ -38,7 +38,8 @@ impl contents_server::Contents for ContentService {
         &self,
         request: Request<pb::MissingContentsRequest>,
     ) -> Result<Response<pb::MissingContentsResponse>, Status> {
-        let (who, (_, state)) = (caller(&request)?, self.0.state()?);
+        let who = caller(&request)?;
+        let (_, state) = self.0.state()?;
         let known = (!who.deployments.is_empty()).then(|| list_known(&self.0, &state, &who));
         let mut digests = request.into_inner().digests;
         let asked: Vec<Digest> =
@@ -56,7 +57,8 @@ impl contents_server::Contents for ContentService {
         &self,
         request: Request<Streaming<pb::ContentPiece>>,
     ) -> Result<Response<pb::PutContentResponse>, Status> {
-        let (who, membership) = (caller(&request)?, self.0.membership()?);
+        let who = caller(&request)?;
+        let membership = self.0.membership()?;
         let (content, archive) = collect(request.into_inner()).await?;
         replicate(&self.0, &membership, content, archive).await?;
         self.0.contents()?.note_sender(&who.identity, content);
@@ -82,7 +84,8 @@ fn digest(bytes: &[u8]) -> Result<Digest, ApiError> {
 pub(in crate::rpc) async fn collect(
     mut pieces: Streaming<pb::ContentPiece>,
 ) -> Result<(Digest, Bytes), Status> {
-    let (mut content, mut archive) = (None, BytesMut::new());
+    let mut content = None;
+    let mut archive = BytesMut::new();
     while let Some(piece) = pieces.message().await? {
         if content.is_none() {
             content = Some(digest(&piece.digest)?);

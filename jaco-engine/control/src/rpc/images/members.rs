@@ -97,7 +97,8 @@ async fn find_on(
         };
         let pb::RelayFoundImage { image, in_registry, sent, tagged_at } = answer;
         let Some(image) = image else { return Ok(None) };
-        let (node, image) = (Arc::clone(node), StoredImage::try_from(image)?);
+        let node = Arc::clone(node);
+        let image = StoredImage::try_from(image)?;
         Ok::<_, ApiError>(Some(FoundImage {
             node,
             image,
@@ -141,7 +142,8 @@ pub async fn fetch(
         found.sort_by_cached_key(|found| {
             Digest::of(&[membership.id.0.to_be_bytes(), found.node.id.0.to_be_bytes()].concat()).0
         });
-        let (mut is_busy, mut last) = (false, None);
+        let mut is_busy = false;
+        let mut last = None;
         for FoundImage { node, image, in_registry, sent, .. } in found {
             let origin = match (in_registry, sent) {
                 // A client has just sent it there.
@@ -201,7 +203,8 @@ async fn fetch_from(
             files: received_files(&missing.files),
         };
         let answer = client(api, node)?.send_image(request).await;
-        let (name, node) = (node.name.clone(), node.name.clone());
+        let name = node.name.clone();
+        let node = node.name.clone();
         let messages = answer.map_err(|status| relayed(&node, status))?.into_inner();
         with_piece_timeout(name, pieces(messages, move |status| relayed(&node, status)))
     };

@@ -61,7 +61,8 @@ impl images_server::Images for ImageService {
         let image = image.unwrap_or_default();
         let (_, incoming) = self.admit(&who, &image)?;
         let layers: Vec<Digest> = digests("layers", &layers)?;
-        let (images, has_peers) = (self.0.images()?, self.0.state()?.1.nodes().count() > 1);
+        let images = self.0.images()?;
+        let has_peers = self.0.state()?.1.nodes().count() > 1;
         let missing = match who.uid {
             Some(_) if has_peers => images.missing_for_peers(&incoming, &layers).await?,
             _ => images.missing(&incoming, &layers).await?,
@@ -86,7 +87,8 @@ impl images_server::Images for ImageService {
         let (name, incoming) = self.admit(&who, &image)?;
         let membership = self.0.membership()?;
         record_push(&membership, &who, &name, &image.id).await?;
-        let (images, pieces) = (self.0.images()?, pieces(messages, ApiError::from));
+        let images = self.0.images()?;
+        let pieces = pieces(messages, ApiError::from);
         match who.uid {
             Some(_) => images.load_for_peers(&incoming, pieces).await?,
             None => images.load(&incoming, pieces).await?,

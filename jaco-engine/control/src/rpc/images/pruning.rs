@@ -62,7 +62,9 @@ async fn report(api: &Api, membership: &Membership, node: &Node, dry_run: bool) 
     };
     let limit = if dry_run { LIST_TIMEOUT } else { REMOVAL_TIMEOUT };
     with_time_limit(limit, node, asked).await.unwrap_or_else(|error| {
-        let (node, images, error) = (node.name.clone(), Vec::new(), Some(error.to_string()));
+        let node = node.name.clone();
+        let images = Vec::new();
+        let error = Some(error.to_string());
         PrunedNode { node, images, error }.into()
     })
 }

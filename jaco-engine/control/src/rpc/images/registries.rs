@@ -32,10 +32,12 @@ impl registries_server::Registries for RegistryService {
         let registry: RegistryPath = parse("registry", &registry).map_err(ApiError::from)?;
         let (membership, state) = self.0.state()?;
         admission::permit_login(&state, &who, &login)?;
-        let (username, password) = (&login.username, &login.password);
+        let username = &login.username;
+        let password = &login.password;
         let checked =
             !unchecked && self.0.containers.check_login(&registry, username, password).await?;
-        let (state, keyring) = (membership.state.newest(), &membership.keyring);
+        let state = membership.state.newest();
+        let keyring = &membership.keyring;
         let command = admission::set_login(&state, &who, keyring, &registry, &login)?;
         let changed = command.is_some();
         if let Some(command) = command {

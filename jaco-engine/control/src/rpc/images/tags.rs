@@ -51,7 +51,8 @@ pub(crate) async fn resolve_tags(
     let registries = Registries { own, shows_logins, began: Instant::now() };
     let pins = state.supports(Feature::PinnedBuilds);
     let meanings = images.iter().map(|(image, tag_use)| {
-        let (nodes, registries) = (nodes.clone(), &registries);
+        let nodes = nodes.clone();
+        let registries = &registries;
         async move {
             let platform = image.platform.as_deref().unwrap_or_default();
             let ImageSearch { found, silent } = ask(api, nodes, &image.name, platform).await;
@@ -118,7 +119,9 @@ fn held_image(name: &str, found: FoundImage) -> HeldImage {
     let repository = RegistryPath::of_image(name);
     let own = image.digests.iter().filter(|other| RegistryPath::of_image(other) == repository);
     let digests = own.filter_map(|own| Some(own.split_once('@')?.1.to_owned())).collect();
-    let (node, created, layers) = (node.id, image.created, image.layers);
+    let node = node.id;
+    let created = image.created;
+    let layers = image.layers;
     HeldImage {
         node,
         id: image.id,

@@ -47,7 +47,8 @@ pub(super) fn open_all(
         ..request.clone()
     };
     let open = |node: &Node| {
-        let (request, name) = (request.clone(), node.name.clone());
+        let request = request.clone();
+        let name = node.name.clone();
         let messages = if name == api.node {
             read_own(api, request)
         } else if has_archive(state, node) {

@@ -45,8 +45,8 @@ pub(super) fn read_former(
         if lines.len() == hidden {
             continue;
         }
-        let (replica, node) =
-            (row.id.to_string(), state.node_name_of(&row.id, row.node).to_string());
+        let replica = row.id.to_string();
+        let node = state.node_name_of(&row.id, row.node).to_string();
         batch.gaps.push(pb::LogGap {
             replica: replica.clone(),
             node: node.clone(),

@@ -212,7 +212,8 @@ impl LogMerger {
         let NextRead { query, position } = due;
         let node = state.node(replica.node).map(|n| &**n);
         let output = self.outputs.open(replica, node, &container, query);
-        let (id, mut unread) = (replica.id.clone(), Unread::from(position));
+        let id = replica.id.clone();
+        let mut unread = Unread::from(position);
         self.serial += 1;
         let serial = self.serial;
         let tagged = output.filter_map(move |item| {

@@ -215,7 +215,8 @@ impl OrderedLogs {
             return;
         }
         let replica = if failure.whole_node { String::new() } else { source.replica.clone() };
-        let (node, message) = (source.node.clone(), failure.message);
+        let node = source.node.clone();
+        let message = failure.message;
         self.batch.gaps.push(pb::LogGap { replica, node, message });
     }
 
@@ -275,7 +276,8 @@ mod tests {
         assert!(logs.merge(late, None, &reader).await.unwrap().is_empty());
         logs.flush(&reader).await.unwrap();
         drop(reader);
-        let (mut texts, mut gaps) = (Vec::new(), 0);
+        let mut texts = Vec::new();
+        let mut gaps = 0;
         while let Some(batch) = sent.recv().await {
             let batch = batch.unwrap();
             gaps += batch.gaps.len();

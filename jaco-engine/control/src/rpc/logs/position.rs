@@ -79,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_stream_of_new_lines_has_those_since_its_start_when_it_reads_again() {
-        let (began, earlier) = (Timestamp(70), Some(Timestamp(50)));
+        let began = Timestamp(70);
+        let earlier = Some(Timestamp(50));
         let again = |since, tail| {
             let query = repeat_read(ReplicaLogQuery { follow: true, since, tail }, began);
             (query.since, query.tail)

@@ -36,7 +36,8 @@ mod tests {
 
     #[test]
     fn a_caller_at_its_limit_takes_nothing_from_others() {
-        let (quota, b) = (FollowQuota::default(), Identity::new("team-b").unwrap());
+        let quota = FollowQuota::default();
+        let b = Identity::new("team-b").unwrap();
         let mut held: Vec<_> = std::iter::from_fn(|| quota.take(&b, NodeId(1))).collect();
         assert_eq!(held.len(), MAX_FOLLOWED);
         assert!(

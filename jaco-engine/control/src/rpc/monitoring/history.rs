@@ -28,8 +28,8 @@ fn align(request: &mut pb::UsageHistoryRequest, now: Timestamp) -> Result<Span, 
     let step = period.div_ceil(request.points.clamp(1, MAX_POINTS).into()).next_multiple_of(unit.0);
     // The last step has at least one sample of every node.
     let end = now.0.saturating_sub(USAGE_RESOLUTIONS[0].0.0 + 1000).next_multiple_of(step);
-    (request.points, request.period_ms) =
-        (period.div_ceil(step) as u32, period.next_multiple_of(step));
+    request.points = period.div_ceil(step) as u32;
+    request.period_ms = period.next_multiple_of(step);
     request.start = end.saturating_sub(request.period_ms);
     Ok(Span(step))
 }
@@ -39,12 +39,12 @@ pub(super) async fn collect(
     mut request: pb::UsageHistoryRequest,
     visible: &VisibleDeployments,
 ) -> Result<UsageHistory, ApiError> {
-    let ((membership, state), mut all) = (api.state()?, UsageHistory::default());
-    (all.step, all.start) = (align(&mut request, api.clock.now())?, Timestamp(request.start));
-    let (nodes, request) = (
-        Vec::from_iter(state.nodes().filter(|node| !state.is_down(&node.name)).cloned()),
-        &request,
-    );
+    let (membership, state) = api.state()?;
+    let mut all = UsageHistory::default();
+    all.step = align(&mut request, api.clock.now())?;
+    all.start = Timestamp(request.start);
+    let nodes = Vec::from_iter(state.nodes().filter(|node| !state.is_down(&node.name)).cloned());
+    let request = &request;
     let responses = ask_all(&nodes, ANSWER_TIMEOUT, "history", |node| async move {
         if node.name == api.node {
             return Ok(api.monitoring()?.read_history(request));
@@ -57,8 +57,8 @@ pub(super) async fn collect(
     });
     for (node, mut own) in responses.await.answers {
         let mut series = own.nodes.pop_first().unwrap_or_default().1;
-        (series.cpu_limit_millis, series.memory_limit_bytes) =
-            (Some(node.facts.cpu_millis), Some(node.facts.memory_bytes));
+        series.cpu_limit_millis = Some(node.facts.cpu_millis);
+        series.memory_limit_bytes = Some(node.facts.memory_bytes);
         all.nodes.insert(node.name.to_string(), series);
         for (name, series) in
             own.services.into_iter().filter(|(name, _)| visible.includes_part(name))

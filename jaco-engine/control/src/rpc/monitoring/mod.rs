@@ -54,7 +54,8 @@ pub trait OwnMonitoring: Send + Sync {
 
 /// Lists everything that is wrong according to a state.
 pub fn list_symptoms(membership: &Membership, state: &State, now: Timestamp) -> Vec<Symptom> {
-    let (mut all, settings) = (find_symptoms(state, now), state.backup_settings());
+    let mut all = find_symptoms(state, now);
+    let settings = state.backup_settings();
     let due = settings
         .schedule
         .as_ref()
@@ -84,8 +85,9 @@ impl Monitoring for MonitoringService {
         &self,
         request: Request<pb::ProblemsRequest>,
     ) -> Result<Response<pb::ProblemsResponse>, Status> {
-        let (visible, (membership, state), now) =
-            (VisibleDeployments::of(&caller(&request)?), self.0.state()?, self.0.clock.now());
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        let (membership, state) = self.0.state()?;
+        let now = self.0.clock.now();
         let mut all = list_symptoms(&membership, &state, now);
         if let silence @ 2_000.. = membership.lease.borrow().fence_at().elapsed().as_millis() as u64
         {
@@ -122,7 +124,8 @@ impl Monitoring for MonitoringService {
         &self,
         request: Request<pb::ExplainRequest>,
     ) -> Result<Response<pb::ExplainResponse>, Status> {
-        let (visible, name) = (VisibleDeployments::of(&caller(&request)?), &request.get_ref().name);
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        let name = &request.get_ref().name;
         let found = summary::explain(&self.0.state()?.1, name, self.0.clock.now(), |name| {
             visible.includes(name)
         });

@@ -79,8 +79,9 @@ impl Notifications for MonitoringService {
             parse("kind", &request.kind).map_err(ApiError::from)?,
             request.url.trim(),
         );
-        (channel.secret, channel.sender, channel.recipients) =
-            (request.secret, request.sender, request.recipients);
+        channel.secret = request.secret;
+        channel.sender = request.sender;
+        channel.recipients = request.recipients;
         let json = serde_json::json!(channel).to_string();
         if json.len() > MAX_CHANNEL_BYTES {
             return Err(ApiError::new(
@@ -104,8 +105,9 @@ impl Notifications for MonitoringService {
     }
 
     async fn test(&self, request: Request<pb::NotificationTargetRequest>) -> Targets {
-        let ((who, pb::NotificationTargetRequest { name, .. }), (membership, state), at) =
-            (authorize(request)?, self.0.state()?, self.0.clock.now());
+        let (who, pb::NotificationTargetRequest { name, .. }) = authorize(request)?;
+        let (membership, state) = self.0.state()?;
+        let at = self.0.clock.now();
         let target = state.monitoring().targets.get(&name).ok_or_else(|| {
             ApiError::new(
                 ErrorCode::ValidationFailed,

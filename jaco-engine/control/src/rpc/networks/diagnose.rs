@@ -73,7 +73,8 @@ fn full_disk(state: &State, node: &Node) -> Option<Finding> {
 
 /// Returns a failed finding if the clock of another node differs much from that of this node. `here` is this node.
 fn wrong_clock(here: &NodeName, now: Timestamp, there: Timestamp) -> Option<Finding> {
-    let (ahead, behind) = (there.since(now), now.since(there));
+    let ahead = there.since(now);
+    let behind = now.since(there);
     let difference = ahead.max(behind);
     if difference < MIN_CLOCK_DIFFERENCE {
         return None;
@@ -97,7 +98,9 @@ pub(in crate::rpc) fn of_nodes(
     let here = Arc::clone(api);
     answers(api, move |reader| {
         Box::pin(async move {
-            let (api, membership, visible) = (&here, &membership, &visible);
+            let api = &here;
+            let membership = &membership;
+            let visible = &visible;
             let reports = nodes.iter().enumerate().map(|(at, node)| async move {
                 let mut report = report(api, membership, node, repair).await;
                 let state = membership.state.newest();

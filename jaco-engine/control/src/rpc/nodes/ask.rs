@@ -24,7 +24,8 @@ pub(crate) async fn ask_all<'a, T, F: Future<Output = Result<T, ApiError>>>(
     ask: impl Fn(&'a Arc<Node>) -> F,
 ) -> NodeAnswers<T> {
     let asked: Vec<_> = nodes.iter().map(|node| with_time_limit(limit, node, ask(node))).collect();
-    let (mut answers, mut silent) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut silent = Vec::new();
     for (node, answer) in nodes.iter().zip(join_all(asked).await) {
         match answer {
             Ok(answer) => answers.push((Arc::clone(node), answer)),

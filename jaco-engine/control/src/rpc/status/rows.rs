@@ -106,8 +106,8 @@ impl Changes {
     pub(crate) fn between(old: &State, new: &State, scope: &RowSelection) -> Self {
         let mut changes = Self::default();
         for deployment in find_touched_deployments(old, new, scope) {
-            let (before, after) =
-                (summary::deployment(old, &deployment), summary::deployment(new, &deployment));
+            let before = summary::deployment(old, &deployment);
+            let after = summary::deployment(new, &deployment);
             match after {
                 None if before.is_some() => {
                     changes.removed_deployments.push(deployment.to_string());
@@ -251,7 +251,9 @@ mod tests {
         }
         let before = s.state.clone();
         let closed_listeners = Some([("http".to_owned(), "in use".to_owned())].into());
-        let (node, facts, condition) = (NodeId(1), None, None);
+        let node = NodeId(1);
+        let facts = None;
+        let condition = None;
         s.run(Command::UpdateNode(UpdateNode { node, facts, condition, closed_listeners }));
         let changes = Changes::between(&before, &s.state, &RowSelection::default());
         let names: Vec<_> = changes.deployments.iter().map(|row| row.name.as_str()).collect();
@@ -277,8 +279,10 @@ mod tests {
 
     #[test]
     fn certificates_that_change_are_told_and_no_others() {
-        let (mut s, all) = (Scenario::new(), RowSelection::default());
-        let (shop, blog) = ("shop.example.com".to_owned(), "blog.example.com".to_owned());
+        let mut s = Scenario::new();
+        let all = RowSelection::default();
+        let shop = "shop.example.com".to_owned();
+        let blog = "blog.example.com".to_owned();
         s.run(Stack::new("shop").service("web", "web:1", 1).route(&shop, "/", "web"));
         let pending = s.state.clone();
         let first = (vec![shop.clone()], vec![]);

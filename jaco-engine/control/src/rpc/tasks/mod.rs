@@ -117,7 +117,8 @@ fn open_inactive(
     membership: &Membership,
     request: &TaskRequest,
 ) -> Result<Option<pb::ApplyRequest>, ApiError> {
-    let (TaskRequest { deployment, service, .. }, state) = (request, membership.state.newest());
+    let TaskRequest { deployment, service, .. } = request;
+    let state = membership.state.newest();
     let inactive = state.inactive_services(deployment).filter(|row| row.services.contains(service));
     let Some(inactive) = inactive.filter(|_| state.service(deployment, service).is_none()) else {
         return Ok(None);
@@ -139,7 +140,8 @@ async fn admit_manifest(
     message: pb::ApplyRequest,
     allowed: &AllowedHazards,
 ) -> Result<TaskSource, ApiError> {
-    let (state, keyring) = (membership.state.newest(), &membership.keyring);
+    let state = membership.state.newest();
+    let keyring = &membership.keyring;
     let jaco = Source { name: message.jaco_name, text: message.jaco };
     let compose = Source { name: message.compose_name, text: message.compose };
     let compose = manifest::enable_for_task(&compose, request.service.as_str());

@@ -114,7 +114,8 @@ impl http_body::Body for GuardedBody {
             Poll::Ready(_) => return next,
         }
         let Poll::Ready(status) = self.end.0.poll_unpin(cx) else { return next };
-        (self.inner, self.position) = (Body::empty(), Position::Ended);
+        self.inner = Body::empty();
+        self.position = Position::Ended;
         if position == Position::Request {
             return Poll::Ready(Some(Err(status)));
         }

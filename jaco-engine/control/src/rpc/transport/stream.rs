@@ -72,7 +72,8 @@ pub(crate) fn answers<T: Send + 'static>(
     work: impl FnOnce(StreamClient<T>) -> BoxFuture<'static, Result<(), Gone>>,
 ) -> Response<Answers<T>> {
     let (sender, receiver) = mpsc::channel(MAX_WAITING_ANSWERS);
-    let (task, stopping) = (work(StreamClient { sender: sender.clone() }), api.stopping.clone());
+    let task = work(StreamClient { sender: sender.clone() });
+    let stopping = api.stopping.clone();
     api.streams.spawn(async move {
         tokio::select! {
             _ = task => {}

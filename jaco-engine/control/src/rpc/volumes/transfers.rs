@@ -42,11 +42,13 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::StartTransfersRequest>,
     ) -> Result<Response<pb::StartTransfersResponse>, Status> {
-        let (who, request, (membership, state)) =
-            (caller(&request)?, request.into_inner(), self.0.state()?);
+        let who = caller(&request)?;
+        let request = request.into_inner();
+        let (membership, state) = self.0.state()?;
         let [from, to] = [&request.from, &request.to]
             .map(|name| find_optional(&state, name.as_deref().unwrap_or_default()));
-        let (from, to) = (from?, to?);
+        let from = from?;
+        let to = to?;
         let seed = if request.request_id.is_empty() {
             uuid::Uuid::new_v4().to_string()
         } else {
@@ -82,7 +84,8 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::ListTransfersRequest>,
     ) -> Result<Response<pb::ListTransfersResponse>, Status> {
-        let (visible, (_, state)) = (VisibleDeployments::of(&caller(&request)?), self.0.state()?);
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        let (_, state) = self.0.state()?;
         let mut transfers: Vec<_> = state
             .transfers()
             .filter(|t| t.all_volumes().all(|v| visible.includes(&v.deployment)))
@@ -118,12 +121,11 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::CancelTransferRequest>,
     ) -> Result<Response<pb::CancelTransferResponse>, Status> {
-        let (who, request, (membership, state)) =
-            (caller(&request)?, request.into_inner(), self.0.state()?);
-        let (id, event) = (
-            find_transfer(&state, &who, &request.id)?.id.clone(),
-            TransferEvent::Fail(format!("cancelled by {}", who.identity)),
-        );
+        let who = caller(&request)?;
+        let request = request.into_inner();
+        let (membership, state) = self.0.state()?;
+        let id = find_transfer(&state, &who, &request.id)?.id.clone();
+        let event = TransferEvent::Fail(format!("cancelled by {}", who.identity));
         membership
             .submit(
                 &who,
@@ -138,8 +140,9 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::DownloadVolumeRequest>,
     ) -> Result<Response<Self::DownloadStream>, Status> {
-        let (who, request, (membership, state)) =
-            (caller(&request)?, request.into_inner(), self.0.state()?);
+        let who = caller(&request)?;
+        let request = request.into_inner();
+        let (membership, state) = self.0.state()?;
         let (copy, volume) = find_copied(&state, &who, &request.copy, &request.volume)?;
         audit_download(&membership, &who, volume, ("copy", &copy.id)).await?;
         let pack = VolumeDataRequest::Pack { copy: copy.id.clone(), volume: volume.name.clone() };
@@ -157,8 +160,9 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<Streaming<pb::VolumeChunk>>,
     ) -> Result<Response<pb::UploadVolumeResponse>, Status> {
-        let (who, mut input, (_, state)) =
-            (caller(&request)?, data::read_chunks(request.into_inner()), self.0.state()?);
+        let who = caller(&request)?;
+        let mut input = data::read_chunks(request.into_inner());
+        let (_, state) = self.0.state()?;
         let id = input.try_next().await?.unwrap_or_default();
         let transfer = find_transfer(&state, &who, &String::from_utf8_lossy(&id))?;
         open_volume_data(
@@ -194,8 +198,9 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::DownloadDumpRequest>,
     ) -> Result<Response<Self::DownloadDumpStream>, Status> {
-        let (who, request, (membership, state)) =
-            (caller(&request)?, request.into_inner(), self.0.state()?);
+        let who = caller(&request)?;
+        let request = request.into_inner();
+        let (membership, state) = self.0.state()?;
         let (_, dump) =
             backups::choose(&self.0, &state, &who, &request.volume, request.at, true).await?;
         for stored in &dump.volumes {
@@ -289,7 +294,8 @@ impl TransferService {
         )
         .await
         {
-            (transfer.sent_bytes, transfer.reason) = (reported.sent_bytes, reported.reason);
+            transfer.sent_bytes = reported.sent_bytes;
+            transfer.reason = reported.reason;
         }
     }
 }

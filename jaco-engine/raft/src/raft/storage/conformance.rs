@@ -114,7 +114,8 @@ mod tests {
         for (segment_bytes, cache_bytes) in [(8 << 20, 4 << 20), (1, 0), (200, 30)] {
             let dir = tempfile::tempdir().unwrap();
             let mut options = DiskOptions::default();
-            (options.segment_bytes, options.cache_bytes) = (segment_bytes, cache_bytes);
+            options.segment_bytes = segment_bytes;
+            options.cache_bytes = cache_bytes;
             check(|| DiskStorage::open_with(dir.path(), options.clone()).unwrap());
         }
     }

@@ -83,14 +83,16 @@ impl DiskContents {
         done: Option<Completion>,
     ) -> Option<(Completion, Result<(), Arc<StorageError>>)> {
         if self.broken {
-            let (operation, path) = ("write", "the simulated disk".into());
+            let operation = "write";
+            let path = "the simulated disk".into();
             let source = std::io::Error::other("the disk is broken");
             let error = Arc::new(StorageError::Io { operation, path, source });
             return done.map(|done| (done, Err(error)));
         }
         match &change {
             DiskChange::Append(records) => {
-                let (first, next) = (records.first().map(|r| r.index), self.written.extent().end);
+                let first = records.first().map(|r| r.index);
+                let next = self.written.extent().end;
                 if !self.written.extent().is_empty() && first.is_some_and(|first| first != next) {
                     let found = first.unwrap_or_default();
                     let gap = Arc::new(StorageError::Gap { expected: next, found });

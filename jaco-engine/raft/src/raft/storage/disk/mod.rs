@@ -263,7 +263,8 @@ impl RaftStorage for DiskStorage {
             let gap = StorageError::Gap { expected, found: gap.index };
             return done(Err(Arc::new(gap)));
         }
-        let (mut contents, mut tickets) = (Vec::new(), Vec::new());
+        let mut contents = Vec::new();
+        let mut tickets = Vec::new();
         for Record { index, bytes } in records {
             let ticket = self.tickets.fetch_add(1, Ordering::Relaxed);
             let slot = LedgerEntry { bytes: Some(bytes.clone()), place: None, ticket };

@@ -177,7 +177,10 @@ pub(super) struct DecodedRecord {
 /// Decodes the record at the start of `bytes`. Returns `None` if it is cut off or damaged.
 pub(super) fn decode(salt: u32, bytes: &[u8]) -> Option<DecodedRecord> {
     let mut reader = ByteReader(bytes);
-    let (crc, len, durable, kind) = (reader.u32()?, reader.u32()?, reader.u64()?, reader.u8()?);
+    let crc = reader.u32()?;
+    let len = reader.u32()?;
+    let durable = reader.u64()?;
+    let kind = reader.u8()?;
     let body = reader.take(usize::try_from(len).ok()?)?;
     let whole = RECORD_HEADER_BYTES + body.len();
     if checksum(salt, &bytes[4..whole]) != crc {
@@ -220,7 +223,9 @@ fn decode_body(kind: u8, body: &[u8]) -> Option<RecordContent> {
 /// Reads the length and the durable size that a record claims, without checking them.
 pub(super) fn read_claim(bytes: &[u8]) -> Option<(usize, u64)> {
     let mut reader = ByteReader(bytes);
-    let (_, len, durable) = (reader.u32()?, reader.u32()?, reader.u64()?);
+    let _ = reader.u32()?;
+    let len = reader.u32()?;
+    let durable = reader.u64()?;
     Some((RECORD_HEADER_BYTES.checked_add(usize::try_from(len).ok()?)?, durable))
 }
 

@@ -57,7 +57,8 @@ mod tests {
 
     /// Encodes records, each with the size that was durable when it was written.
     fn segment(durables: &[u64]) -> (Vec<u8>, Vec<usize>) {
-        let (mut bytes, mut offsets) = (Vec::new(), Vec::new());
+        let mut bytes = Vec::new();
+        let mut offsets = Vec::new();
         for (index, durable) in durables.iter().enumerate() {
             offsets.push(bytes.len());
             let content = RecordContent::Entry {

@@ -270,7 +270,8 @@ fn another_process_can_read_the_log_while_it_is_written() {
         });
         while !writer.is_finished() {
             let entries = read_running(kept.dir.path()).unwrap().entries;
-            let (first, last) = (entries.first().unwrap().index, entries.last().unwrap().index);
+            let first = entries.first().unwrap().index;
+            let last = entries.last().unwrap().index;
             assert_eq!(entries, records(first..last + 1));
         }
     });
