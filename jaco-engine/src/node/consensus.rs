@@ -94,7 +94,8 @@ impl Consensus {
     pub(crate) fn membership(self, member: &MemberFile) -> Membership {
         let Self { raft, keyring, .. } = self;
         let MemberFile { cluster, node: id, name, others } = member.clone();
-        let (state, submitter) = (raft.state(), raft.submitter());
+        let state = raft.state();
+        let submitter = raft.submitter();
         if let Some(cluster) = state.newest().cluster() {
             // If the key is missing, the task in `membership::data_keys` fetches it.
             let _ = keyring.put_in_force(cluster.data_key);

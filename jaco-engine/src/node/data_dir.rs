@@ -193,7 +193,8 @@ impl DataDirectory {
     /// Records that this host returns from another incarnation of its cluster. It may have containers and networks that
     /// the present one does not know.
     pub(crate) fn mark_returned(&self) -> Result<(), NodeError> {
-        let (agent, path) = (self.agent(), self.return_mark());
+        let agent = self.agent();
+        let path = self.return_mark();
         durable::private_directory(&agent)
             .and_then(|()| durable::write_file(&path, 0o600, b""))
             .and_then(|()| durable::flush_directory_of(&agent))

@@ -72,7 +72,8 @@ async fn fill(
     storage: Arc<dyn RaftStorage>,
     facts: NodeFacts,
 ) -> Result<MemberFile, RestoreError> {
-    let (mut archive, order) = (staged.archive()?, staged.order()?);
+    let mut archive = staged.archive()?;
+    let order = staged.order()?;
     let backup = snapshot::read(archive.snapshot())?;
     let host = RestoredHost { name: order.name.clone(), facts };
     let begun = begin_incarnation(&backup, &host, order.at);
@@ -86,7 +87,8 @@ async fn fill(
         let stored = contents.put_sealed(content, sealed);
         stored.map_err(|source| BackupError::File { operation: "write", path, source })
     })?;
-    let (api_addr, raft_addr) = (host.facts.api_addr, host.facts.raft_addr);
+    let api_addr = host.facts.api_addr;
+    let raft_addr = host.facts.raft_addr;
     let member = Member { name: host.name, raft_addr, api_addr };
     let term = state.incarnation();
     raft::seed(storage, node, member, term, Arc::new(state)).await?;

@@ -69,19 +69,22 @@ impl AssembledNode {
             resolver: Arc::clone(&dependencies.node_ingress.resolver),
             certificate: parts.data_dir.path().join("web.pem"),
         };
-        let (sockets, until) = (dependencies.sockets.clone(), parts.stop.clone());
+        let sockets = dependencies.sockets.clone();
+        let until = parts.stop.clone();
         let storing = sockets.store_when_ready(dependencies.readiness.subscribe());
         parts.listeners.spawn(async move {
             until.run_until_cancelled(storing).await;
         });
-        let (name, advertised) = (parts.name.clone(), Arc::clone(&parts.advertised));
+        let name = parts.name.clone();
+        let advertised = Arc::clone(&parts.advertised);
         let client = jaco_client::Client::from_own_node(rpc::client(dial));
         let stop = parts.stop.clone();
         let membership = parts.membership.subscribe();
         let readiness = dependencies.readiness.subscribe();
         #[cfg(any(test, feature = "testing"))]
         let containers = Arc::downgrade(&parts.api.containers);
-        let (ingress, sockets) = (dependencies.node_ingress.clone(), dependencies.sockets.clone());
+        let ingress = dependencies.node_ingress.clone();
+        let sockets = dependencies.sockets.clone();
         let restart = parts.restart.clone();
         let supervisor = tokio::spawn(supervisor.run(requests));
         tracing::info!(node = %name, "node started");

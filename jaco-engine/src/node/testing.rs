@@ -55,7 +55,8 @@ impl HostServices {
         runtime: Arc<dyn ContainerRuntime>,
         contents: Arc<ContentStore>,
     ) -> Self {
-        let (firewall, managed_network) = (Arc::new(NoFirewall::new()), watch::channel(None).1);
+        let firewall = Arc::new(NoFirewall::new());
+        let managed_network = watch::channel(None).1;
         let mesh =
             NodeMesh { node: node.clone(), meshed: false, controller: watch::channel(None).1 };
         Self {

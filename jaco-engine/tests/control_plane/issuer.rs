@@ -70,7 +70,8 @@ impl FakeCa {
         let served = Arc::clone(&ca);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, ca) = (acceptor.clone(), Arc::clone(&served));
+                let acceptor = acceptor.clone();
+                let ca = Arc::clone(&served);
                 tokio::spawn(async move {
                     if let Ok(stream) = acceptor.accept(stream).await {
                         // Clients may close the connection at any time.
@@ -105,7 +106,8 @@ impl FakeCa {
     }
 
     fn answer(&self, request: &str) -> (String, String) {
-        let (url, valid) = (&self.url, r#"{"status": "valid"}"#.to_owned());
+        let url = &self.url;
+        let valid = r#"{"status": "valid"}"#.to_owned();
         self.requests.lock().unwrap().push(request.to_owned());
         match request {
             "get /dir" => {
@@ -245,7 +247,8 @@ async fn the_accounts_of_a_released_version_become_one_with_the_present_contact(
 /// Returns a certificate for the shop that is valid from now on, with this text before its chain.
 fn issued(now: Timestamp, text: &str, issuer: &str) -> StoredCertificate {
     let of = certificate(SHOP, CertificateSource::Acme);
-    let (not_after, issuer) = (Timestamp(now.0 + of.not_after.0), issuer.to_owned());
+    let not_after = Timestamp(now.0 + of.not_after.0);
+    let issuer = issuer.to_owned();
     let chain = format!("{text}{}", of.chain).into();
     StoredCertificate { chain, issuer, not_before: now, not_after, ..of }
 }

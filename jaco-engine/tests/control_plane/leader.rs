@@ -110,7 +110,9 @@ struct Rig {
 fn rig(world: World, term: Option<u64>) -> Rig {
     let (publisher, state) = channel(world.state().clone());
     let clock = ManualClock::at(world.now());
-    let (seen, refuse, world) = (Mutex::default(), Mutex::default(), Mutex::new(world));
+    let seen = Mutex::default();
+    let refuse = Mutex::default();
+    let world = Mutex::new(world);
     let log = Arc::new(Log { world, publisher, seen, refuse });
     let (leads, status) = watch::channel(term);
     let sessions = Sessions::default();
@@ -285,7 +287,8 @@ async fn replicas_of_a_host_of_the_former_cluster_move_when_it_is_silent() {
     world.deploy("shop", &[("web", service(1), "web:1")]);
     world.settle(&[]);
     world.restore_on("a");
-    let (a, b) = (world.node_id("a"), world.node_id("b"));
+    let a = world.node_id("a");
+    let b = world.node_id("b");
     let rig = rig(world, None);
     let (mut task, hosts) =
         LeaderTask::schedule_restored(rig.log.clone(), Arc::new(rig.clock.clone()));
@@ -336,7 +339,8 @@ impl Propose for Refusals {
 async fn a_deployment_whose_batches_are_always_refused_is_planned_less_often() {
     let mut world = World::new(&["a"]);
     world.deploy("shop", &[("web", service(1), "web:1")]);
-    let (refusals, clock) = (Arc::new(Refusals::default()), ManualClock::at(world.now()));
+    let refusals = Arc::new(Refusals::default());
+    let clock = ManualClock::at(world.now());
     let mut task = LeaderTask::schedule(refusals.clone(), Arc::new(clock.clone()), None);
     for (passed, next) in [(0, 1), (1, 2), (2, 4)] {
         clock.advance(Duration::from_secs(passed));

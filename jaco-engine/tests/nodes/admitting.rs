@@ -22,7 +22,8 @@ async fn the_answer_to_an_apply_is_the_list_of_the_validator() {
         ..stack("", 1)
     };
     let source = |name: String, text: String| Source { name, text };
-    let (jaco, compose) = (broken(), broken());
+    let jaco = broken();
+    let compose = broken();
     let found =
         check(&source(jaco.jaco_name, jaco.jaco), &source(compose.compose_name, compose.compose))
             .unwrap_err();

@@ -99,7 +99,8 @@ async fn a_certificate_of_one_s_own_is_imported_listed_and_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_route_is_shown_as_every_node_serves_it() {
     let dirs = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let (a, b) = (start_node(dirs.0.path(), "a").await, start_node(dirs.1.path(), "b").await);
+    let a = start_node(dirs.0.path(), "a").await;
+    let b = start_node(dirs.1.path(), "b").await;
     a.init(&"admin".parse().unwrap()).await.unwrap();
     let client = a.client();
     let issued = client.issue_join_token(None).await.unwrap();

@@ -140,7 +140,8 @@ async fn join_tokens_work_once_for_one_name_and_only_against_their_ca() {
     assert_eq!(code(late.client().join(&peer, &good).await), ErrorCode::JoinTokenConsumed);
     let short = hosts[0].client().issue_join_token(Some(Duration::from_millis(1))).await.unwrap();
     eventually(&late.client(), "the token to expire", |c| {
-        let (peer, token) = (short.peer.clone(), short.token.clone());
+        let peer = short.peer.clone();
+        let token = short.token.clone();
         async move {
             (code(c.join(&peer, &token).await) == ErrorCode::JoinTokenExpired).then_some(())
         }

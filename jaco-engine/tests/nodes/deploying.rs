@@ -51,7 +51,8 @@ async fn a_deployment_lives_from_apply_to_delete() {
     assert_eq!(runtime.containers().len(), 3);
     let nope = Some("nope".parse().unwrap());
     let goal = Goal::Running;
-    let (revision, timeout) = (None, TEST_TIMEOUT);
+    let revision = None;
+    let timeout = TEST_TIMEOUT;
     let wait = Wait { deployment: shop(), service: nope, goal, revision, timeout };
     let error = client.wait(&wait, |_| ()).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::ServiceNotFound), "{error}");
@@ -131,7 +132,9 @@ async fn the_last_lines_of_a_failed_version_outlive_its_rollback() {
     client.apply(version("web:1")).await.unwrap();
     reach(&client, Goal::Running, Some(1)).await;
     client.apply(version("web:2")).await.unwrap();
-    let (deployment, service, revision) = (shop(), None, Some(2));
+    let deployment = shop();
+    let service = None;
+    let revision = Some(2);
     let wait = Wait { deployment, service, goal: Goal::Running, revision, timeout: TEST_TIMEOUT };
     let result = client.wait(&wait, |_| ()).await.unwrap();
     let WaitResult::Failed(reasons) = &result else { panic!("{result:?}") };
@@ -174,7 +177,9 @@ async fn the_last_lines_of_a_version_that_hangs_outlive_its_rollback() {
     reach(&client, Goal::Running, Some(1)).await;
     let check = "healthcheck: {test: [CMD, 'false'], interval: 1s, retries: 1}";
     client.apply(version(&format!("image: 'web:2', {check}"))).await.unwrap();
-    let (deployment, service, revision) = (shop(), None, Some(2));
+    let deployment = shop();
+    let service = None;
+    let revision = Some(2);
     let wait = Wait { deployment, service, goal: Goal::Running, revision, timeout: TEST_TIMEOUT };
     let result = client.wait(&wait, |_| ()).await.unwrap();
     let WaitResult::Failed(reasons) = &result else { panic!("{result:?}") };

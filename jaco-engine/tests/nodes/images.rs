@@ -53,7 +53,8 @@ fn on(node: &str, image: &str) -> Apply {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sent_image_outlives_the_node_that_took_it_and_runs_where_it_is_needed() {
     let mut hosts = three_voters().await;
-    let (laptop, base) = (FakeRuntime::new(), noise(600_000));
+    let laptop = FakeRuntime::new();
+    let base = noise(600_000);
     laptop.build_image("shop.web:1", &[&base, b"one"]);
     let first = push(&hosts[0].client(), &laptop, "shop.web:1").await;
     assert_eq!((first.sent_bytes, first.nodes.len()), (600_003, 2));
@@ -66,7 +67,8 @@ async fn a_sent_image_outlives_the_node_that_took_it_and_runs_where_it_is_needed
     taker.node.shutdown().await.unwrap();
     let lacks = |host: &&TestNode| !second.nodes.contains(host.node.name());
     let host = hosts.iter().find(lacks).unwrap();
-    let (client, name) = (host.client(), host.node.name().as_str());
+    let client = host.client();
+    let name = host.node.name().as_str();
     eventually(
         &client,
         "another leader",
@@ -90,7 +92,8 @@ async fn a_sent_image_outlives_the_node_that_took_it_and_runs_where_it_is_needed
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_name_means_the_same_image_on_every_node_that_has_it() {
     let hosts = cluster(&["a", "b", "c"]).await;
-    let (client, laptop) = (hosts[0].client(), FakeRuntime::new());
+    let client = hosts[0].client();
+    let laptop = FakeRuntime::new();
     hosts[1].runtime.build_image("web:1", &[b"old"]);
     hosts[2].runtime.build_image("web:1", &[b"older"]);
     let id = laptop.build_image("web:1", &[b"new"]);
@@ -107,7 +110,8 @@ async fn a_name_means_the_same_image_on_every_node_that_has_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pushed_and_built_images_avoid_nodes_of_another_architecture() {
     let hosts = cluster(&["a", "arm"]).await;
-    let (client, laptop) = (hosts[0].client(), FakeRuntime::new());
+    let client = hosts[0].client();
+    let laptop = FakeRuntime::new();
     eventually(&client, "the platforms", |c| async move {
         c.nodes().await.ok()?.iter().any(|n| n.node.facts.platform == "linux/arm64").then_some(())
     })

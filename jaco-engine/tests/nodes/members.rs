@@ -31,7 +31,8 @@ impl StoppedHost {
         let mut stopped = Vec::new();
         for TestNode { node, runtime, dir } in hosts {
             let row = nodes.iter().find(|n| n.node.name == *node.name()).unwrap();
-            let (name, facts) = (node.name().to_string(), row.node.facts.clone());
+            let name = node.name().to_string();
+            let facts = row.node.facts.clone();
             node.shutdown().await.unwrap();
             stopped.push(Self { name, facts, runtime, dir });
         }
@@ -179,7 +180,8 @@ async fn a_copy_of_a_host_is_refused_and_takes_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_a_leader_says_so_and_does_what_it_can_do_alone() {
     let mut hosts = cluster(&["a", "b"]).await;
-    let (b, a) = (hosts.pop().unwrap(), hosts.pop().unwrap());
+    let b = hosts.pop().unwrap();
+    let a = hosts.pop().unwrap();
     b.runtime.add_image("web:1");
     let apply = Apply {
         jaco: "deployment: shop\nservices: [{ name: web, placement: hosts, hosts: [b] }]\n".into(),
@@ -220,7 +222,8 @@ async fn the_last_node_takes_its_cluster_with_it() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new());
     let node = start(dir.path(), &runtime).await;
-    let (client, admin) = (node.client(), "admin".parse().unwrap());
+    let client = node.client();
+    let admin = "admin".parse().unwrap();
     let first = node.init(&admin).await.unwrap();
     let Err(Error::Api(refusal)) = client.remove_node(node.name(), false).await else {
         panic!("it needs --force")

@@ -20,7 +20,8 @@ struct MeshTestNode {
 impl MeshTestNode {
     async fn start(name: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let (runtime, mesh) = (Arc::new(FakeRuntime::new()), Arc::new(FakeMesh::default()));
+        let runtime = Arc::new(FakeRuntime::new());
+        let mesh = Arc::new(FakeMesh::default());
         let node = start_node(dir.path(), name, &runtime, &mesh).await;
         Self { node, mesh, runtime, dir }
     }
@@ -63,7 +64,8 @@ fn name(node: &str) -> NodeName {
 
 /// Starts two members with tunnels to each other.
 async fn pair() -> (MeshTestNode, MeshTestNode) {
-    let (a, b) = (MeshTestNode::start("a").await, MeshTestNode::start("b").await);
+    let a = MeshTestNode::start("a").await;
+    let b = MeshTestNode::start("b").await;
     a.node.init(&"admin".parse().unwrap()).await.unwrap();
     let issued = a.node.client().issue_join_token(None).await.unwrap();
     b.node.client().join(&issued.peer, &issued.token).await.unwrap();

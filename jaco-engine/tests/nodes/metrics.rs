@@ -46,7 +46,8 @@ async fn until(node: &Node, path: &str, holds: impl Fn(u16, &str) -> bool) -> St
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_looked_at_from_outside() {
     let dir = tempfile::tempdir().unwrap();
-    let (runtime, firewall) = (FakeRuntime::new(), Arc::new(FakeFirewall::default()));
+    let runtime = FakeRuntime::new();
+    let firewall = Arc::new(FakeFirewall::default());
     let mut config = NodeConfig::new(dir.path()).named("node-a".parse().unwrap());
     config.metrics_addr = Some("127.0.0.1:0".parse().unwrap());
     let node = Node::builder(config)

@@ -25,7 +25,9 @@ async fn a_change_of_ports_alone_is_waited_for_until_the_node_has_tried_them() {
     let published = format!("image: web:1\n    ports: ['{port}:80']\n");
     let compose = former.compose.replace("image: web:1\n", &published);
     client.apply(Apply { compose, ..former }).await.unwrap();
-    let (goal, revision, timeout) = (Goal::Running, Some(2), TEST_TIMEOUT);
+    let goal = Goal::Running;
+    let revision = Some(2);
+    let timeout = TEST_TIMEOUT;
     let wait = Wait { deployment: shop(), service: None, goal, revision, timeout };
     let mut reason = None;
     let waiting = client.wait(&wait, |view| {

@@ -8,7 +8,8 @@ use super::*;
 #[tokio::test]
 async fn what_the_agents_keep_is_what_the_doctor_looks_for() {
     let dir = tempfile::tempdir().unwrap();
-    let (runtime, firewall) = (Arc::new(FakeRuntime::new()), Arc::new(FakeFirewall::default()));
+    let runtime = Arc::new(FakeRuntime::new());
+    let firewall = Arc::new(FakeFirewall::default());
     let node = Node::builder(config(dir.path()))
         .runtime(runtime)
         .firewall(firewall.clone())

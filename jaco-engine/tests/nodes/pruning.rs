@@ -64,7 +64,8 @@ async fn every_node_removes_the_images_that_no_version_needs_any_more() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sent_image_stays_until_no_rollback_can_need_it() {
     let hosts = cluster(&["a", "b"]).await;
-    let (client, laptop) = (hosts[0].client(), FakeRuntime::new());
+    let client = hosts[0].client();
+    let laptop = FakeRuntime::new();
     laptop.build_image("shop.web:1", &[b"one"]);
     assert_eq!(push(&client, &laptop, "shop.web:1").await.nodes.len(), 2);
     run_versions(&client, &["shop.web:1", "web:2", "web:3", "web:4", "web:5"]).await;

@@ -58,10 +58,13 @@ async fn every_node_pulls_with_the_newest_login_at_once() {
     for host in &hosts {
         host.runtime.require_login(&image, "bob", "first");
     }
-    let (client, other) = (hosts[0].client(), hosts[1].client());
+    let client = hosts[0].client();
+    let other = hosts[1].client();
     let web = format!("services: {{web: {{image: '{image}', deploy: {{replicas: 2}}}}}}\n");
     client.apply(Apply { compose: web, ..stack("", 1) }).await.unwrap();
-    let (deployment, service, revision) = (shop(), None, None);
+    let deployment = shop();
+    let service = None;
+    let revision = None;
     let wait = Wait { deployment, service, goal: Goal::Running, revision, timeout: TEST_TIMEOUT };
     let result = client.wait(&wait, |_| ()).await.unwrap();
     let WaitResult::Failed(reasons) = &result else { panic!("{result:?}") };

@@ -37,7 +37,8 @@ fn stack_on(node: &str, deployment: &str, version: &str) -> Apply {
 }
 
 async fn reach(client: &Client, deployment: &str, goal: Goal) {
-    let (deployment, timeout) = (deployment.parse().unwrap(), TEST_TIMEOUT);
+    let deployment = deployment.parse().unwrap();
+    let timeout = TEST_TIMEOUT;
     let wait = Wait { deployment, service: None, goal, revision: None, timeout };
     let result = client.wait(&wait, |_| ()).await.unwrap();
     assert!(matches!(result, WaitResult::Reached), "{goal:?}: {result:?}");
@@ -59,7 +60,8 @@ fn runs(runtime: &FakeRuntime) -> BTreeMap<String, Run> {
 
 /// Restores a backup on a new host.
 async fn restore(backup: &Path, key: RecoveryKey, name: &str) -> TestNode {
-    let (dir, runtime) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::new()));
+    let dir = tempfile::tempdir().unwrap();
+    let runtime = Arc::new(FakeRuntime::new());
     let data = dir.path().join("data");
     let archive = BackupArchive::open(File::open(backup).unwrap()).unwrap();
     let keys = archive.open_keys(&RecoverySecret::Key(key)).unwrap();
@@ -86,7 +88,8 @@ async fn wait_until_ready(client: &Client, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_host_keeps_what_has_not_changed_since_the_backup() {
     let mut hosts = cluster(&["a", "b"]).await;
-    let (b, a) = (hosts.pop().unwrap(), hosts.pop().unwrap());
+    let b = hosts.pop().unwrap();
+    let a = hosts.pop().unwrap();
     for deployment in ["same", "again"] {
         deploy(&a.client(), stack_on("b", deployment, "first"), deployment).await;
     }
@@ -118,7 +121,8 @@ async fn a_host_keeps_what_has_not_changed_since_the_backup() {
         async move { is_restored.then_some(now) }
     })
     .await;
-    let (same, again) = ("jaco.same.web.1", "jaco.again.web.1");
+    let same = "jaco.same.web.1";
+    let again = "jaco.again.web.1";
     assert_eq!(after[same], before[same], "it was not restarted");
     assert_ne!(after[again].0, before[again].0);
     assert!(b.runtime.volume_names().contains(&"jaco_later_data".to_owned()));
@@ -139,7 +143,8 @@ async fn a_host_keeps_what_has_not_changed_since_the_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_port_that_the_restored_cluster_does_not_publish_is_closed() {
-    let (dir, store) = (tempfile::tempdir().unwrap(), Arc::<MemorySocketStore>::default());
+    let dir = tempfile::tempdir().unwrap();
+    let store = Arc::<MemorySocketStore>::default();
     let config = NodeConfig::new(dir.path().join("data")).named("b".parse().unwrap());
     let builder = Node::builder(config).runtime(Arc::new(FakeRuntime::new()));
     let builder = builder.ingress(IngressOptions::default()).socket_store(store.clone());
@@ -182,7 +187,8 @@ async fn interrupt(
 async fn a_host_that_crashes_while_it_joins_again_continues_or_can_be_joined_again() {
     for is_decided in [true, false] {
         let mut hosts = cluster(&["a", "b"]).await;
-        let (b, a) = (hosts.pop().unwrap(), hosts.pop().unwrap());
+        let b = hosts.pop().unwrap();
+        let a = hosts.pop().unwrap();
         deploy(&a.client(), stack_on("b", "shop", "first"), "shop").await;
         let key = RecoveryKey::generate();
         let backup = back_up(&a.node, &key, a.dir.path());

@@ -46,7 +46,8 @@ async fn write_backup(path: &Path) {
     node.init(&"admin".parse().unwrap()).await.unwrap();
     let client = node.client();
     for (kind, name) in [(FileKind::Secret, "password"), (FileKind::Config, "motd")] {
-        let (name, content) = (name.parse().unwrap(), b"correct horse".to_vec());
+        let name = name.parse().unwrap();
+        let content = b"correct horse".to_vec();
         client.set_file(&SetFile { kind, name, content, deployments: Vec::new() }).await.unwrap();
     }
     let token = IssueToken {

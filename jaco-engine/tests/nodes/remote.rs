@@ -12,7 +12,8 @@ pub(super) struct RemoteTestNode {
 
 impl RemoteTestNode {
     pub(super) async fn start() -> Self {
-        let (dir, runtime) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::new()));
+        let dir = tempfile::tempdir().unwrap();
+        let runtime = Arc::new(FakeRuntime::new());
         let node = start(dir.path(), &runtime).await;
         let initialized = node.init(&"admin".parse().unwrap()).await.unwrap();
         Self { node, runtime, initialized, dir }
@@ -124,13 +125,14 @@ async fn an_apply_continues_when_its_connection_breaks_during_an_upload() {
 
     let remote = RemoteTestNode::start().await;
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, server) = (proxy.local_addr().unwrap(), remote.initialized.api_addr.clone());
+    let address = proxy.local_addr().unwrap();
+    let server = remote.initialized.api_addr.clone();
     let forwarding = tokio::spawn(async move {
         for limit in [1 << 20, u64::MAX] {
             let (mut client, _) = proxy.accept().await.unwrap();
             let mut node = TcpStream::connect(&server).await.unwrap();
-            let ((requests, mut to_client), (mut responses, mut to_node)) =
-                (client.split(), node.split());
+            let (requests, mut to_client) = client.split();
+            let (mut responses, mut to_node) = node.split();
             let mut requests = requests.take(limit);
             tokio::select! {
                 _ = tokio::io::copy(&mut requests, &mut to_node) => {}

@@ -196,7 +196,8 @@ async fn a_node_that_has_lost_its_cluster_refuses_connections() {
 async fn a_node_that_leaves_its_cluster_refuses_clients_while_its_containers_stop() {
     let host = HostWithStore::new();
     let node = host.create_cluster().await;
-    let (client, http) = (node.client(), host.http);
+    let client = node.client();
+    let http = host.http;
     client.apply(stack("hello", 1)).await.unwrap();
     reach(&client, Goal::Running, Some(1)).await;
     host.runtime.delay(Op::Stop, Duration::from_secs(2));

@@ -59,7 +59,8 @@ async fn a_restored_cluster_has_everything_and_touches_no_container() {
     node.client().apply(stack("hello", 2)).await.unwrap();
     reach(&node.client(), Goal::Running, Some(1)).await;
     let ids = || runtime.containers().into_iter().map(|c| (c.id, c.started_at)).collect::<Vec<_>>();
-    let (before, containers) = (node.status().await.unwrap(), ids());
+    let before = node.status().await.unwrap();
+    let containers = ids();
     let key = RecoveryKey::generate();
     let backup = back_up(&node, &key, dir.path());
     node.shutdown().await.unwrap();

@@ -61,7 +61,9 @@ fn a_backup_target_that_the_sandbox_discards_is_refused() {
 }
 
 async fn try_targets(dir: &Path) {
-    let (private, tmp, home) = ("systemd-private-1f-jaco.service-Ab/tmp", "tmp", "home");
+    let private = "systemd-private-1f-jaco.service-Ab/tmp";
+    let tmp = "tmp";
+    let home = "home";
     for directory in [private, tmp, home] {
         fs::create_dir_all(dir.join(directory)).unwrap();
     }

@@ -83,7 +83,8 @@ async fn a_change_of_the_voters_that_is_interrupted_is_finished() {
     let cluster = Cluster::of(dir.path(), 3).await;
     tokio::time::sleep(Duration::from_secs(20)).await;
     let leader = cluster.host(cluster.leader().expect("there is a leader"));
-    let (raft, before) = (leader.membership().unwrap().raft.clone(), leader.status().unwrap());
+    let raft = leader.membership().unwrap().raft.clone();
+    let before = leader.status().unwrap();
     // Nobody waits for the first of the two entries, so the second one is never written, as after an election.
     let change = raft.set_voters(BTreeSet::from([raft.id()]));
     assert!(change.now_or_never().is_none());

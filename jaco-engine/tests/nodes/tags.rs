@@ -114,7 +114,8 @@ async fn a_deployment_without_a_digest_is_left_alone_until_its_tag_has_moved() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_image_that_a_client_sends_replaces_that_of_the_registry() {
     let hosts = cluster(&["a", "b"]).await;
-    let (client, laptop) = (hosts[0].client(), FakeRuntime::new());
+    let client = hosts[0].client();
+    let laptop = FakeRuntime::new();
     release(&hosts, "one");
     assert_eq!(apply(&client).await.1, reference("one"));
     laptop.build_image(IMAGE, &[b"fixed"]);
@@ -138,7 +139,8 @@ async fn an_image_that_a_client_sends_replaces_that_of_the_registry() {
 async fn a_node_with_an_earlier_answer_of_docker_hub_does_not_undo_an_apply() {
     const OFFICIAL: &str = "nginx:1";
     let hosts = cluster(&["a", "b"]).await;
-    let (first, second) = (hosts[0].client(), hosts[1].client());
+    let first = hosts[0].client();
+    let second = hosts[1].client();
     let compose = format!("services: {{web: {{image: '{OFFICIAL}'}}}}\n");
     let manifest = || Apply { compose: compose.clone(), ..stack("", 1) };
     release_as(OFFICIAL, &hosts, "one");

@@ -71,7 +71,8 @@ async fn take_request(data: &Path) -> Value {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_passes_requests_for_upgrades_on() {
     let hosts = cluster(&["a", "b"]).await;
-    let (client, b) = (hosts[0].client(), "b".parse().unwrap());
+    let client = hosts[0].client();
+    let b = "b".parse().unwrap();
     let data = hosts[1].dir.path().join("data");
     let url = "https://example.com/jaco-0.2.0-linux-x86_64.tar.gz".to_owned();
     let release = Release { url: url.clone(), allow_downgrade: false };

@@ -49,8 +49,8 @@ impl BucketStore {
     where
         F: Future<Output = Result<T, TargetError>> + Send + 'static,
     {
-        let (mut delays, mut attempts) =
-            (Backoff::new(Duration::from_millis(500), Duration::from_secs(8)), 1..MAX_ATTEMPTS);
+        let mut delays = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
+        let mut attempts = 1..MAX_ATTEMPTS;
         loop {
             let error = match wait_for(&self.1, request(Arc::clone(&self.0), path.to_owned()))? {
                 Ok(response) => return Ok(response),

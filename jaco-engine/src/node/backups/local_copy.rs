@@ -56,7 +56,8 @@ impl LocalCopy {
         file.rewind().map_err(failed("read", &path))?;
         let mut reader = DigestReader { source: &file, digest: Sha256::new(), md5: Md5::new() };
         let bytes = check_archive(&mut reader)?;
-        let (digest, md5) = (Digest(reader.digest.finalize().into()), reader.md5.finalize().into());
+        let digest = Digest(reader.digest.finalize().into());
+        let md5 = reader.md5.finalize().into();
         file.rewind().map_err(failed("read", &path))?;
         Ok(Self { file, bytes, digest, md5 })
     }

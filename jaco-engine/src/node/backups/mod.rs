@@ -61,7 +61,8 @@ impl TakeBackup for BackupTargets {
     async fn take(&self, settings: &BackupSettings) -> Result<pb::ScheduledBackup, ApiError> {
         let target = self.open(settings.target.as_ref().ok_or(TargetError::NoTarget)?)?;
         let source = rpc::prepare_backup(&self.api, &self.membership, Vec::new(), false).await?;
-        let (taken_at, index) = (source.taken_at.0, source.state.index());
+        let taken_at = source.taken_at.0;
+        let index = source.state.index();
         let name = file_name(source.cluster, source.taken_at);
         let bytes = target.write(source, &name).await?;
         let location = target.location(self.membership.name.as_str(), &name);
@@ -109,7 +110,8 @@ impl BackupTargets {
             },
             BackupTarget::Bucket(bucket) => {
                 let settings = Arc::clone(self.membership.state.newest().backup_settings());
-                let (key, clock) = (self.access_key(&settings)?, Arc::clone(&self.api.clock));
+                let key = self.access_key(&settings)?;
+                let clock = Arc::clone(&self.api.clock);
                 let client = BucketClient::new(bucket, settings.is_host_style, key, clock)?;
                 Ok(OpenTarget::Store(Box::new(client), self.data_dir.clone()))
             }
@@ -140,7 +142,8 @@ impl OpenTarget {
     async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
         match self {
             Self::Directory(path) => {
-                let (path, name) = (path.clone(), name.to_owned());
+                let path = path.clone();
+                let name = name.to_owned();
                 in_background(move || directory::write(&source, &path, &name)).await
             }
             Self::Store(client, data_dir) => {
@@ -168,7 +171,8 @@ impl OpenTarget {
     async fn delete(&self, name: &str) -> Result<(), ApiError> {
         match self {
             Self::Directory(path) => {
-                let (path, name) = (path.clone(), name.to_owned());
+                let path = path.clone();
+                let name = name.to_owned();
                 in_background(move || directory::delete(&path, &name)).await
             }
             Self::Store(client, _) => Ok(client.delete(name).await?),

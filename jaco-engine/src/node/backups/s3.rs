@@ -165,9 +165,10 @@ impl BucketClient {
         beginning: &str,
         is_recursive: bool,
     ) -> Result<BTreeMap<String, u64>, TargetError> {
-        let (mut files, mut token) = (BTreeMap::new(), String::new());
-        let (delimiter, prefix) =
-            (if is_recursive { "" } else { "delimiter=%2F&" }, self.bucket.key(beginning));
+        let mut files = BTreeMap::new();
+        let mut token = String::new();
+        let delimiter = if is_recursive { "" } else { "delimiter=%2F&" };
+        let prefix = self.bucket.key(beginning);
         loop {
             let query = &format!(
                 "{token}{delimiter}list-type=2&prefix={}",
@@ -225,10 +226,8 @@ impl BucketClient {
             (false, Some(key)) => (authority.clone(), format!("/{name}/{key}")),
             (false, None) => (authority.clone(), format!("/{name}")),
         };
-        let (time, md5) = (
-            basic_time(self.clock.now()),
-            upload.as_ref().map(|upload| BASE64_STANDARD.encode(upload.md5)),
-        );
+        let time = basic_time(self.clock.now());
+        let md5 = upload.as_ref().map(|upload| BASE64_STANDARD.encode(upload.md5));
         let (content, bytes) =
             upload.as_ref().map_or((Digest::of(b""), 0), |upload| (upload.digest, upload.bytes));
         let signed = SignedRequest {
@@ -240,8 +239,8 @@ impl BucketClient {
             md5: md5.as_deref(),
             time: &time,
         };
-        let (scheme, separator) =
-            (if *tls { "https" } else { "http" }, if query.is_empty() { "" } else { "?" });
+        let scheme = if *tls { "https" } else { "http" };
+        let separator = if query.is_empty() { "" } else { "?" };
         let mut request = self
             .http
             .request(method.clone(), format!("{scheme}://{host}{path}{separator}{query}"))
@@ -270,8 +269,8 @@ impl BucketClient {
             (Method::DELETE, _) => "delete a backup",
             _ => "return a backup",
         };
-        let (status, text) =
-            (response.status(), self.read(response, MAX_ANSWER_BYTES).await.unwrap_or_default());
+        let status = response.status();
+        let text = self.read(response, MAX_ANSWER_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         let mut reason = [elements(&text, "Code"), elements(&text, "Message")].concat().join(": ");
         if (file, status) == (None, StatusCode::NOT_FOUND) {
@@ -309,7 +308,8 @@ impl BucketClient {
 
 /// Returns the texts of all elements of this name. The answers of stores have none inside of each other.
 fn elements<'x>(xml: &'x str, name: &str) -> Vec<&'x str> {
-    let (start, end) = (format!("<{name}>"), format!("</{name}>"));
+    let start = format!("<{name}>");
+    let end = format!("</{name}>");
     let rests = xml.split(start.as_str()).skip(1);
     rests.filter_map(|rest| rest.split_once(end.as_str()).map(|(text, _)| text)).collect()
 }

@@ -65,8 +65,9 @@ struct FakeStore {
 impl FakeStore {
     /// Starts a store, and returns it with a client whose secret key is `secret`.
     async fn start(secret: &str) -> (Arc<Self>, BucketClient) {
-        let (files, fault, requests) =
-            (Mutex::default(), Mutex::new(Fault::None), Mutex::default());
+        let files = Mutex::default();
+        let fault = Mutex::new(Fault::None);
+        let requests = Mutex::default();
         let store = Arc::new(Self { files, fault, requests });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -87,7 +88,8 @@ impl FakeStore {
             let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
             pairs.find(|(key, _)| *key == name).map(|(_, value)| value.replace("%2F", "/"))
         };
-        let (prefix, after) = (parameter("prefix").unwrap(), parameter("continuation-token"));
+        let prefix = parameter("prefix").unwrap();
+        let after = parameter("continuation-token");
         let mut names = self.names();
         names.retain(|name| name.starts_with(&prefix) && Some(name) > after.as_ref());
         let is_truncated = names.len() > PAGE;

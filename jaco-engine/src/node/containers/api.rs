@@ -171,7 +171,8 @@ impl Containers for EngineContainers {
         username: &str,
         password: &str,
     ) -> Result<bool, ApiError> {
-        let (username, password) = (username.to_owned(), password.to_owned());
+        let username = username.to_owned();
+        let password = password.to_owned();
         let credential = Credential { username, password };
         // An engine that does not answer does not allow it either.
         let allows_plain = self.runtime.allows_plain_registry(registry.host()).await;

@@ -146,7 +146,8 @@ impl DelayedRemovals {
     ) {
         let is_used = |replica: &_| has_clients(newest, replica);
         for request in self.draining.put_back(present, next, self.last_requested, is_used) {
-            let (drain_probe, membership) = (self.drain_probe.clone(), Arc::clone(membership));
+            let drain_probe = self.drain_probe.clone();
+            let membership = Arc::clone(membership);
             let index = newest.index();
             self.waits.spawn(async move {
                 drain_probe.wait_until_drained(&membership, index, request).await

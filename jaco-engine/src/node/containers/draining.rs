@@ -92,8 +92,8 @@ mod tests {
         for (seconds, expected) in
             [([0, 60, 2], 2), ([0, 60, 60], 5), ([10, 60, 2], 10), ([10, 3, 2], 3)]
         {
-            let (began, [grace, drained, rerouted]) =
-                (Instant::now(), seconds.map(Duration::from_secs));
+            let began = Instant::now();
+            let [grace, drained, rerouted] = seconds.map(Duration::from_secs);
             wait_within(grace, sleep(drained), sleep(rerouted)).await;
             assert_eq!(began.elapsed().as_secs(), expected, "{seconds:?}");
         }

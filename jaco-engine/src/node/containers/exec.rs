@@ -38,7 +38,8 @@ pub(super) fn connect_streams(
     exec: Exec,
     input: BoxStream<'static, CommandInput>,
 ) -> RunningCommand {
-    let (awaited, signalled) = (exec.control.clone(), exec.control.clone());
+    let awaited = exec.control.clone();
+    let signalled = exec.control.clone();
     let end = ProcessEnd {
         exit_code: Box::pin(async move { awaited.wait().await }),
         abandon: Box::pin(async move { signalled.signal(Signal::Hangup).await }),

@@ -52,7 +52,8 @@ impl Fencing {
 
     /// Updates the decision from the newest state and lease.
     pub(super) fn update(&mut self, state: &State, node: NodeId) {
-        let (lease, now) = (*self.lease.borrow_and_update(), Instant::now());
+        let lease = *self.lease.borrow_and_update();
+        let now = Instant::now();
         self.behind = is_behind(self.behind, state.index(), lease.commit, now);
         let ends = self.behind.map_or(lease.fence_at(), |b| b.fence_at().min(lease.fence_at()));
         let is_down = state.node(node).is_none_or(|n| n.condition == NodeCondition::Down);
@@ -76,7 +77,8 @@ impl Fencing {
 
     /// Waits until the decision may change without a new state.
     pub(super) async fn changed(&mut self) {
-        let (is_fenced, next_change) = (self.is_fenced(), self.next_change);
+        let is_fenced = self.is_fenced();
+        let next_change = self.next_change;
         let passes = async {
             match next_change {
                 Some(at) => sleep_until(at).await,
@@ -147,7 +149,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_outlive_a_short_cut_and_end_before_the_leader_replaces_them() {
-        let (dir, world) = (tempfile::tempdir().unwrap(), World::new(&["a"]));
+        let dir = tempfile::tempdir().unwrap();
+        let world = World::new(&["a"]);
         let granted = || Lease { granted: Instant::now(), commit: world.state().index() };
         let (leases, lease) = watch::channel(granted());
         let mut fencing = Fencing::new(lease, dir.path().join("agent/cut-off"));
@@ -171,7 +174,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_daemon_that_was_cut_off_before_its_start_gives_jobs_no_time() {
-        let (dir, world) = (tempfile::tempdir().unwrap(), World::new(&["a"]));
+        let dir = tempfile::tempdir().unwrap();
+        let world = World::new(&["a"]);
         let mark = dir.path().join("agent/cut-off");
         let (_leases, lease) = watch::channel(Lease::at_start());
         let mut fencing = Fencing::new(lease, mark.clone());

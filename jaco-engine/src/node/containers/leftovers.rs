@@ -83,7 +83,8 @@ impl LeftoverRemoval {
         if is_done || self.caught_up.wait_for(|caught_up| *caught_up).await.is_err() {
             return;
         }
-        let (mut states, me) = (self.membership.state.subscribe(), self.membership.id);
+        let mut states = self.membership.state.subscribe();
+        let me = self.membership.id;
         let mut pauses = Backoff::new(RETRY_DELAYS.0, RETRY_DELAYS.1);
         let mut attempts = 0;
         loop {
@@ -120,10 +121,12 @@ impl LeftoverRemoval {
 
     /// Makes one attempt to remove everything.
     async fn remove(&self, state: &State) -> Result<(), LeftoverError> {
-        let (runtime, me) = (&*self.runtime, self.membership.id);
+        let runtime = &*self.runtime;
+        let me = self.membership.id;
         let labels = spec::cluster_labels(self.membership.cluster);
         let networks = plan::outdated_networks(state, me, runtime.networks(&labels).await?);
-        let (mut leftovers, mut present) = (Vec::new(), BTreeSet::new());
+        let mut leftovers = Vec::new();
+        let mut present = BTreeSet::new();
         for container in runtime.list(&labels).await? {
             if plan::is_mistakable(state, me, &container)
                 || is_attached(runtime, &container, &networks).await?

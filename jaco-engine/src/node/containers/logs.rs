@@ -12,7 +12,8 @@ pub(crate) struct EngineLogs(pub(crate) Arc<dyn ContainerRuntime>);
 
 impl LogSource for EngineLogs {
     fn open(&self, container: &str, query: ReplicaLogQuery) -> ReplicaOutput {
-        let (runtime, id) = (Arc::clone(&self.0), container.to_owned());
+        let runtime = Arc::clone(&self.0);
+        let id = container.to_owned();
         let query = container::ContainerLogQuery {
             follow: query.follow,
             since: query.since,

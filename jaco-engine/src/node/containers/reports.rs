@@ -152,7 +152,8 @@ mod tests {
         enter(&mut s, NodeCondition::Degraded);
         let state = ReplicaState::Running;
         let observation = Some(Observation { generation: 1, state, ..Observation::default() });
-        let (prepared, log_tail) = (None, Vec::new());
+        let prepared = None;
+        let log_tail = Vec::new();
         let report = AgentReplicaReport { id, observation, prepared, log_tail };
         let mut waiting = WaitingReports::default();
         let replicas = vec![report.clone()];
@@ -165,7 +166,8 @@ mod tests {
 
     #[test]
     fn the_output_of_a_crash_loop_is_stored_once() {
-        let (mut s, keyring) = (Scenario::new(), Keyring::ephemeral());
+        let mut s = Scenario::new();
+        let keyring = Keyring::ephemeral();
         let id = s.deploy(Stack::new("shop").service("web", "web:1", 1)).remove(0);
         let report = |lines: &[&str]| AgentReplicaReport {
             id: id.clone(),

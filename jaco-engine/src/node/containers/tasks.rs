@@ -83,7 +83,8 @@ impl TaskEngine {
         let control = Arc::clone(&process.control);
         let (waiting, exit_code) = async move { control.wait().await }.remote_handle();
         tokio::spawn(waiting);
-        let (engine, id) = (Arc::clone(&self.inner), id.to_owned());
+        let engine = Arc::clone(&self.inner);
+        let id = id.to_owned();
         let abandon: BoxFuture<'static, _> = Box::pin(async move { engine.stop(&id).await });
         Ok((process, ProcessEnd { exit_code: exit_code.boxed(), abandon }))
     }

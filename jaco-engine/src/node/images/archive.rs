@@ -46,7 +46,8 @@ pub(super) fn read<P: Send + 'static>(
             let image = wait(&handle, &sender, prepare_export(&*runtime, &id))??;
             let archive = wait(&handle, &sender, runtime.save_image(&image))?;
             let archive = archive.map_err(io::Error::other)?;
-            let (handle, receiver) = (handle.clone(), sender.clone());
+            let handle = handle.clone();
+            let receiver = sender.clone();
             Ok(ArchiveReader { archive, piece: Bytes::new(), handle, receiver })
         };
         let send = |piece| sender.blocking_send(Ok(piece)).map_err(|_| gone());
@@ -171,8 +172,8 @@ impl LoadedImage {
             let list = json!([{"Config": config, "RepoTags": [self.name], "Layers": layers}]);
             return vec![("manifest.json".to_owned(), list.to_string())];
         }
-        let (manifest, tag) =
-            (self.oci_manifest(), self.name.rsplit(':').next().unwrap_or_default());
+        let manifest = self.oci_manifest();
+        let tag = self.name.rsplit(':').next().unwrap_or_default();
         let mut entry = describe_document(OCI_MANIFEST, manifest.as_bytes());
         let name = format!("{}:{tag}", RegistryPath::of_image(&self.name));
         entry["annotations"] = json!({"io.containerd.image.name": name});

@@ -65,7 +65,8 @@ type DocumentUsers<'a> = BTreeMap<Digest, &'a DeploymentName>;
 
 /// Returns the images that the cluster needs. `None` if a container document cannot be opened.
 fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImages> {
-    let (mut kept, mut restorable) = (DocumentUsers::new(), DocumentUsers::new());
+    let mut kept = DocumentUsers::new();
+    let mut restorable = DocumentUsers::new();
     // The schedule does not have the digest.
     let image = |service: &PlannedService| {
         let container = documents.container(&service.container);
@@ -85,7 +86,8 @@ fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImage
             restorable.extend(documents_of(revision).map(|digest| (digest, name)));
         }
     }
-    let (mut kept, restorable) = (images_in(kept, documents)?, images_in(restorable, documents)?);
+    let mut kept = images_in(kept, documents)?;
+    let restorable = images_in(restorable, documents)?;
     for name in state.deployments().map(|deployment| &deployment.name) {
         let images = state.inactive_services(name).into_iter().flat_map(|row| &row.images);
         kept.extend(images.map(|image| (image.clone(), name.to_string())));

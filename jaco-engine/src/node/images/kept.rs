@@ -34,7 +34,8 @@ pub(super) type Blobs = BTreeMap<Digest, Value>;
 
 /// Returns the OCI descriptor of a layer file that is named after its digest.
 pub(super) fn describe_blob(path: &Path) -> io::Result<Value> {
-    let (file, mut magic) = (File::open(path)?, Vec::new());
+    let file = File::open(path)?;
+    let mut magic = Vec::new();
     (&file).take(4).read_to_end(&mut magic)?;
     let compression = match magic[..] {
         [0x1f, 0x8b, ..] => "+gzip",
@@ -76,11 +77,13 @@ impl KeptImages {
 
     /// Takes over the files of an image that the engine has under this id.
     pub(super) fn keep(&self, id: &str, image: &LoadedImage) -> io::Result<()> {
-        let (path, mut filled) = (self.path(id), self.filled.lock_anyway());
+        let path = self.path(id);
+        let mut filled = self.filled.lock_anyway();
         if filled.iter().any(|other| other.path == path) {
             return Ok(());
         }
-        let (files, mut bytes) = (path.join("files"), 0);
+        let files = path.join("files");
+        let mut bytes = 0;
         for directory in [&self.directory, &path, &files] {
             durable::private_directory(directory)?;
         }
@@ -102,7 +105,8 @@ impl KeptImages {
 
     /// Opens layers of an image, if all of them are here.
     pub(super) fn open(&self, id: &str, layers: &BTreeSet<Digest>) -> Option<ImageLayers> {
-        let (path, blobs) = (self.path(id), self.blobs(id)?);
+        let path = self.path(id);
+        let blobs = self.blobs(id)?;
         let files =
             self.filled.lock_anyway().iter().find(|own| own.path == path)?.path.join("files");
         let open = |layer: &Digest| {
@@ -120,8 +124,8 @@ impl KeptImages {
         let existing: Option<BTreeSet<_>> =
             ids.map(|ids| ids.iter().map(|id| self.path(id)).collect());
         let exists = |path: &PathBuf| existing.as_ref().is_none_or(|all| all.contains(path));
-        let (limit, mut filled) =
-            (self.free_bytes() / FREE_SPACE_DIVISOR, self.filled.lock_anyway());
+        let limit = self.free_bytes() / FREE_SPACE_DIVISOR;
+        let mut filled = self.filled.lock_anyway();
         filled.retain(|own| own.since.elapsed() < lifetime && exists(&own.path));
         while filled.iter().map(|own| own.bytes).sum::<u64>() > limit {
             filled.remove(0);

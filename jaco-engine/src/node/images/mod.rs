@@ -78,8 +78,8 @@ impl EngineImages {
     ) -> Self {
         let kept = Arc::new(KeptImages::new(directory.clone()));
         let received = Arc::new(ReceivedImages::new(directory));
-        let (sending, official_tags) =
-            (Arc::new(Semaphore::new(MAX_RECEIVERS)), OfficialTags::default());
+        let sending = Arc::new(Semaphore::new(MAX_RECEIVERS));
+        let official_tags = OfficialTags::default();
         Self {
             runtime,
             received,
@@ -127,7 +127,8 @@ impl OwnImages for EngineImages {
         let Some(membership) = node.map(|node| Arc::clone(&node.membership)) else {
             return Ok(None);
         };
-        let (state, keyring) = (membership.state.clone(), membership.keyring.clone());
+        let state = membership.state.clone();
+        let keyring = membership.keyring.clone();
         let login = ClusterLogins::new(state, keyring).select(name).map_err(convert_image_error)?;
         let found = self.runtime.registry_digest(name, login.credential.as_ref()).await;
         let found = found.map_err(|error| {

@@ -274,7 +274,8 @@ pub(super) fn free_bytes(path: &Path) -> io::Result<u64> {
 }
 
 fn digest_of(path: &Path) -> io::Result<Digest> {
-    let (mut file, mut digest) = (File::open(path)?, Sha256::new());
+    let mut file = File::open(path)?;
+    let mut digest = Sha256::new();
     let mut buffer = vec![0; 256 << 10];
     loop {
         match file.read(&mut buffer)? {
@@ -289,7 +290,8 @@ mod tests {
     use super::*;
 
     fn file(content: &[u8], offset: u64) -> Piece {
-        let (digest, size) = (Digest::of(content).0.to_vec(), content.len() as u64);
+        let digest = Digest::of(content).0.to_vec();
+        let size = content.len() as u64;
         Piece::File(pb::ImageFile { digest, size, offset })
     }
 

@@ -39,8 +39,10 @@ struct Host {
 
 impl Host {
     fn new() -> Self {
-        let (engine, scratch) = (FakeRuntime::new(), tempfile::tempdir().unwrap());
-        let (directory, cleaner) = (scratch.path().join("images"), watch::channel(Weak::new()).1);
+        let engine = FakeRuntime::new();
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("images");
+        let cleaner = watch::channel(Weak::new()).1;
         let images = EngineImages::new(Arc::new(engine.clone()), directory, cleaner);
         Self { engine, images, _scratch: scratch }
     }
@@ -80,7 +82,8 @@ impl Host {
 #[tokio::test]
 async fn only_layers_that_the_engine_lacks_are_sent_even_if_it_loads_only_whole_images() {
     for whole in [false, true] {
-        let (a, b) = (Host::new(), Host::new());
+        let a = Host::new();
+        let b = Host::new();
         b.engine.load_only_whole_archives(whole);
         a.engine.build_image("web:1", &[b"base", b"one"]);
         assert_eq!(a.give(&b, "web:1").await, 7);
@@ -95,7 +98,8 @@ async fn only_layers_that_the_engine_lacks_are_sent_even_if_it_loads_only_whole_
 
 #[tokio::test]
 async fn an_image_with_a_digest_is_found_by_it_on_the_next_host() {
-    let (a, b) = (Host::new(), Host::new());
+    let a = Host::new();
+    let b = Host::new();
     a.engine.build_image("web:1@sha256:00", &[b"base"]);
     a.give(&b, "web:1@sha256:00").await;
     assert!(b.images.find("web:1@sha256:00", "linux/amd64").await.unwrap().is_some());
@@ -109,7 +113,8 @@ async fn a_host_sends_to_two_others_at_a_time() {
     host.engine.build_image("web:1", &[&layer]);
     let image = host.images.find("web:1", "").await.unwrap().unwrap();
     let transfer = || {
-        let (layers, missing) = (image.layers.clone(), image.layers.iter().copied().collect());
+        let layers = image.layers.clone();
+        let missing = image.layers.iter().copied().collect();
         let transfer = ImageTransfer { layers, missing, ..ImageTransfer::default() };
         host.images.send(&image.id, transfer)
     };
@@ -119,7 +124,8 @@ async fn a_host_sends_to_two_others_at_a_time() {
 
 #[tokio::test]
 async fn an_image_that_does_not_fit_leaves_no_files() {
-    let (a, b) = (Host::new(), Host::new());
+    let a = Host::new();
+    let b = Host::new();
     a.engine.build_image("web:1", &[b"base"]);
     let image = a.images.find("web:1", "").await.unwrap().unwrap();
     let incoming = incoming("web:1", &image);
@@ -177,7 +183,9 @@ fn host_without_export() -> Host {
 
 #[tokio::test]
 async fn received_layers_are_passed_on_without_an_export_until_they_are_trimmed() {
-    let (a, b, c) = (Host::new(), host_without_export(), Host::new());
+    let a = Host::new();
+    let b = host_without_export();
+    let c = Host::new();
     for (name, top, bytes) in [("web:1", &b"one"[..], 7), ("web:2", b"second", 6)] {
         a.engine.build_image(name, &[b"base", top]);
         assert_eq!((a.give(&b, name).await, b.give(&c, name).await), (bytes, bytes));
@@ -189,7 +197,8 @@ async fn received_layers_are_passed_on_without_an_export_until_they_are_trimmed(
 
 #[tokio::test]
 async fn the_sender_is_asked_for_layers_that_the_engine_cannot_export() {
-    let (a, b) = (Host::new(), host_without_export());
+    let a = Host::new();
+    let b = host_without_export();
     b.engine.load_only_whole_archives(true).build_image("db:1", &[b"base", b"db"]);
     a.engine.build_image("web:1", &[b"base", b"one"]);
     assert_eq!(a.try_give(&b, "web:1").await.unwrap_err().code, ErrorCode::ContentMissing);

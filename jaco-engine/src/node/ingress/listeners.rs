@@ -75,7 +75,8 @@ impl OpenListeners {
         let listener = self.sockets.listen_tcp(SocketKey::routes(name, at));
         let Some(listener) = self.record_result(name.to_owned(), listener) else { return };
         self.http.insert(name);
-        let (ingress, transport) = (ingress.clone(), transport.clone());
+        let ingress = ingress.clone();
+        let transport = transport.clone();
         let stop = self.stop_http.clone();
         self.tasks.spawn(async move { ingress.serve(listener, transport, stop).await });
     }
@@ -136,8 +137,10 @@ impl OpenListeners {
                 port.set(target);
                 continue;
             }
-            let (port, stop) = (Port::new(target, Bounds::default()), CancellationToken::new());
-            let (serving, stopped) = (port.clone(), stop.clone());
+            let port = Port::new(target, Bounds::default());
+            let stop = CancellationToken::new();
+            let serving = port.clone();
+            let stopped = stop.clone();
             let started = match key.protocol {
                 Protocol::Tcp => self.sockets.listen_tcp(key).map(|listener| {
                     self.tasks.spawn(async move { serving.serve_tcp(listener, stopped).await })

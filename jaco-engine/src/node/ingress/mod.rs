@@ -233,7 +233,8 @@ impl IngressTask {
             tracing::warn!(domain = left_out.domain, path = left_out.path, reason = %left_out.reason,
                 "cannot serve a route");
         }
-        (applied.frontends, applied.secured) = (Some(newest), secured);
+        applied.frontends = Some(newest);
+        applied.secured = secured;
         applied.challenges_end = challenges_end;
     }
 

@@ -24,11 +24,10 @@ pub(super) fn build_policies(
         list_reachable(served, backends.map_or(&[], Vec::as_slice), meshed)
     };
     let policies = served.frontends.routes.iter().zip(&mut config.routes).map(|(front, route)| {
-        let (mut policy, extras) = (
-            with_pages.get(&route.deployment).cloned().unwrap_or_default(),
-            front.spec.options.extras(),
-        );
-        (policy.exact_path, policy.allow_preflight) = (extras.exact_path, extras.allow_preflight);
+        let mut policy = with_pages.get(&route.deployment).cloned().unwrap_or_default();
+        let extras = front.spec.options.extras();
+        policy.exact_path = extras.exact_path;
+        policy.allow_preflight = extras.allow_preflight;
         policy.maintenance = served.extras.maintenance.get(&route.deployment).cloned();
         if let Some(users) = &mut route.options.basic_auth {
             policy.hashed_users.extend(

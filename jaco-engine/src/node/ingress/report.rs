@@ -69,7 +69,8 @@ mod tests {
 
     #[test]
     fn only_changes_are_reported_and_only_to_members_that_know_them() {
-        let (mut s, node) = (Scenario::new(), NodeId(1));
+        let mut s = Scenario::new();
+        let node = NodeId(1);
         let open = ListenerErrors::from([("http".to_owned(), None)]);
         let mut taken = open.clone();
         taken.insert("2200/tcp".to_owned(), Some("in use".to_owned()));

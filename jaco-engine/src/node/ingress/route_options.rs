@@ -23,7 +23,8 @@ pub(crate) struct RoutePasswords {
 
 impl RoutePasswords {
     pub(crate) fn new(keyring: Keyring) -> Self {
-        let (previous, current) = (BTreeMap::new(), BTreeMap::new());
+        let previous = BTreeMap::new();
+        let current = BTreeMap::new();
         Self { keyring, previous, current, failed: false }
     }
 
@@ -186,7 +187,8 @@ mod tests {
 
     #[test]
     fn a_password_that_does_not_open_lets_nobody_in_until_it_does() {
-        let (cluster, node) = (Keyring::ephemeral(), Keyring::ephemeral());
+        let cluster = Keyring::ephemeral();
+        let node = Keyring::ephemeral();
         let mut passwords = RoutePasswords::new(cluster.clone());
         let wanted = asking(&cluster, &["ann", "bob"]);
         let both = vec![("ann", "ann1"), ("bob", "bob1")];

@@ -18,7 +18,8 @@ impl OwnServing for NodeIngress {
 
     fn domain(&self, domain: &str) -> ServedDomain {
         let config = self.ingress.config();
-        let (ejected, in_flight) = (self.ingress.ejected(), self.ingress.in_flight());
+        let ejected = self.ingress.ejected();
+        let in_flight = self.ingress.in_flight();
         let stats = self.ingress.stats();
         let of_domain = config.routes.iter().filter(|route| route.domain == domain);
         let routes = of_domain.map(|route| {

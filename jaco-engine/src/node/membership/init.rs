@@ -131,7 +131,8 @@ impl MembershipController {
     pub(crate) fn write_certificates(&self, bootstrap: &BootstrapState) -> Result<(), NodeError> {
         let addresses = [self.node.addresses().0.ip()];
         let now = self.node.dependencies.clock.now();
-        let (cluster, node) = (bootstrap.cluster, self.node.name.clone());
+        let cluster = bootstrap.cluster;
+        let node = self.node.name.clone();
         let first_member = PeerIdentity { cluster, node, member: FIRST_NODE_ID };
         let identity = bootstrap.authority.issue(&first_member, &addresses, now)?;
         let ca_pem = bootstrap.authority.ca_pem();

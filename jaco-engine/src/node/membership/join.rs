@@ -41,7 +41,8 @@ impl MembershipController {
             }
         };
         let member = self.request_admission(peer, token, &files).await?;
-        let (cluster, id) = (member.cluster, member.node);
+        let cluster = member.cluster;
+        let id = member.node;
         match rejoins {
             true => self.rejoin(member).await?,
             false => self.become_member(member).await?,
@@ -77,7 +78,8 @@ impl MembershipController {
         let members: Vec<Node> =
             reply.members.into_iter().map(Node::try_from).collect::<Result<_, _>>()?;
         let others = members.iter().filter(|n| n.id != id).map(|n| (n.id, Member::of(n)));
-        let (name, others) = (self.node.name.clone(), others.collect());
+        let name = self.node.name.clone();
+        let others = others.collect();
         Ok(MemberFile { cluster, node: id, name, others })
     }
 

@@ -36,7 +36,8 @@ impl MembershipController {
         self.node.dependencies.transport().detached();
         let membership = self.node.membership.send_replace(None);
         if let (Some(tasks), Some(membership)) = (self.tasks.take(), membership) {
-            let (cluster, node) = (membership.cluster, membership.name.clone());
+            let cluster = membership.cluster;
+            let node = membership.name.clone();
             tasks.remove_workloads(&self.node.dependencies, cluster, node, CLEANUP_TIMEOUT).await;
         }
         self.node.ports_open.cancel();
@@ -57,7 +58,8 @@ impl MembershipController {
             (self.node.open_storage)(&self.node.data_dir.raft()).map_err(NodeError::Storage)?;
         self.node.ports_open = self.node.stop.child_token();
         if self.node.dependencies.transport().needs_ports() {
-            let (config, addresses) = (&self.node.config, self.node.addresses());
+            let config = &self.node.config;
+            let addresses = self.node.addresses();
             let sockets = &self.node.dependencies.sockets;
             let ports = PortReservation::reserve_again(config, addresses, sockets).await?;
             self.node.ports = Some(ports);

@@ -71,7 +71,8 @@ impl MembershipController {
     /// Starts the member's tasks and saves the membership for the next start. Starts nothing if another host runs as
     /// this node.
     pub(crate) async fn become_member(&mut self, member: MemberFile) -> Result<(), NodeError> {
-        let (cluster, id) = (member.cluster, member.node);
+        let cluster = member.cluster;
+        let id = member.node;
         let consensus = self.node.open_log(id).await?;
         let identity = identity::load_or_issue(&self.node, &consensus, cluster, id).await?;
         if self.node.data_dir.member()?.as_ref() != Some(&member) {

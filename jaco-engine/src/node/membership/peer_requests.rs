@@ -48,7 +48,8 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             PeerQuery::Heartbeat(beat) => self.heartbeat(caller, beat, state, group),
             PeerQuery::Sign(request) => {
                 let node = state.node(caller).ok_or_else(|| not_a_member(caller))?;
-                let (keyring, clock) = (&self.keyring, &*self.clock);
+                let keyring = &self.keyring;
+                let clock = &*self.clock;
                 let cert_pem = enrol::sign(state, keyring, node, &request.csr_pem, clock)?;
                 Ok(PeerAnswer::Signed(pb::SignReply { cert_pem }))
             }
@@ -135,7 +136,8 @@ impl NodePeerRequestHandler {
         if !group.is_leader {
             return Err(no_leader());
         }
-        let (sessions, now) = (self.sessions.all(), Instant::now());
+        let sessions = self.sessions.all();
+        let now = Instant::now();
         let view = |id: NodeId| {
             let session = sessions.get(&id);
             let heard = session.map(|s| now.saturating_duration_since(s.heard).as_millis());
@@ -181,8 +183,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_member_that_does_not_lead_remembers_which_nodes_restart() {
-        let (handler, world) = (handler(), World::new(&["a", "b"]));
-        let (other, group) = (world.node_id("b"), RaftStatus::default());
+        let handler = handler();
+        let world = World::new(&["a", "b"]);
+        let other = world.node_id("b");
+        let group = RaftStatus::default();
         let call = |start, restarting| {
             let beat = pb::HeartbeatRequest { start, restarting, ..Default::default() };
             let answer = handler.answer(other, PeerQuery::Heartbeat(beat), world.state(), &group);
@@ -196,7 +200,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_restored_cluster_is_known_as_long_as_it_calls() {
         let handler = handler();
-        let (world, group) = (World::new(&["a"]), RaftStatus::default());
+        let world = World::new(&["a"]);
+        let group = RaftStatus::default();
         let call = |incarnation| {
             let node = "fresh".to_owned();
             let beat = pb::HeartbeatRequest { incarnation, node, ..Default::default() };

@@ -29,7 +29,8 @@ pub(super) async fn find_other_host(
     consensus: &Consensus,
     addresses: (SocketAddr, SocketAddr),
 ) -> Option<String> {
-    let (id, state) = (consensus.raft.id(), consensus.raft.state().newest());
+    let id = consensus.raft.id();
+    let state = consensus.raft.state().newest();
     let has_moved = state.node(id)?.facts.api_addr != addresses.0;
     let members = state.nodes().map(|node| Peer { id: node.id, member: Member::of(node) });
     // Another host may answer at the former address of this node.

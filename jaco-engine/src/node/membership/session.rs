@@ -45,7 +45,8 @@ pub(super) fn heartbeat(
     (api_addr, raft_addr): (SocketAddr, SocketAddr),
     load: Option<pb::NodeLoad>,
 ) -> pb::HeartbeatRequest {
-    let (api_addr, raft_addr) = (api_addr.to_string(), raft_addr.to_string());
+    let api_addr = api_addr.to_string();
+    let raft_addr = raft_addr.to_string();
     pb::HeartbeatRequest { load, start, api_addr, raft_addr, ..Default::default() }
 }
 
@@ -157,7 +158,8 @@ impl HeartbeatSender {
         let addresses = *self.addresses.borrow();
         let heartbeat = heartbeat(self.start, addresses, Some(load));
         let heartbeat = pb::HeartbeatRequest { restarting: true, ..heartbeat };
-        let (others, raft) = (self.other_members(), &self.membership.raft);
+        let others = self.other_members();
+        let raft = &self.membership.raft;
         let announce =
             |other| raft.ask_at(other, PeerQuery::Heartbeat(heartbeat.clone()), HEARTBEAT_TIMEOUT);
         for (other, answer) in others.iter().zip(join_all(others.iter().map(announce)).await) {
@@ -170,7 +172,8 @@ impl HeartbeatSender {
     /// Also calls the members whose configured address is not in the log yet. If all hosts have moved, only this one may
     /// know where the others are. They learn its address from the call, and ask it for the rest.
     async fn call_moved_members(&self, heartbeat: PeerQuery) {
-        let (mut moved, raft) = (self.configured_members(), &self.membership.raft);
+        let mut moved = self.configured_members();
+        let raft = &self.membership.raft;
         let state = self.membership.state.newest();
         moved
             .retain(|peer| state.node(peer.id).is_some_and(|node| Member::of(node) != peer.member));
@@ -205,7 +208,8 @@ impl HeartbeatSender {
     /// the join: this node may have been removed before a leader reached it. Includes this node if the log has another
     /// address of it, because another host may answer there.
     fn other_members(&self) -> Vec<Peer> {
-        let (id, here) = (self.membership.id, self.addresses.borrow().0);
+        let id = self.membership.id;
+        let here = self.addresses.borrow().0;
         let status = self.membership.raft.status();
         let status = status.borrow();
         let from_log = status.members.iter().map(|(id, seen)| (*id, seen.member.clone()));

@@ -65,7 +65,8 @@ impl NodeStarts {
         self.daemons.retain(|_, daemon| now.duration_since(daemon.last) < LEASE);
         let new = Daemon { first: now, last: now, has_known_address };
         let daemon = self.daemons.entry(start).or_insert(new);
-        (daemon.last, daemon.has_known_address) = (now, has_known_address);
+        daemon.last = now;
+        daemon.has_known_address = has_known_address;
         let first = daemon.first;
         let holder = self.holder.filter(|holder| self.daemons.contains_key(holder));
         match holder {

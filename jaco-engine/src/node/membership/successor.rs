@@ -34,7 +34,8 @@ struct SuccessorCall {
 impl SuccessorCluster {
     /// Records a call of the restored cluster's leader. Returns the answer, which is a refusal.
     pub(crate) fn record_call(&self, call: &pb::HeartbeatRequest) -> ApiError {
-        let (node, address) = (&call.node, &call.api_addr);
+        let node = &call.node;
+        let address = &call.api_addr;
         let message = format!(
             "the cluster was restored from a backup on {node}, at {address}; this node still belongs to the previous cluster"
         );

@@ -83,7 +83,8 @@ impl MemberTasks {
             .readiness
             .send_replace(Readiness::Waiting("its tasks are starting".to_owned()));
         let background = BackgroundTasks::new(&node.stop);
-        let (key, address) = (node.data_dir.mesh_key(), node.addresses().0.ip());
+        let key = node.data_dir.mesh_key();
+        let address = node.addresses().0.ip();
         let network = NetworkTasks::prepare(&node.dependencies, key, address, &membership.name)?;
         let (caught_up, catching_up) = watch::channel(false);
         let (applied, applied_watch) = watch::channel(AppliedAssignment::default());
@@ -97,7 +98,8 @@ impl MemberTasks {
         let (ended, end) = watch::channel(None);
         let (reports, reported) = mpsc::channel(REPORT_BUFFER_SIZE);
         let runtime = Arc::clone(&node.dependencies.runtime);
-        let (state, keyring) = (membership.state.clone(), membership.keyring.clone());
+        let state = membership.state.clone();
+        let keyring = membership.keyring.clone();
         let logins = Arc::new(ClusterLogins::new(state, keyring));
         let mut options = AgentOptions::new(runtime, assigned, reports)
             .with_credentials(logins.clone())
@@ -215,7 +217,8 @@ impl MemberTasks {
         let contents = Arc::clone(&node.dependencies.contents);
         let serving = Arc::new(node.dependencies.node_ingress.clone());
         let drain_probe = DrainProbe { serving, peers: Arc::clone(&node.api.peers) };
-        let (runtime, mark) = (Arc::clone(&node.dependencies.runtime), node.data_dir.return_mark());
+        let runtime = Arc::clone(&node.dependencies.runtime);
+        let mark = node.data_dir.return_mark();
         let removal = LeftoverRemoval::new(m(), runtime, catching_up.clone(), mark);
         let permission = AgentPermission { caught_up: catching_up, leftovers: removal.status() };
         background.spawn(removal.run());
@@ -344,7 +347,8 @@ fn start_leader_tasks(node: &NodeParts, membership: &Arc<Membership>) -> Control
 /// clients.
 fn build_issuer(node: &NodeParts, membership: &Membership) -> Option<Arc<Issuer>> {
     let dependencies = &node.dependencies;
-    let (listeners, options) = (dependencies.ingress.as_ref()?, dependencies.acme.clone()?);
+    let listeners = dependencies.ingress.as_ref()?;
+    let options = dependencies.acme.clone()?;
     Some(Arc::new(Issuer {
         options,
         ways: ServedProtocols { http: listeners.http.is_some(), https: listeners.https.is_some() },
@@ -370,8 +374,10 @@ fn open_ports(
     let Some((api, raft)) = node.ports.take() else { return Ok(()) };
     let config =
         |clients| pki::server_config(&certificate.ca_pem, &certificate.credentials, clients);
-    let (api_config, raft_config) = (config(ClientAuth::Optional)?, config(ClientAuth::Required)?);
-    let (api, raft) = (api.listen()?, raft.listen()?);
+    let api_config = config(ClientAuth::Optional)?;
+    let raft_config = config(ClientAuth::Required)?;
+    let api = api.listen()?;
+    let raft = raft.listen()?;
     let peers = PeerServer::new(&membership.raft, membership.cluster, Arc::new(client_identity));
     let with_internal = node.server.clone().with_internal(&peers);
     let raft_only = node.server.raft_only(&peers);

@@ -29,7 +29,8 @@ pub(super) fn list_gauges(
     symptoms: Vec<Symptom>,
     usage: &LatestUsage,
 ) -> Vec<GaugeFamily> {
-    let (mut problems, deployments) = (GaugeValues::new(), summary::deployments(state));
+    let mut problems = GaugeValues::new();
+    let deployments = summary::deployments(state);
     for Symptom { problem, .. } in fold_symptoms(symptoms, |_| true) {
         let owner = problem
             .deployments
@@ -102,8 +103,8 @@ pub(super) fn list_gauges(
 impl NodeObserver {
     pub(super) fn read_health(&self) -> Vec<GaugeFamily> {
         let Some(membership) = self.membership.borrow().clone() else { return Vec::new() };
-        let (state, usage) =
-            (membership.state.newest(), self.monitoring.latest.lock_anyway().clone());
+        let state = membership.state.newest();
+        let usage = self.monitoring.latest.lock_anyway().clone();
         list_gauges(&state, list_symptoms(&membership, &state, self.clock.now()), &usage)
     }
 }

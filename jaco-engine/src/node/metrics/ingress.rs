@@ -49,7 +49,8 @@ impl MetricsEncoder<'_> {
         )?;
         for (route, stats) in routes {
             let none: Option<&HashMap<usize, Exemplar<NoLabelSet, f64>>> = None;
-            let (sum, count) = (stats.duration_sum.as_secs_f64(), stats.durations.iter().sum());
+            let sum = stats.duration_sum.as_secs_f64();
+            let count = stats.durations.iter().sum();
             family.encode_family(&labels(route))?.encode_histogram(
                 sum,
                 count,

@@ -89,7 +89,9 @@ mod tests {
     ) -> Result<(), String> {
         let mut raft = RaftStatus { leader: Some(NodeId(2)), ..RaftStatus::default() };
         let ready = Node { condition: NodeCondition::Ready, reason: None, ..node(1) };
-        let (mut start, mut row, mut has_lease) = (Readiness::Ready, Some(ready), true);
+        let mut start = Readiness::Ready;
+        let mut row = Some(ready);
+        let mut has_lease = true;
         change(&mut start, &mut raft, &mut row, &mut has_lease);
         let inputs = ReadinessInputs { start: &start, raft: &raft, node: row.as_ref(), has_lease };
         check(&inputs).map_err(|why| why.to_string())

@@ -258,8 +258,10 @@ mod tests {
             service: "web".parse().unwrap(),
         };
         let mut stats = RouteStats { answers: [0, 3, 0, 1, 0], retries: 1, ..Default::default() };
-        (stats.durations[1], stats.durations[12]) = (3, 1);
-        (stats.duration_sum, stats.upstream_errors) = (std::time::Duration::from_millis(31_005), 2);
+        stats.durations[1] = 3;
+        stats.durations[12] = 1;
+        stats.duration_sum = std::time::Duration::from_millis(31_005);
+        stats.upstream_errors = 2;
         [(key, stats)].into()
     }
 

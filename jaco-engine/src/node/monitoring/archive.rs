@@ -92,8 +92,8 @@ impl LogArchive {
         lines: Vec<pb::LogLine>,
         gone: Option<Timestamp>,
     ) {
-        let (_turn, directory) =
-            (self.writer.lock_anyway(), self.directory.join(replica.deployment.as_str()));
+        let _turn = self.writer.lock_anyway();
+        let directory = self.directory.join(replica.deployment.as_str());
         let write = || {
             fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
             gone.map_or(Ok(()), |until| record_loss(&directory, until.0))?;
@@ -102,8 +102,8 @@ impl LogArchive {
             else {
                 return Ok(());
             };
-            let (count, content) =
-                (lines.len(), pb::RelayLines { lines, gap: None }.encode_to_vec());
+            let count = lines.len();
+            let content = pb::RelayLines { lines, gap: None }.encode_to_vec();
             // The raft log needs the disk more.
             if jaco_volumes::usable_bytes(&directory)? < content.len() as u64 {
                 return record_loss(&directory, last);
@@ -153,11 +153,9 @@ impl LogArchive {
     }
 
     pub(super) fn read(&self, request: pb::LogsRequest) -> ArchiveReader {
-        let (directory, service, mut newer) = (
-            self.directory.join(&request.deployment),
-            request.service.parse().ok(),
-            BTreeMap::new(),
-        );
+        let directory = self.directory.join(&request.deployment);
+        let service = request.service.parse().ok();
+        let mut newer = BTreeMap::new();
         let selected = list_segments(&directory).into_iter().rev().filter_map(|segment| {
             let id: ReplicaId = segment.replica.parse().ok()?;
             let is_selected = if request.replica.is_empty() {
@@ -232,7 +230,8 @@ impl Iterator for ArchiveReader {
     type Item = pb::RelayLines;
 
     fn next(&mut self) -> Option<pb::RelayLines> {
-        let (mut message, mut bytes) = (pb::RelayLines::default(), 0);
+        let mut message = pb::RelayLines::default();
+        let mut bytes = 0;
         while bytes < SEGMENT_BYTES / 4
             && let Some(line) = self.take_line()
         {

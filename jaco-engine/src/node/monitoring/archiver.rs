@@ -38,27 +38,27 @@ impl ArchivingEngine {
         let labels = Some(&container.labels).filter(|labels| {
             container.started_at.is_some() && !labels.contains_key(ContainerSpec::ATTACHED_LABEL)
         })?;
-        let (replica, generation): (ReplicaId, _) = (
-            labels.get(label::REPLICA)?.parse().ok()?,
-            labels.get(label::GENERATION)?.parse().ok()?,
-        );
+        let replica: ReplicaId = labels.get(label::REPLICA)?.parse().ok()?;
+        let generation = labels.get(label::GENERATION)?.parse().ok()?;
         let tail = u32::try_from(self.archive.max_bytes / BYTES_PER_LINE).ok();
         let store = |number, lines, gone| {
-            let (archive, replica) = (Arc::clone(&self.archive), replica.clone());
+            let archive = Arc::clone(&self.archive);
+            let replica = replica.clone();
             spawn_blocking(move || archive.store(&replica, generation, number, lines, gone))
         };
-        let (mut lines, mut bytes, mut count, mut first) = (Vec::new(), 0, 0, None);
+        let mut lines = Vec::new();
+        let mut bytes = 0;
+        let mut count = 0;
+        let mut first = None;
         let read = async {
             let mut output = self
                 .inner
                 .logs(id, &ContainerLogQuery { follow: false, since: None, tail })
                 .await?;
             while let Some(line) = output.try_next().await? {
-                (bytes, count, first) = (
-                    bytes + line.text.len() + size_of::<pb::LogLine>(),
-                    count + 1,
-                    first.or(Some(line.at)),
-                );
+                bytes = bytes + line.text.len() + size_of::<pb::LogLine>();
+                count = count + 1;
+                first = first.or(Some(line.at));
                 lines.push(pb::LogLine {
                     at: line.at.0,
                     stderr: line.stderr,

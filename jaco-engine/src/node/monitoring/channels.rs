@@ -116,8 +116,8 @@ fn open_smtp(mut url: Url) -> Result<AsyncSmtpTransport<Tokio1Executor>, Channel
 fn compose(Notification { is_resolved, problem, .. }: &Notification) -> (String, String) {
     let clean =
         |text: &str, bytes| text[..text.floor_char_boundary(bytes)].replace(char::is_control, " ");
-    let (title, since) =
-        (clean(&problem.title, 130), format!("{:.19} UTC", problem.since).replacen('T', " ", 1));
+    let title = clean(&problem.title, 130);
+    let since = format!("{:.19} UTC", problem.since).replacen('T', " ", 1);
     if *is_resolved {
         return (format!("Resolved: {title}"), format!("It began at {since}."));
     }
@@ -144,8 +144,8 @@ fn build_request(
     message: &Notification,
     now: Timestamp,
 ) -> Result<RequestBuilder, ChannelError> {
-    let ((subject, text), post) =
-        (compose(message), client.post(url.clone()).header(CONTENT_TYPE, "application/json"));
+    let (subject, text) = compose(message);
+    let post = client.post(url.clone()).header(CONTENT_TYPE, "application/json");
     let (color, tag, priority) = match (message.is_resolved, message.problem.is_critical) {
         (true, _) => (0x1a_7f37, "white_check_mark", "default"),
         (_, true) => (0xcf_222e, "rotating_light", "high"),
@@ -171,7 +171,8 @@ fn build_request(
         }
         _ => {
             let body = json!({"type": if message.is_resolved { "problem.resolved" } else { "problem.opened" }, "timestamp": message.at, "data": message.problem}).to_string();
-            let (id, time) = (message.id(), now.0 / 1000);
+            let id = message.id();
+            let time = now.0 / 1000;
             post.header("webhook-signature", sign(&channel.secret, &format!("{id}.{time}.{body}"))?)
                 .header("webhook-id", id)
                 .header("webhook-timestamp", time)
@@ -195,8 +196,8 @@ pub(super) async fn send(
             (Kind::Heartbeat, _) => client.get(url),
             (_, None) => return Ok(()),
             (Kind::Email, Some(message)) => {
-                let ((subject, text), id) =
-                    (compose(message), format!("<{}@jaco.invalid>", message.id()));
+                let (subject, text) = compose(message);
+                let id = format!("<{}@jaco.invalid>", message.id());
                 let mail = address_mail(channel)?
                     .subject(format!("[JACO] {subject}"))
                     .message_id(Some(id))
@@ -229,10 +230,12 @@ mod tests {
 
     #[test]
     fn hostile_texts_stay_short_and_on_their_lines() {
-        let (mut problem, text) =
-            (jaco_api::model::ClusterProblem::default(), "é\r\nBcc: \u{1b}[2J".repeat(999));
-        (problem.title, problem.cause, problem.command, problem.effects) =
-            (text.clone(), text.clone(), text.clone(), vec![text; 11]);
+        let mut problem = jaco_api::model::ClusterProblem::default();
+        let text = "é\r\nBcc: \u{1b}[2J".repeat(999);
+        problem.title = text.clone();
+        problem.cause = text.clone();
+        problem.command = text.clone();
+        problem.effects = vec![text; 11];
         let (subject, text) =
             compose(&Notification { at: Timestamp(0), is_resolved: false, problem });
         assert!(subject.len() <= 140 && !subject.contains(char::is_control));

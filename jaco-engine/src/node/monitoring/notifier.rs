@@ -33,10 +33,13 @@ pub(in crate::node) async fn send_notifications(
     membership: Arc<Membership>,
     clock: Arc<dyn Clock>,
 ) {
-    let (mut states, began, mut hold, mut couriers) =
-        (membership.state.subscribe(), Instant::now(), ProblemHold::default(), BTreeMap::new());
+    let mut states = membership.state.subscribe();
+    let began = Instant::now();
+    let mut hold = ProblemHold::default();
+    let mut couriers = BTreeMap::new();
     loop {
-        let (state, leads) = (states.newest(), membership.raft.status().borrow().is_leader);
+        let state = states.newest();
+        let leads = membership.raft.status().borrow().is_leader;
         let targets = &state.monitoring().targets;
         couriers.retain(|name, _| leads && targets.contains_key(name));
         if targets.is_empty() {

@@ -55,15 +55,17 @@ impl NodeMonitoring {
             containers: BTreeMap::new(),
             routes: BTreeMap::new(),
         };
-        let (mut host, mut last) = (NodeSampler::new().ok(), Instant::now());
+        let mut host = NodeSampler::new().ok();
+        let mut last = Instant::now();
         for round in 1_u32.. {
             // All nodes sample at the same times.
             sleep(Duration::from_millis(
                 SAMPLE_INTERVAL_MS + 1000 - (clock.now().0 + 1000) % SAMPLE_INTERVAL_MS,
             ))
             .await;
-            let (state, now, mut points) =
-                (recorder.membership.state.newest(), clock.now(), BTreeMap::new());
+            let state = recorder.membership.state.newest();
+            let now = clock.now();
+            let mut points = BTreeMap::new();
             let seconds = std::mem::replace(&mut last, Instant::now()).elapsed().as_secs_f32();
             recorder.sample_routes(&ingress, seconds, &mut points);
             let _ = timeout(
@@ -78,10 +80,8 @@ impl NodeMonitoring {
                 .and_then(|host| host.sample().ok())
                 .zip(state.node(recorder.membership.id))
             {
-                (total.cpu, total.memory) = (
-                    usage.cpu_permille as f32 * node.facts.cpu_millis as f32 / 1e6,
-                    usage.memory_used_bytes as f32,
-                );
+                total.cpu = usage.cpu_permille as f32 * node.facts.cpu_millis as f32 / 1e6;
+                total.memory = usage.memory_used_bytes as f32;
             }
             points.insert(NODE.to_owned(), total);
             self.rings
@@ -134,14 +134,12 @@ impl UsageRecorder {
     ) {
         let earlier = std::mem::take(&mut self.routes);
         for (route, stats) in ingress.stats() {
-            let (before, now) = (
-                earlier.get(&route).copied().unwrap_or_default(),
-                [
-                    stats.answers.iter().sum(),
-                    stats.answers[4],
-                    stats.duration_sum.as_micros() as u64,
-                ],
-            );
+            let before = earlier.get(&route).copied().unwrap_or_default();
+            let now = [
+                stats.answers.iter().sum(),
+                stats.answers[4],
+                stats.duration_sum.as_micros() as u64,
+            ];
             if let [requests, errors, micros] =
                 [0, 1, 2].map(|at| measure_growth(before[at], now[at]) / seconds)
                 && requests > 0.0
@@ -182,10 +180,8 @@ impl UsageRecorder {
     }
 
     async fn check_disks(&self, state: &State) -> Option<()> {
-        let (engine, data) = (
-            self.runtime.image_disk().await.ok()??,
-            rustix::fs::statvfs(self.own.directory.parent()?).ok()?,
-        );
+        let engine = self.runtime.image_disk().await.ok()??;
+        let data = rustix::fs::statvfs(self.own.directory.parent()?).ok()?;
         let disks = [
             ("engine", engine.used_bytes, engine.available_bytes),
             ("data", data.f_blocks.saturating_sub(data.f_bfree), data.f_bavail),

@@ -30,7 +30,8 @@ impl UsageRings {
             for (ring, (unit, kept)) in
                 self.0.entry(name.clone()).or_default().iter_mut().zip(USAGE_RESOLUTIONS)
             {
-                let (step, capacity) = ((at.0 / unit.0) as u32, (kept.0 / unit.0) as usize + 1);
+                let step = (at.0 / unit.0) as u32;
+                let capacity = (kept.0 / unit.0) as usize + 1;
                 // The clock was set back.
                 while ring.pop_back_if(|slot| slot.step > step).is_some() {}
                 let mut slot = ring.pop_back_if(|slot| slot.step == step).unwrap_or(Slot {
@@ -61,10 +62,8 @@ impl UsageRings {
     }
 
     pub(super) fn read(&self, request: &pb::UsageHistoryRequest) -> UsageHistory {
-        let (step, mut history) = (
-            (request.period_ms / u64::from(request.points.max(1))).max(1),
-            UsageHistory::default(),
-        );
+        let step = (request.period_ms / u64::from(request.points.max(1))).max(1);
+        let mut history = UsageHistory::default();
         let tier = USAGE_RESOLUTIONS
             .iter()
             .rposition(|(unit, _)| step.is_multiple_of(unit.0))

@@ -50,7 +50,8 @@ fn reachable_server(
         return Some(server);
     }
     let networks = network_config.containers.get(replica)?.keys().filter_map(|network| {
-        let (deployment, network) = (replica.deployment.clone(), network.clone());
+        let deployment = replica.deployment.clone();
+        let network = network.clone();
         network_config.networks.get(&NetworkId { deployment, network })
     });
     let mut blocks = networks.flat_map(|network| &network.blocks);

@@ -203,7 +203,8 @@ mod tests {
 
     /// Returns a node whose rules are loaded.
     async fn start_node() -> CheckedNode {
-        let (runtime, firewall) = (FakeRuntime::new(), Arc::new(FakeFirewall::default()));
+        let runtime = FakeRuntime::new();
+        let firewall = Arc::new(FakeFirewall::default());
         firewall.apply(&rules()).await.unwrap();
         let rules_task: Arc<dyn ManagedNetwork> =
             Arc::new(ManagedRules { firewall: Arc::clone(&firewall), caught_up: true });

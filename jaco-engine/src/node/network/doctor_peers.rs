@@ -65,7 +65,8 @@ pub(crate) async fn answer_probes(
     network: MemberNetwork,
     managed_network: watch::Sender<Option<Arc<dyn ManagedNetwork>>>,
 ) {
-    let (mut network_config, meshed) = (network.network_config.clone(), network.mesh.is_some());
+    let mut network_config = network.network_config.clone();
+    let meshed = network.mesh.is_some();
     let network = Arc::new(network) as Arc<dyn ManagedNetwork>;
     let _published = PublishGuard::new(&managed_network, network);
     let responder = ProbeResponder::start();

@@ -42,7 +42,8 @@ pub struct Mesh {
 impl Mesh {
     /// Creates a mesh with this device, the interface `jaco0` and port 51820.
     pub fn new(device: impl MeshDevice + 'static) -> Self {
-        let (device, interface) = (Arc::new(device), INTERFACE.to_owned());
+        let device = Arc::new(device);
+        let interface = INTERFACE.to_owned();
         Self { device, interface, port: WIREGUARD_PORT, reason: None }
     }
 

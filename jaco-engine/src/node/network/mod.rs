@@ -129,8 +129,8 @@ impl NetworkTasks {
         membership: &Arc<Membership>,
     ) -> Option<Arc<dyn NetworkProgress>> {
         self.readiness(dependencies)?;
-        let (membership, reached) =
-            (Arc::clone(membership), dependencies.node_ingress.network_index.subscribe());
+        let membership = Arc::clone(membership);
+        let reached = dependencies.node_ingress.network_index.subscribe();
         Some(Arc::new(NetworkProgressWatch { membership, reached }))
     }
 
@@ -275,7 +275,8 @@ fn mesh_controller(
     network_config: &watch::Receiver<Option<Arc<NodeNetworkConfig>>>,
     device_key: watch::Receiver<Option<MeshKey>>,
 ) -> Arc<MeshController> {
-    let (membership, network_config) = (Arc::clone(membership), network_config.clone());
+    let membership = Arc::clone(membership);
+    let network_config = network_config.clone();
     let rotation_lock = Mutex::default();
     Arc::new(MeshController { mesh, key, membership, network_config, device_key, rotation_lock })
 }

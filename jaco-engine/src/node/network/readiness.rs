@@ -92,7 +92,8 @@ mod tests {
     #[test]
     fn a_bridge_is_ready_when_it_is_policed_and_names_are_answered_on_it() {
         let at = |text: &str| text.parse::<IpAddr>().unwrap();
-        let (one, other) = (at("10.244.0.1"), at("10.244.1.1"));
+        let one = at("10.244.0.1");
+        let other = at("10.244.1.1");
         let loaded = Isolation::Loaded([one, other].into());
         let mut dns = DnsListenerStatus { bound: [one].into(), ..DnsListenerStatus::default() };
         dns.failed.insert(other, "UDP cannot be listened on".into());

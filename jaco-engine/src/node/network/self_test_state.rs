@@ -68,7 +68,8 @@ mod tests {
 
     #[test]
     fn a_majority_of_those_that_live_must_be_reached() {
-        let (probe, mtu) = (|name| failed(Check::Probe, name), |name| failed(Check::PathMtu, name));
+        let probe = |name| failed(Check::Probe, name);
+        let mtu = |name| failed(Check::PathMtu, name);
         for (peers, findings, proved) in [
             (peers(&[("b", true)]), vec![probe("b")], false),
             (peers(&[("b", false)]), vec![probe("b")], true),

@@ -20,7 +20,8 @@ pub(super) async fn detect_silent_nodes(
     mut configs: watch::Receiver<Option<Arc<NodeNetworkConfig>>>,
     silent_nodes: watch::Sender<BTreeSet<NodeName>>,
 ) {
-    let (mut peers, mut detectors) = (BTreeMap::new(), BTreeMap::new());
+    let mut peers = BTreeMap::new();
+    let mut detectors = BTreeMap::new();
     configs.mark_changed();
     while let Ok(has_changed) = configs.has_changed() {
         if has_changed || peers.is_empty() {

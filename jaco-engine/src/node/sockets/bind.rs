@@ -94,7 +94,8 @@ pub(super) fn is_open_at(socket: &OwnedFd, protocol: Protocol, at: SocketAddr) -
 /// Returns true if no other socket can be bound to this address while `socket` is open.
 pub(super) fn blocks(socket: &OwnedFd, protocol: Protocol, at: SocketAddr) -> bool {
     let overlaps = |bound: SocketAddr| {
-        let (bound_ip, ip) = (bound.ip().to_canonical(), at.ip().to_canonical());
+        let bound_ip = bound.ip().to_canonical();
+        let ip = at.ip().to_canonical();
         let has_wildcard = bound_ip.is_unspecified() || ip.is_unspecified();
         let is_same = bound_ip == ip || (has_wildcard && at.port() != DNS_PORT);
         is_same && bound.port() == at.port()

@@ -59,7 +59,8 @@ async fn a_port_of_another_program_is_an_error() {
 
 #[tokio::test]
 async fn the_next_process_accepts_the_clients_that_came_meanwhile() {
-    let (store, address) = (Arc::<MemorySocketStore>::default(), free_address());
+    let store = Arc::<MemorySocketStore>::default();
+    let address = free_address();
     let former = start(&store).await;
     drop(former.listen_tcp(tcp(address)).unwrap());
     let datagrams = SocketKey::dns(Protocol::Udp, address);
@@ -82,8 +83,8 @@ async fn the_next_process_accepts_the_clients_that_came_meanwhile() {
 
 #[tokio::test]
 async fn a_process_that_stops_lets_clients_wait_only_for_the_next_one() {
-    let (store, addresses) =
-        (Arc::<MemorySocketStore>::default(), [free_address(), free_address()]);
+    let store = Arc::<MemorySocketStore>::default();
+    let addresses = [free_address(), free_address()];
     let sockets = start(&store).await;
     let listeners = addresses.map(|address| sockets.listen_tcp(tcp(address)).unwrap());
     // The service manager has closed its copy, or had no space for one.
@@ -96,8 +97,8 @@ async fn a_process_that_stops_lets_clients_wait_only_for_the_next_one() {
 
 #[tokio::test]
 async fn a_port_that_is_no_longer_needed_is_closed() {
-    let (store, addresses) =
-        (Arc::<MemorySocketStore>::default(), [free_address(), free_address()]);
+    let store = Arc::<MemorySocketStore>::default();
+    let addresses = [free_address(), free_address()];
     let former = start(&store).await;
     for address in addresses {
         drop(former.listen_tcp(tcp(address)).unwrap());
@@ -116,7 +117,8 @@ async fn a_port_that_is_no_longer_needed_is_closed() {
 #[tokio::test]
 async fn a_published_port_does_not_get_the_clients_of_routes() {
     let store = Arc::<MemorySocketStore>::default();
-    let (sockets, port) = (start(&store).await, free_address().port());
+    let sockets = start(&store).await;
+    let port = free_address().port();
     let _routes = sockets.listen_tcp(tcp(all_addresses(port))).unwrap();
     let error = sockets.listen_tcp(SocketKey::published((port, Protocol::Tcp))).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
@@ -124,7 +126,8 @@ async fn a_published_port_does_not_get_the_clients_of_routes() {
 
 #[tokio::test]
 async fn a_socket_that_is_something_else_than_its_name_says_is_replaced() {
-    let (store, address) = (Arc::<MemorySocketStore>::default(), free_address());
+    let store = Arc::<MemorySocketStore>::default();
+    let address = free_address();
     let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     store.store(&tcp(address).name(), other.as_fd());
     let sockets = NodeSockets::new(Some(store));
@@ -133,7 +136,8 @@ async fn a_socket_that_is_something_else_than_its_name_says_is_replaced() {
 
 #[tokio::test]
 async fn a_listener_can_move_to_another_address_with_the_same_port() {
-    let (store, address) = (Arc::<MemorySocketStore>::default(), free_address());
+    let store = Arc::<MemorySocketStore>::default();
+    let address = free_address();
     drop(start(&store).await.listen_tcp(tcp(address)).unwrap());
     assert_eq!(store.names().len(), 1);
     let sockets = NodeSockets::new(Some(store));

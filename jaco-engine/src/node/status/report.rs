@@ -384,10 +384,8 @@ mod tests {
     #[test]
     fn a_node_is_ready_once_its_network_is_proved() {
         let missing = "probe of b: nothing came back".to_owned();
-        let (outstanding, failing) = (
-            HostStatus { network_check: NetworkCheck::Pending, ..up() },
-            HostStatus { network_check: NetworkCheck::Failing(missing.clone()), ..up() },
-        );
+        let outstanding = HostStatus { network_check: NetworkCheck::Pending, ..up() };
+        let failing = HostStatus { network_check: NetworkCheck::Failing(missing.clone()), ..up() };
         for current in [NodeCondition::Joining, NodeCondition::Ready, NodeCondition::Down] {
             let condition = |status| condition(current, status, true);
             assert_eq!(condition(&outstanding), None);

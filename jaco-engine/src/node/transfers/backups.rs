@@ -35,9 +35,10 @@ enum BackupContent {
 
 /// Describes the backup that a transfer is about to write. Its volumes are sorted by their paths, which are unique file names.
 fn describe_backup(state: &State, transfer: &VolumeTransfer) -> VolumeBackup {
-    let (mut backup, mut volumes) = (VolumeBackup::default(), BTreeMap::new());
-    (backup.is_dump, backup.consistency) =
-        (transfer.kind == TransferKind::Dump, transfer.consistency);
+    let mut backup = VolumeBackup::default();
+    let mut volumes = BTreeMap::new();
+    backup.is_dump = transfer.kind == TransferKind::Dump;
+    backup.consistency = transfer.consistency;
     for volume in state.archived_volumes(transfer) {
         let key = volume.id.split_once('/').unwrap_or_default().1.trim_start_matches(['.', '/']);
         let mut path = key.replace('/', "_") + if backup.is_dump { ".dump" } else { "" };
@@ -150,8 +151,10 @@ impl NodeTransfers {
         transfer: &VolumeTransfer,
     ) -> Result<TransferEvent, ApiError> {
         self.require_recovery_key(transfer)?;
-        let (state, ended) = (self.state(), CancellationToken::new());
-        let (mut backup, _end) = (describe_backup(&state, transfer), ended.clone().drop_guard());
+        let state = self.state();
+        let ended = CancellationToken::new();
+        let mut backup = describe_backup(&state, transfer);
+        let _end = ended.clone().drop_guard();
         let owner = backup
             .volumes
             .first()
@@ -161,12 +164,14 @@ impl NodeTransfers {
             .clone();
         self.choose_repository(&mut backup, &owner);
         let turn = Arc::clone(self.writers.lock_anyway().entry(owner.clone()).or_default());
-        let (turn, repository) = (turn.lock_owned().await, self.open_repository(&backup).await?);
+        let turn = turn.lock_owned().await;
+        let repository = self.open_repository(&backup).await?;
         // The copy stays unchanged while it is open.
         let (content, _copy) = if backup.is_dump {
             (BackupContent::Dump(Box::new(self.request_dump(transfer, ended))), None)
         } else {
-            let (copy, volumes) = (self.open_mirror(&transfer.copy).await?, backup.volumes.clone());
+            let copy = self.open_mirror(&transfer.copy).await?;
+            let volumes = backup.volumes.clone();
             let roots = copy.run(|copy| {
                 volumes
                     .into_iter()
@@ -182,11 +187,10 @@ impl NodeTransfers {
             .collect();
         let round =
             state.backup_status(&backup.volumes[0].volume.name).map_or(0, |status| status.count);
-        let (exchange_key, settings) = (
-            StaticSecret::from(*self.derive_secret("exchange", &owner)?),
-            Arc::clone(state.backup_settings()),
-        );
-        let (holder, count) = (format!("node {}", self.api.node), self.count_progress(transfer));
+        let exchange_key = StaticSecret::from(*self.derive_secret("exchange", &owner)?);
+        let settings = Arc::clone(state.backup_settings());
+        let holder = format!("node {}", self.api.node);
+        let count = self.count_progress(transfer);
         repository
             .run(move |repository| {
                 let _turn = turn;

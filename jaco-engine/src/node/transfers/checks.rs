@@ -49,10 +49,8 @@ impl NodeTransfers {
         let store = self.open_store().await?;
         self.check_writers(&transfer).await?;
         if transfer.kind != TransferKind::Import {
-            let ((roots, _copy), worker) = (
-                self.open_roots(&transfer).await?,
-                FileWorker::open(&self.api.node, |_| Ok(())).await?,
-            );
+            let (roots, _copy) = self.open_roots(&transfer).await?;
+            let worker = FileWorker::open(&self.api.node, |_| Ok(())).await?;
             let size =
                 worker.run(move |()| jaco_volumes::measure(roots, &store, MEASURE_TIMEOUT)).await?;
             let reading = if transfer.kind == TransferKind::Move {
@@ -76,7 +74,8 @@ impl NodeTransfers {
 
     /// Returns the containers that will use the data on the target.
     pub(super) fn list_containers(&self, transfer: &VolumeTransfer) -> Vec<Arc<ContainerSpec>> {
-        let (state, mut installing) = (self.state(), transfer.clone());
+        let state = self.state();
+        let mut installing = transfer.clone();
         installing.phase = TransferPhase::Installing;
         let services = state.services_in_force().filter(|(deployment, service, _)| {
             transfer.services.contains(&format!("{deployment}/{service}"))
@@ -91,7 +90,9 @@ impl NodeTransfers {
     }
 
     pub(super) async fn check_target(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let (node, state, store) = (&self.api.node, self.state(), self.open_store().await?);
+        let node = &self.api.node;
+        let state = self.state();
+        let store = self.open_store().await?;
         let is_move = transfer.kind == TransferKind::Move;
         self.require_recovery_key(transfer)?;
         if transfer.kind.is_backup() {
@@ -150,7 +151,8 @@ impl NodeTransfers {
 
     /// Refuses to replace data that is not this volume's. An unrecorded sent file is not data.
     pub(super) async fn check_name(&self, volume: &VolumeRef) -> Result<(), ApiError> {
-        let (node, name) = (&self.api.node, transferred_volume_name(&volume.name));
+        let node = &self.api.node;
+        let name = transferred_volume_name(&volume.name);
         if self.find_volume(&name).await?.is_none() {
             return Ok(());
         }

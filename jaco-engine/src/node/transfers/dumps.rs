@@ -57,7 +57,8 @@ impl NodeTransfers {
         let RunningCommand { output, work } =
             self.api.containers.run(container, hook.to_exec(), stream::pending().boxed()).await?;
         self.api.streams.spawn(work);
-        let (mut errors, program) = (Vec::new(), hook.command.first().cloned().unwrap_or_default());
+        let mut errors = Vec::new();
+        let program = hook.command.first().cloned().unwrap_or_default();
         let events = tokio_stream::StreamExt::timeout(ReceiverStream::new(output), SILENCE_TIMEOUT);
         let events =
             events.map(|event| event.map_err(|_| refuse("the dump has stopped writing"))?);
@@ -89,11 +90,9 @@ impl NodeTransfers {
         transfer: &VolumeTransfer,
         ended: CancellationToken,
     ) -> impl Read + Send + use<> {
-        let (api, from, request) = (
-            Arc::clone(&self.api),
-            transfer.from.clone(),
-            VolumeDataRequest::RunDump(transfer.id.clone()),
-        );
+        let api = Arc::clone(&self.api);
+        let from = transfer.from.clone();
+        let request = VolumeDataRequest::RunDump(transfer.id.clone());
         let output = stream::once(async move {
             open_volume_data(&api, &from, request, stream::empty().boxed()).await
         })

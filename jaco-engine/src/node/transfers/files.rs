@@ -51,18 +51,17 @@ impl<T: Send + 'static> FileWorker<T> {
         // The paused clock of a simulation waits only for the runtime's own threads.
         let is_threaded = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
         let thread = is_threaded.then(LowPriorityThread::start).and_then(Result::ok);
-        let (worker, began) = (
-            Self {
-                node: node.clone(),
-                value: Arc::default(),
-                thread,
-                cancellation: Cancellation::default(),
-                is_urgent: false,
-            },
-            Instant::now(),
-        );
+        let worker = Self {
+            node: node.clone(),
+            value: Arc::default(),
+            thread,
+            cancellation: Cancellation::default(),
+            is_urgent: false,
+        };
+        let began = Instant::now();
         loop {
-            let (open, cancellation) = (open.clone(), worker.cancellation.clone());
+            let open = open.clone();
+            let cancellation = worker.cancellation.clone();
             match worker
                 .execute(move |value| open(cancellation).map(|opened| *value = Some(opened)))
                 .await
@@ -88,7 +87,8 @@ impl<T: Send + 'static> FileWorker<T> {
         &self,
         job: impl FnOnce(&mut Option<T>) -> Result<R, CopyError> + Send + 'static,
     ) -> Result<R, ApiError> {
-        let ((sender, result), value) = (oneshot::channel(), Arc::clone(&self.value));
+        let (sender, result) = oneshot::channel();
+        let value = Arc::clone(&self.value);
         let job = move || drop(sender.send(job(&mut value.lock_anyway())));
         match self.thread.as_ref().filter(|_| !self.is_urgent) {
             Some(thread) => thread.spawn(job),

@@ -58,7 +58,8 @@ impl NodeTransfers {
                     .create_volume(&self.describe_volume(volume))
                     .await
                     .map_err(convert_runtime_error)?;
-                let (directory, note) = (self.locate(&name).await?, note.clone());
+                let directory = self.locate(&name).await?;
+                let note = note.clone();
                 mirror
                     .run(move |_| Ok(symlink(directory, &note).and_then(|()| sync_parent(&note))?))
                     .await?;
@@ -81,10 +82,9 @@ impl NodeTransfers {
 
     /// Describes a volume as the agent would create it. Without the cluster's labels, an adopted volume stays adopted.
     fn describe_volume(&self, VolumeRef { name, deployment, .. }: &VolumeRef) -> VolumeRequest {
-        let (state, mut request) = (
-            self.state(),
-            VolumeRequest { name: transferred_volume_name(name), ..VolumeRequest::default() },
-        );
+        let state = self.state();
+        let mut request =
+            VolumeRequest { name: transferred_volume_name(name), ..VolumeRequest::default() };
         let document = state.revision_in_force(deployment).and_then(|revision| {
             document_of(&state, &self.membership.keyring, deployment, revision).ok()
         });
@@ -93,8 +93,9 @@ impl NodeTransfers {
             .flat_map(|document| document.volumes.into_values())
             .find(|spec| spec.engine_name == *name)
         {
-            (request.driver, request.driver_opts, request.labels) =
-                (spec.driver, spec.driver_opts, spec.labels);
+            request.driver = spec.driver;
+            request.driver_opts = spec.driver_opts;
+            request.labels = spec.labels;
         }
         if is_host_path(name)
             || state
@@ -109,7 +110,8 @@ impl NodeTransfers {
 
     /// Takes the volumes that have moved out of the engine, so that nothing can start on their outdated data.
     pub(super) async fn retire(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let (state, previous) = (self.state(), self.open_mirror(&transfer.id).await?);
+        let state = self.state();
+        let previous = self.open_mirror(&transfer.id).await?;
         // A node that returns after a recovery may still run the old containers.
         while !self
             .files
@@ -127,7 +129,8 @@ impl NodeTransfers {
             else {
                 continue;
             };
-            let (name, root) = (record.location(), record.location());
+            let name = record.location();
+            let root = record.location();
             // Only a volume whose data is in the copy already lacks a directory.
             let directory = match self.find_volume(&name).await? {
                 None if !self

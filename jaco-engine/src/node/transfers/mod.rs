@@ -120,7 +120,8 @@ impl NodeTransfers {
             return;
         }
         let _keeper = AbortOnDropHandle::new(tokio::spawn(Arc::clone(&self).keep_copies()));
-        let (mut states, mut tasks) = (self.membership.state.subscribe(), BTreeMap::new());
+        let mut states = self.membership.state.subscribe();
+        let mut tasks = BTreeMap::new();
         loop {
             let state = states.newest();
             let is_open = |id: &String| {
@@ -151,7 +152,8 @@ impl NodeTransfers {
 
     /// Returns a function that adds bytes to the progress of a transfer, which starts again from zero.
     fn count_progress(self: &Arc<Self>, transfer: &VolumeTransfer) -> impl Fn(u64) + Send + use<> {
-        let (node, id) = (Arc::clone(self), transfer.id.clone());
+        let node = Arc::clone(self);
+        let id = transfer.id.clone();
         self.update_progress(&id, |progress| progress.sent_bytes = 0);
         move |bytes| node.update_progress(&id, |progress| progress.sent_bytes += bytes)
     }
@@ -232,7 +234,8 @@ impl NodeTransfers {
     }
 
     async fn take_step(self: &Arc<Self>, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
-        let (is_source, is_target) = (transfer.from == self.api.node, transfer.to == self.api.node);
+        let is_source = transfer.from == self.api.node;
+        let is_target = transfer.to == self.api.node;
         let is_recovery = transfer.kind.is_recovery();
         let leads = if is_recovery { is_target } else { is_source };
         let event = match transfer.phase {

@@ -49,8 +49,8 @@ impl OwnVolumeData for NodeTransfers {
                 transfer
             }
             VolumeDataRequest::Mirror(id) => {
-                let ((responses, output), transfer) =
-                    (mpsc::channel(1), self.wait_for_turn(&id).await?);
+                let (responses, output) = mpsc::channel(1);
+                let transfer = self.wait_for_turn(&id).await?;
                 let work = async move {
                     self.run_session(&id, Box::pin(self.fill_mirror(&transfer, input, responses)))
                         .await
@@ -190,7 +190,8 @@ impl NodeTransfers {
         transfer: &mut VolumeTransfer,
         input: VolumeChunks,
     ) -> Result<(), ApiError> {
-        let (count, ended) = (self.count_progress(transfer), CancellationToken::new());
+        let count = self.count_progress(transfer);
+        let ended = CancellationToken::new();
         let _end = ended.clone().drop_guard();
         let counted = input.inspect_ok(move |chunk| count(chunk.len() as u64));
         let archive = BlockingStream::new(StreamReader::new(
@@ -219,11 +220,9 @@ impl NodeTransfers {
             .copy(copy)
             .filter(|copy| copy.find_volume(volume).is_some())
             .ok_or_else(unknown)?;
-        let (mirror, store, root) = (
-            self.open_mirror(copy).await?,
-            self.open_store().await?,
-            transferred_volume_name(volume),
-        );
+        let mirror = self.open_mirror(copy).await?;
+        let store = self.open_store().await?;
+        let root = transferred_volume_name(volume);
         Ok(stream_output(mirror, move |mirror, mut archive| {
             jaco_volumes::write_tar(&mirror.root(&root)?, &store, &mut archive)
         }))

@@ -24,13 +24,11 @@ impl NodeTransfers {
             .map(|(stored, volume)| (stored.path.clone(), transferred_volume_name(&volume.name)))
             .collect();
         // Dropping the workers cancels the restore.
-        let (worker, mirror) =
-            (self.open_repository(backup).await?, self.open_mirror(&transfer.copy).await?);
-        let (repository, id, count) = (
-            worker.run(|own| Ok(own.clone())).await?,
-            backup.id.clone(),
-            self.count_progress(transfer),
-        );
+        let worker = self.open_repository(backup).await?;
+        let mirror = self.open_mirror(&transfer.copy).await?;
+        let repository = worker.run(|own| Ok(own.clone())).await?;
+        let id = backup.id.clone();
+        let count = self.count_progress(transfer);
         match mirror
             .run(move |mirror| {
                 repository.restore(&repository.snapshot(&id)?, &roots, mirror, count)

@@ -136,8 +136,8 @@ impl NodeTransfers {
         deployments: &[String],
         in_bucket: bool,
     ) -> Result<VolumeBackupList, ApiError> {
-        let (mut targets, mut list) =
-            (vec![self.name_own_target(), self.name_target()], VolumeBackupList::default());
+        let mut targets = vec![self.name_own_target(), self.name_target()];
+        let mut list = VolumeBackupList::default();
         targets.dedup();
         targets.retain(|target| matches!(target, BackupTarget::Bucket(_)) == in_bucket);
         for target in targets {
@@ -164,8 +164,8 @@ impl NodeTransfers {
         owner: &DeploymentName,
         list: &mut VolumeBackupList,
     ) -> Result<(), ApiError> {
-        let (secret, scratch) =
-            (self.derive_secret("repository", owner)?, self.targets.data_dir.clone());
+        let secret = self.derive_secret("repository", owner)?;
+        let scratch = self.targets.data_dir.clone();
         let read = move |store| {
             Repository::new(store, &secret, &scratch).snapshots().map_err(io::Error::other)
         };
@@ -193,7 +193,8 @@ impl NodeTransfers {
                 let name = uuid::Uuid::new_v4().to_string();
                 let path = format!("tmp/{name}");
                 store.write(&path, name.as_bytes())?;
-                let (read, listed) = (store.read(&path, None), store.list("tmp"));
+                let read = store.read(&path, None);
+                let listed = store.list("tmp");
                 store.remove(&path)?;
                 let is_whole = read? == name.as_bytes() && listed?.contains_key(&name);
                 is_whole.then_some(()).ok_or_else(|| io::Error::other(CopyError::NotStored(path)))
@@ -220,7 +221,8 @@ impl fmt::Debug for RemoteStore {
 
 impl RemoteStore {
     fn fetch(&self, request: VolumeDataRequest) -> io::Result<Vec<u8>> {
-        let (api, node) = (Arc::clone(&self.api), self.node.clone());
+        let api = Arc::clone(&self.api);
+        let node = self.node.clone();
         let fetch = async move {
             require_end(open_volume_data(&api, &node, request, stream::empty().boxed()).await?)
                 .try_collect::<Vec<_>>()

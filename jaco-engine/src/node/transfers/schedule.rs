@@ -21,10 +21,12 @@ const MAX_SLEEP_TIME: Duration = Duration::from_secs(30);
 
 impl NodeTransfers {
     pub(super) async fn keep_copies(self: Arc<Self>) {
-        let (mut states, mut swept, mut outages) =
-            (self.membership.state.subscribe(), None, BTreeMap::new());
+        let mut states = self.membership.state.subscribe();
+        let mut swept = None;
+        let mut outages = BTreeMap::new();
         loop {
-            let (state, now) = (states.newest(), self.api.clock.now());
+            let state = states.newest();
+            let now = self.api.clock.now();
             let Some(own) = state.node(self.membership.id) else { return };
             let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
             let is_idle = |id: &String| {

@@ -44,9 +44,11 @@ impl CopySession<'_> {
     async fn send_pass(&mut self, mut kind: Option<PassKind>) -> Result<u64, ApiError> {
         let closed =
             || ApiError::new(ErrorCode::NodeUnreachable, "the target has closed the stream");
-        let (mut sent, mut response) = (0, None::<Bytes>);
+        let mut sent = 0;
+        let mut response = None::<Bytes>;
         loop {
-            let (kind, last) = (kind.take(), response.take());
+            let kind = kind.take();
+            let last = response.take();
             let next = async {
                 let read = self.source.run(move |source| {
                     kind.into_iter().for_each(|kind| source.begin_pass(kind));
@@ -105,7 +107,8 @@ impl NodeTransfers {
             Ok(CopySource::open(roots.clone(), &cache)?.with_cancellation(cancellation))
         })
         .await?;
-        let ((requests, messages), id) = (mpsc::channel(MAX_QUEUED_MESSAGES), transfer.id.clone());
+        let (requests, messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let id = transfer.id.clone();
         let responses = open_volume_data(
             &self.api,
             &transfer.to,

@@ -129,15 +129,16 @@ impl NodeTransfers {
         else {
             return Ok(true);
         };
-        let (states, node) = (self.membership.state.clone(), self.api.node.clone());
+        let states = self.membership.state.clone();
+        let node = self.api.node.clone();
         let worker = FileWorker::open(&self.api.node, |_| Ok(())).await?;
         worker
             .run(move |()| {
                 // Listing comes first, because a directory is created only after its row.
-                let (entries, state) =
-                    (fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()?, states.newest());
-                let (needed, restored) =
-                    (list_needed(&state, &node), Timestamp(state.incarnation() * 1000));
+                let entries = fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()?;
+                let state = states.newest();
+                let needed = list_needed(&state, &node);
+                let restored = Timestamp(state.incarnation() * 1000);
                 let is_needed = |path: &Path| {
                     let is_older = fs::metadata(path)
                         .and_then(|status| status.modified())

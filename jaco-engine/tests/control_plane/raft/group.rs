@@ -87,9 +87,11 @@ async fn writes_from_everywhere_survive_elections_and_are_applied_once() {
     let writers = (1..=3_u64).flat_map(|id| (0..10).map(move |w| (id, w))).map(|(id, w)| {
         let submitter = nodes.raft(id).submitter();
         tokio::spawn(async move {
-            let (mut accepted, mut refused) = (Vec::new(), Vec::new());
+            let mut accepted = Vec::new();
+            let mut refused = Vec::new();
             for n in 0..10 {
-                let (text, began) = (format!("{id}.{w}.{n}"), Instant::now());
+                let text = format!("{id}.{w}.{n}");
+                let began = Instant::now();
                 match submitter.submit(Actor::system(None), None, mark(&text)).await {
                     Ok(_) => accepted.push(text),
                     Err(error) => refused.push((id, began, Instant::now(), error.code)),
@@ -110,7 +112,8 @@ async fn writes_from_everywhere_survive_elections_and_are_applied_once() {
         nodes.network.heal();
         cuts.push((leader, began, Instant::now()));
     }
-    let (mut accepted, mut refused) = (BTreeSet::new(), Vec::new());
+    let mut accepted = BTreeSet::new();
+    let mut refused = Vec::new();
     for writer in writers {
         let (done, not_done) = writer.await.unwrap();
         accepted.extend(done);

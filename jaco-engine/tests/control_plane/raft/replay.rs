@@ -25,7 +25,8 @@ async fn the_log_of_a_stopped_node_gives_the_state_of_its_state_machine() {
         write(&raft, mark(n)).await.unwrap();
     }
     raft.status().wait_for(|s| s.snapshot >= 20).await.unwrap();
-    let (state, term) = (raft.state().newest(), raft.status().borrow().term);
+    let state = raft.state().newest();
+    let term = raft.status().borrow().term;
     raft.shutdown(Duration::from_secs(10)).await.unwrap();
 
     let (stopped, last_term) = read_stopped(&storage).unwrap();
@@ -53,7 +54,8 @@ async fn a_write_that_no_majority_has_confirmed_is_in_the_rest_of_the_log() {
 #[tokio::test]
 async fn entries_that_a_snapshot_has_just_replaced_are_waited_for() {
     let storage = MemoryStorage::default();
-    let (stored, transport) = (Arc::new(storage.clone()), Arc::new(GrpcTransport::new()));
+    let stored = Arc::new(storage.clone());
+    let transport = Arc::new(GrpcTransport::new());
     let raft = start(1, stored, transport, RaftTiming::default()).await;
     raft.initialize(member(1)).await.unwrap();
     write(&raft, init()).await.unwrap();

@@ -32,7 +32,8 @@ async fn restored(network: &SimulatedNetwork) -> Raft {
     let state = world.state();
     let node = state.node(world.node_id("a")).unwrap();
     let storage: Arc<dyn RaftStorage> = Arc::new(MemoryStorage::default());
-    let (term, first) = (state.incarnation(), Arc::clone(state));
+    let term = state.incarnation();
+    let first = Arc::clone(state);
     seed_storage(Arc::clone(&storage), node.id, Member::of(node), term, first).await.unwrap();
     start(node.id.0, storage, network.transport(node.id), RaftTiming::default()).await
 }
@@ -54,7 +55,8 @@ async fn former_members_are_told_of_the_restoration_and_not_that_they_were_remov
 async fn a_former_member_runs_if_it_answers_or_refuses() {
     let network = SimulatedNetwork::default();
     let leader = restored(&network).await;
-    let (storage, transport) = (Arc::new(MemoryStorage::default()), network.transport(NodeId(2)));
+    let storage = Arc::new(MemoryStorage::default());
+    let transport = network.transport(NodeId(2));
     let former = start(2, storage, transport, RaftTiming::default()).await;
     let runs = async || leader.answers(&peer(2), pb::HeartbeatRequest::default()).await;
     assert!(!runs().await);

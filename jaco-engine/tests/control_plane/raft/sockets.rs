@@ -109,7 +109,8 @@ impl Host {
             Arc::new(|e| e.get::<Option<PeerIdentity>>().cloned().flatten()),
         );
         let listen = || TcpListener::bind("127.0.0.1:0");
-        let (raft_port, api_port) = (listen().await.unwrap(), listen().await.unwrap());
+        let raft_port = listen().await.unwrap();
+        let api_port = listen().await.unwrap();
         let member = Member {
             name: NodeName::new(name).unwrap(),
             raft_addr: raft_port.local_addr().unwrap(),
@@ -193,11 +194,13 @@ async fn non_members_get_no_answer() {
     host.raft.initialize(host.peer.member.clone()).await.unwrap();
     write(&host.raft, init()).await.unwrap();
     let ask = |transport: GrpcTransport| {
-        let (peer, timeout) = (host.peer.clone(), Duration::from_secs(5));
+        let peer = host.peer.clone();
+        let timeout = Duration::from_secs(5);
         async move { transport.call(&peer, PeerRequest::ReadIndex, timeout).await }
     };
     let vote = |transport: GrpcTransport| {
-        let (peer, timeout) = (host.peer.clone(), Duration::from_secs(5));
+        let peer = host.peer.clone();
+        let timeout = Duration::from_secs(5);
         async move { transport.call(&peer, PeerRequest::Vote(Vec::new().into()), timeout).await }
     };
     ask(transport(&ca, ca.ca_pem(), "node-1")).await.unwrap();

@@ -105,7 +105,8 @@ impl Visitor {
 async fn start_shop() -> (TestNode, Visitor) {
     let host = cluster(&["a"]).await.remove(0);
     host.runtime.keep_volumes_in(&host.dir.path().join("volumes"));
-    let (client, web) = (host.client(), host.node.web_access());
+    let client = host.client();
+    let web = host.node.web_access();
     for (label, password) in [("", "hunter1"), (HOSTILE, "hunter2")] {
         let db = serde_json::json!({"image": "app", "volumes": ["data:/data"], "labels": {"note": label}, "environment": {"PASSWORD": password}});
         apply(

@@ -71,10 +71,8 @@ async fn connect_blogger(host: &TestNode, role: Role) -> Client {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_is_one_problem_with_its_output_and_its_effects() {
     let hosts = cluster(&["a"]).await;
-    let (client, crash) = (
-        hosts[0].client(),
-        "image: app, restart: always, command: [sh, -c, 'echo no space; exit 3']",
-    );
+    let client = hosts[0].client();
+    let crash = "image: app, restart: always, command: [sh, -c, 'echo no space; exit 3']";
     apply(
         &client,
         "shop\nroutes: [{domain: shop.example, service: db, port: 80, tls: off}]",
@@ -116,7 +114,8 @@ async fn a_crash_is_one_problem_with_its_output_and_its_effects() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn failed_rollouts_runs_pulls_and_certificates_are_problems() {
     let hosts = cluster(&["a"]).await;
-    let (client, failing) = (hosts[0].client(), "{web: {image: app, command: [sh, -c, exit 1]}}");
+    let client = hosts[0].client();
+    let failing = "{web: {image: app, command: [sh, -c, exit 1]}}";
     hosts[0].runtime.no_such_image("absent");
     apply(&client, "shop", "{web: {image: app}}").await;
     wait_for_active(&client, "shop").await;

@@ -10,8 +10,8 @@ use super::*;
 const KEY: [u8; 24] = [7; 24];
 
 fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
-    let (header, json) =
-        (|name| head.headers[name].to_str().unwrap(), body.parse::<Value>().unwrap_or_default());
+    let header = |name| head.headers[name].to_str().unwrap();
+    let json = body.parse::<Value>().unwrap_or_default();
     assert_eq!(
         (head.uri.path(), head.method == "GET", header("authorization")),
         ("/hidden", kind == Kind::Heartbeat, "Basic bWU6cHc=")
@@ -20,10 +20,8 @@ fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
     match kind {
         Kind::Webhook => {
             use aws_lc_rs::hmac;
-            let (signed, signature) = (
-                format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp")),
-                header("webhook-signature").strip_prefix("v1,").unwrap(),
-            );
+            let signed = format!("{}.{}.{body}", header("webhook-id"), header("webhook-timestamp"));
+            let signature = header("webhook-signature").strip_prefix("v1,").unwrap();
             hmac::verify(
                 &hmac::Key::new(hmac::HMAC_SHA256, &KEY),
                 signed.as_bytes(),
@@ -62,13 +60,11 @@ fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_target_gets_its_format_and_keeps_its_url_secret() {
-    let (hosts, listener) =
-        (cluster(&["a"]).await, tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap());
-    let (client, url, (sender, mut requests)) = (
-        hosts[0].client(),
-        format!("http://me:pw@{}/hidden", listener.local_addr().unwrap()),
-        tokio::sync::mpsc::unbounded_channel(),
-    );
+    let hosts = cluster(&["a"]).await;
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = hosts[0].client();
+    let url = format!("http://me:pw@{}/hidden", listener.local_addr().unwrap());
+    let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();
     let record = async move |request: Request| {
         let (head, body) = request.into_parts();
         let status = if head.uri.path() == "/hidden" { StatusCode::OK } else { StatusCode::FOUND };
@@ -115,7 +111,8 @@ async fn every_target_gets_its_format_and_keeps_its_url_secret() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn wrong_targets_and_limited_administrators_are_refused() {
     let hosts = cluster(&["a"]).await;
-    let (client, limited) = (hosts[0].client(), connect_blogger(&hosts[0], Role::Admin).await);
+    let client = hosts[0].client();
+    let limited = connect_blogger(&hosts[0], Role::Admin).await;
     for (kind, url) in [
         (Kind::Slack, "hooks"),
         (Kind::Ntfy, "file:///topic"),

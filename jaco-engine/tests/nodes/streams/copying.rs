@@ -36,7 +36,8 @@ async fn files_are_copied_in_and_out_on_both_nodes() {
     let long = b"0123456789".repeat(100_000);
     for replica in REPLICAS {
         let client = pair.client.clone();
-        let (id, tar) = (id(replica), pieces(archive("long", &long)));
+        let id = id(replica);
+        let tar = pieces(archive("long", &long));
         // The copy runs in its own task, which proves that the future can move between threads.
         let copied = tokio::spawn(async move { client.copy_in(&id, "/tmp", tar).await });
         with_timeout("the copy", copied).await.unwrap().unwrap();

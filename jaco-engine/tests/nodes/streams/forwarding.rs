@@ -56,7 +56,8 @@ async fn a_service_is_reached_as_long_as_one_replica_answers() {
 async fn a_connection_ends_with_its_container() {
     let pair = TwoNodes::new().await;
     for replica in ["shop.web.1", "shop.web.2"] {
-        let (engine, container) = (pair.engine_of(replica), pair.container_of(replica));
+        let engine = pair.engine_of(replica);
+        let container = pair.container_of(replica);
         engine.listen(&container, 8080);
         let forwarded = pair.client.forward(&target(replica), 8080).await.unwrap();
         let (mut local_end, remote_end) = tokio::io::duplex(1024);

@@ -126,7 +126,8 @@ async fn readers_that_stall_never_hold_up_the_log() {
     let hosts = start_cluster().await;
     let leader = hosts[0].client().cluster_status().await.unwrap().leader.unwrap();
     let (leads, follows): (Vec<_>, Vec<_>) = hosts.iter().partition(|h| *h.node.name() == leader);
-    let (leader, follower) = (leads[0], follows[0]);
+    let leader = leads[0];
+    let follower = follows[0];
     let (replica, container) = web_on(leader).await;
     leader.runtime.put_file(&container, "/srv/large", &vec![7; 4 << 20]);
     // Each stream has more data than any flow-control window, goes from the leader through a follower, and is

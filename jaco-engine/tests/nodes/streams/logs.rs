@@ -94,7 +94,8 @@ struct ClientLink(Arc<Mutex<JoinSet<()>>>);
 impl ClientLink {
     fn connect(&self, pair: &TwoNodes) -> Client {
         let (dial, mut dialed) = mpsc::channel::<DuplexStream>(4);
-        let (node, connections) = (pair.dial.clone(), Arc::clone(&self.0));
+        let node = pair.dial.clone();
+        let connections = Arc::clone(&self.0);
         tokio::spawn(async move {
             while let Some(mut near) = dialed.recv().await {
                 let (mut far, theirs) = tokio::io::duplex(64 << 10);
@@ -200,8 +201,8 @@ async fn containers_that_run_again_or_are_new_are_followed_on_the_other_node() {
     let mut follower = Follower::open(&pair.client, &query(true)).await;
     write(&pair, "shop.web.2", 0..2);
     follower.until("read", |f| f.of("shop.web.2").len() == 2).await;
-    let (engine, container) =
-        (pair.engine_of("shop.web.2").clone(), pair.container_of("shop.web.2"));
+    let engine = pair.engine_of("shop.web.2").clone();
+    let container = pair.container_of("shop.web.2");
     engine.exit(&container, 1);
     engine.start(&container).await.unwrap();
     write(&pair, "shop.web.2", 2..4);
@@ -273,8 +274,8 @@ async fn the_first_new_lines_are_not_lost_while_the_client_reconnects() {
 async fn a_container_that_runs_again_repeats_no_lines_that_were_left_out() {
     let mut pair = TwoNodes::new().await;
     write_earlier(&pair, "shop.web.1", 0..3);
-    let (engine, container) =
-        (pair.engine_of("shop.web.1").clone(), pair.container_of("shop.web.1"));
+    let engine = pair.engine_of("shop.web.1").clone();
+    let container = pair.container_of("shop.web.1");
     engine.exit(&container, 1);
     let mut follower = Follower::open(&pair.client, &new_lines()).await;
     until_requested(&engine, Op::Logs, 0).await;

@@ -191,7 +191,8 @@ impl TwoNodes {
         assert_eq!(world.command(Command::Reconcile(reconcile)), Outcome::Done);
         let (publisher, _) = watch::channel(Arc::clone(world.state()));
         let engines = BTreeMap::from(["node-a", "node-b"].map(|n| (n, FakeRuntime::new())));
-        let (proposals, peer_link) = (Arc::<Proposals>::default(), Arc::<PeerLink>::default());
+        let proposals = Arc::<Proposals>::default();
+        let peer_link = Arc::<PeerLink>::default();
         let local = server(
             "node-a",
             1,
@@ -303,7 +304,8 @@ impl TwoNodes {
 
     fn serve_remote(&mut self, incoming: mpsc::Receiver<DuplexStream>, member: PeerIdentity) {
         let serves = CancellationToken::new();
-        let (remote, ended) = (self.remote.clone(), serves.clone());
+        let remote = self.remote.clone();
+        let ended = serves.clone();
         // The runtime is dropped as a whole, so that its connections break like those of a killed process.
         let serving = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)

@@ -35,10 +35,9 @@ async fn containers_are_for_deployers_of_their_deployment_and_every_use_is_noted
         let trust = Trust::Fingerprint(initialized.ca_fingerprint.clone());
         builder.trust(trust).connect().await.unwrap()
     };
-    let (replica, command) = (
-        id("shop.web.1"),
-        ExecCommand { command: vec!["echo".to_owned(), "hi".to_owned()], ..ExecCommand::default() },
-    );
+    let replica = id("shop.web.1");
+    let command =
+        ExecCommand { command: vec!["echo".to_owned(), "hi".to_owned()], ..ExecCommand::default() };
     let denied = ErrorCode::PermissionDenied;
     for client in
         [with("eye", Role::Viewer, &[]).await, with("blog", Role::Deployer, &["blog"]).await]

@@ -187,7 +187,8 @@ async fn a_backup_shows_no_marker() {
     }
     let mut options = BackupOptions::default();
     options.recipients.push(RecoveryKey::generate().recipient());
-    let (mut file, mut unpacked) = (Vec::new(), Vec::new());
+    let mut file = Vec::new();
+    let mut unpacked = Vec::new();
     let write = |piece: &[u8]| {
         file.extend_from_slice(piece);
         Ok(())

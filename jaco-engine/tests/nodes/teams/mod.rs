@@ -126,7 +126,8 @@ async fn deploy(client: &Client, apply: Apply) -> Applied {
 }
 
 async fn wait_for(client: &Client, deployment: &DeploymentName, goal: Goal, revision: Option<u64>) {
-    let (deployment, timeout) = (deployment.clone(), TEST_TIMEOUT);
+    let deployment = deployment.clone();
+    let timeout = TEST_TIMEOUT;
     let result =
         client.wait(&Wait { deployment, service: None, goal, revision, timeout }, |_| ()).await;
     assert!(matches!(result, Ok(WaitResult::Reached)), "{result:?}");

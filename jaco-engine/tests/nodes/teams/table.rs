@@ -246,8 +246,9 @@ async fn try_command(
     client: &Client,
     deployment: &str,
 ) -> Option<ErrorCode> {
-    let (root, apply, deployment) =
-        (&teams.root, reference.to_manifest(deployment), name(deployment));
+    let root = &teams.root;
+    let apply = reference.to_manifest(deployment);
+    let deployment = name(deployment);
     let plain = manifest(deployment.as_str(), "deploy: {replicas: 0}", "");
     let limit = if reference.manifest[0] == SECRET { "a-*" } else { "*" };
     let rival = (reference.manifest[0] == PORT).then(|| reference.to_manifest("a-port"));
@@ -292,7 +293,8 @@ async fn every_reference_command_and_role_gives_the_result_of_the_table() {
         let request = token(&format!("caller-{at}"), role, deployments);
         clients.push(teams.connect(&IssueToken { allow_privileged, ..request }).await);
     }
-    let (mut wrong, mut tried) = (Vec::new(), 0);
+    let mut wrong = Vec::new();
+    let mut tried = 0;
     for reference in &REFERENCES {
         for is_shared in
             [false, true].into_iter().filter(|is| !is || !reference.shared_as.is_empty())
@@ -311,7 +313,8 @@ async fn every_reference_command_and_role_gives_the_result_of_the_table() {
                     try_command(&teams, (reference, command), &clients[caller], &deployment).await;
                 let expected = reference.expect(command, caller, is_shared);
                 if seen != expected {
-                    let (title, who) = (reference.title, CALLERS[caller].0);
+                    let title = reference.title;
+                    let who = CALLERS[caller].0;
                     wrong.push(format!(
                         "{title}, {command:?}, {who}, {shared:?}: {seen:?}, not {expected:?}"
                     ));

@@ -39,7 +39,8 @@ impl Site {
 
     /// Starts a cluster whose last node runs `shop/db`, with the rows `first`.
     async fn with_shop(nodes: usize, compose: &str) -> (Self, Project) {
-        let (site, shop) = (Self::start(&NODES[..nodes]).await, Project::new("shop", compose));
+        let site = Self::start(&NODES[..nodes]).await;
+        let shop = Project::new("shop", compose);
         site.create_recovery_key().await;
         shop.write("jaco.yaml", &placed_on(NODES[nodes - 1])).deploy(&site.laptop).await;
         shop.write("jaco.yaml", "deployment: shop").deploy(&site.laptop).await;
@@ -77,7 +78,8 @@ fn assert_mentions(value: impl std::fmt::Debug, text: &str) {
 async fn a_restore_replaces_every_file_and_can_be_undone() {
     for nodes in [1, 2] {
         let (site, _shop) = Site::with_shop(nodes, &database("")).await;
-        let (before, mut options) = (site.container("shop/db"), TransferOptions::default());
+        let before = site.container("shop/db");
+        let mut options = TransferOptions::default();
         assert_mentions(site.restore(&options).await, "has no backup");
         assert_mentions(site.laptop.protection_gaps().await, "shop/data");
         let first = site.back_up("shop/data").await.unwrap();
@@ -221,13 +223,15 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
     let (site, shop) = Site::with_shop(2, &database("")).await;
     site.configure(&shop, "backup: {keep: 1}").await;
     fs::write(site.files("shop/db", "/db").join("table"), rand::random::<[u8; 9000]>()).unwrap();
-    let (backup, before) = (site.back_up("shop/data").await.unwrap(), site.container("shop/db"));
+    let backup = site.back_up("shop/data").await.unwrap();
+    let before = site.container("shop/db");
     let list = |path| fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path());
     let pack = list(PathBuf::from(backup.repository + "/data"))
         .flat_map(list)
         .max_by_key(|pack| pack.metadata().unwrap().len())
         .unwrap();
-    let (mut bytes, mut options) = (fs::read(&pack).unwrap(), TransferOptions::default());
+    let mut bytes = fs::read(&pack).unwrap();
+    let mut options = TransferOptions::default();
     bytes[5000] ^= 1;
     fs::write(pack, bytes).unwrap();
 

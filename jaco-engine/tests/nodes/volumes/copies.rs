@@ -37,12 +37,14 @@ async fn wait_for_copy(site: &Site, is_expected: impl Fn(&VolumeCopy) -> bool) -
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
-    let (site, usual) = (Site::start(&NODES[..2]).await, TransferOptions::default());
-    let (client, shop) = (&site.laptop, Project::new("shop", &database("")));
+    let site = Site::start(&NODES[..2]).await;
+    let usual = TransferOptions::default();
+    let client = &site.laptop;
+    let shop = Project::new("shop", &database(""));
     shop.write("jaco.yaml", &placed_on("b")).deploy(client).await;
     site.write("shop/db", "/db", "first");
-    let (before, tar) =
-        (site.container("shop/db"), export(client, "shop/data", &usual).await.unwrap());
+    let before = site.container("shop/db");
+    let tar = export(client, "shop/data", &usual).await.unwrap();
     site.wait_for_directories(1, 0).await;
     site.write("shop/db", "/db", "second");
     fs::write(site.files("shop/db", "/db").join("log"), "").unwrap();
@@ -74,11 +76,13 @@ async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_team_reaches_neither_a_volume_nor_its_copies() {
-    let (site, usual) = (Site::start(&NODES[..2]).await, TransferOptions::default());
+    let site = Site::start(&NODES[..2]).await;
+    let usual = TransferOptions::default();
     Project::new("shop", &database("")).deploy(&site.laptop).await;
     let moved = site.finish(site.laptop.move_volume("shop/data", &usual).await).await.unwrap();
     site.finish(site.laptop.clone_volume("shop/data", "blog/data", &usual).await).await.unwrap();
-    let (other, old) = (site.connect("blogger", &["blog"]).await, from_copy(&moved.id));
+    let other = site.connect("blogger", &["blog"]).await;
+    let old = from_copy(&moved.id);
     let tar = export(&other, "blog/data", &usual).await.unwrap();
     site.create_recovery_key().await;
     for id in ["shop/data", "blog/data"] {
@@ -126,7 +130,8 @@ async fn another_team_reaches_neither_a_volume_nor_its_copies() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
-    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    let site = Site::start(&NODES[..2]).await;
+    let project = Project::new("shop", &database(""));
     let configure = async |options: &str| {
         project
             .write("jaco.yaml", &format!("deployment: shop\nvolumes: {{data: {{{options}}}}}"))
@@ -141,10 +146,8 @@ async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
     assert_eq!(failed.taken_at, None);
     site.write("shop/db", "/db", &"row".repeat(500_000));
     configure("copy: 1s").await;
-    let (copy, before) = (
-        wait_for_copy(&site, |copy| copy.taken_at.is_some() && copy.error.is_none()).await,
-        site.container("shop/db"),
-    );
+    let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some() && copy.error.is_none()).await;
+    let before = site.container("shop/db");
     configure("copy: 1h").await;
     assert_eq!(site.container("shop/db"), before);
     assert!(site.nodes[0].node.metrics().await.contains(&format!(
@@ -171,7 +174,8 @@ async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
-    let (site, project) = (Site::start(&NODES).await, Project::new("shop", &database("")));
+    let site = Site::start(&NODES).await;
+    let project = Project::new("shop", &database(""));
     project.write("jaco.yaml", &placed_on("c")).deploy(&site.laptop).await;
     site.write("shop/db", "/db", "precious");
     project
@@ -189,7 +193,8 @@ async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_with_the_last_copy_of_lost_data_is_removed_only_by_force() {
-    let (site, project) = (Site::start(&NODES).await, Project::new("shop", &database("")));
+    let site = Site::start(&NODES).await;
+    let project = Project::new("shop", &database(""));
     let jaco = placed_on("c") + "volumes: {data: {copy: 1h}}";
     project.write("jaco.yaml", &jaco).deploy(&site.laptop).await;
     let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
@@ -217,9 +222,10 @@ volumes: {own: {}, theirs: {external: true, name: jaco_shop_data}}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_parent_directory_shows_the_data_that_has_replaced_a_directory_in_it() {
-    let (site, db) =
-        (Site::start(&["a"]).await, "db: {image: 'pg:15', volumes: ['./data/db:/db']}");
-    let (admin, project) = (site.local(), Project::new("shop", &format!("services: {{{db}}}")));
+    let site = Site::start(&["a"]).await;
+    let db = "db: {image: 'pg:15', volumes: ['./data/db:/db']}";
+    let admin = site.local();
+    let project = Project::new("shop", &format!("services: {{{db}}}"));
     project.write("data/db/rows", "exported").deploy(&admin).await;
     let tar = export(&admin, "shop/./data/db", &TransferOptions::default()).await.unwrap();
     site.finish(import(&admin, "shop/./data/db", tar).await).await.unwrap();

@@ -45,7 +45,8 @@ async fn a_staging_copy_does_not_write_to_the_volume_of_production() {
 async fn of_two_deployments_that_are_applied_at_once_only_one_gets_a_volume() {
     let site = Site::start(&["a"]).await;
     let [one, two] = ["one", "two"].map(|name| Project::new(name, &database("name: orders")));
-    let (first, second) = (one.manifest(), two.manifest());
+    let first = one.manifest();
+    let second = two.manifest();
     let results = tokio::join!(site.laptop.deploy(&first), site.laptop.deploy(&second));
     let refusals: Vec<_> = [results.0.err(), results.1.err()]
         .into_iter()
@@ -218,8 +219,8 @@ async fn a_project_in_a_directory_of_the_same_name_does_not_replace_another() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_rollback_returns_to_a_volume_that_another_deployment_has_taken() {
     let site = Site::start(&["a"]).await;
-    let (production, shop) =
-        (Project::new("shop", &database("name: orders")), "shop".parse().unwrap());
+    let production = Project::new("shop", &database("name: orders"));
+    let shop = "shop".parse().unwrap();
     let first = production.deploy(&site.laptop).await.revision;
     let staging = Project::new("staging", &database("name: orders"));
 

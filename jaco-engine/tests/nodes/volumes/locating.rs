@@ -92,8 +92,8 @@ async fn a_new_volume_follows_the_placement() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_waits_for_a_vanished_volume_until_it_is_forgotten() {
     let site = Site::start(&["a"]).await;
-    let (project, shop) =
-        (Project::new("shop", &database("")), site.local().deployment_named("shop"));
+    let project = Project::new("shop", &database(""));
+    let shop = site.local().deployment_named("shop");
     project.deploy(&site.laptop).await;
     assert_eq!(code(site.laptop.forget_volume("shop/data", None).await), ErrorCode::Conflict);
     shop.stop().await.unwrap().wait().await.unwrap();

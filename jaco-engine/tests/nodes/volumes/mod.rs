@@ -89,7 +89,8 @@ impl Site {
     async fn start(names: &[&str]) -> Self {
         let mut nodes: Vec<TestNode> = Vec::new();
         for name in names {
-            let (dir, runtime) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::new()));
+            let dir = tempfile::tempdir().unwrap();
+            let runtime = Arc::new(FakeRuntime::new());
             runtime.keep_volumes_in(&dir.path().join("volumes"));
             for image in ["pg:15", "pg:16", "app:1", "app:2", "dump:1"] {
                 runtime.add_image(image);
@@ -121,8 +122,8 @@ impl Site {
             ttl: None,
             rotate: false,
         };
-        let (token, (server, trust)) =
-            (self.local().issue_token(&request).await.unwrap().token, self.server.clone());
+        let token = self.local().issue_token(&request).await.unwrap().token;
+        let (server, trust) = self.server.clone();
         Client::builder().server(server).token(token).trust(trust).connect().await.unwrap()
     }
 

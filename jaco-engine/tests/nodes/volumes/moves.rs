@@ -69,7 +69,8 @@ async fn everything_that_is_tied_together_moves_and_comes_back() {
 volumes: {data: {}, dumps: {}}";
     let project = Project::new("shop", compose);
     project.write("side/rows", "sent").write("users.json", "[]").deploy(&site.laptop).await;
-    let (home, web) = (site.container("shop/db").0, site.container("shop/web"));
+    let home = site.container("shop/db").0;
+    let web = site.container("shop/web");
     fs::write(site.files("shop/db", "/users.json"), "[1]").unwrap();
     site.volume("shop/./users.json", |_| true).await;
     let mounts = [
@@ -108,9 +109,11 @@ volumes: {data: {}, dumps: {}}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_of_a_host_outlives_that_host() {
-    let (site, compose) =
-        (Site::start(&NODES).await, "services:\n  db: {image: 'pg:15', volumes: ['./pg:/db']}\n");
-    let (project, admin, b) = (Project::new("shop", compose), site.local(), node("b"));
+    let site = Site::start(&NODES).await;
+    let compose = "services:\n  db: {image: 'pg:15', volumes: ['./pg:/db']}\n";
+    let project = Project::new("shop", compose);
+    let admin = site.local();
+    let b = node("b");
     project.write("pg/rows", "live").deploy(&site.nodes[1].client()).await;
     let blocked = admin.set_availability(&b, Availability::Draining, false).await;
     assert!(format!("{blocked:?}").contains("--move-data"), "{blocked:?}");
@@ -137,7 +140,8 @@ async fn a_directory_of_a_host_outlives_that_host() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_that_cannot_work_leaves_the_service_alone() {
-    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    let site = Site::start(&NODES[..2]).await;
+    let project = Project::new("shop", &database(""));
     project.write("jaco.yaml", &placed_on("a")).deploy(&site.laptop).await;
     let before = site.container("shop/db");
     let assert_fails = async |to, cause: &str| {
@@ -159,7 +163,8 @@ async fn a_move_that_cannot_work_leaves_the_service_alone() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cancelled_move_restarts_the_service_on_its_cordoned_node() {
-    let (site, project) = (Site::start(&NODES[..2]).await, Project::new("shop", &database("")));
+    let site = Site::start(&NODES[..2]).await;
+    let project = Project::new("shop", &database(""));
     project.deploy(&site.laptop).await;
     site.write("shop/db", "/db", "kept");
     let home = site.container("shop/db").0;

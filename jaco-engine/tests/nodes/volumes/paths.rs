@@ -42,7 +42,8 @@ async fn a_volume_stays_when_the_directory_appears_on_a_node() {
         ("blog", DATABASE.replace("./pg", "../my data")),
         ("wiki", database("driver_opts: {type: none, o: bind, device: ./pg}")),
     ] {
-        let (service, first) = (format!("{name}/db"), Project::new(name, &compose));
+        let service = format!("{name}/db");
+        let first = Project::new(name, &compose);
         assert!(
             warnings(&first.deploy(&site.laptop).await).contains("this machine has no files there")
         );

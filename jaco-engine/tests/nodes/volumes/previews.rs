@@ -22,10 +22,8 @@ async fn assert_conflict(client: &Client, manifest: &Manifest, phrase: &str) {
 
 async fn wait_until_gone(site: &Site, prefix: &str) {
     eventually(&site.local(), "the end of the preview", |client| async move {
-        let (volumes, status) = (
-            client.volume_details(false).await.ok()?,
-            client.status(&StatusQuery::default()).await.ok()?,
-        );
+        let volumes = client.volume_details(false).await.ok()?;
+        let status = client.status(&StatusQuery::default()).await.ok()?;
         (!format!("{volumes:?} {:?}", Vec::from_iter(status.deployments())).contains(prefix))
             .then_some(())
     })
@@ -40,16 +38,15 @@ async fn wait_until_gone(site: &Site, prefix: &str) {
 
 #[tokio::test]
 async fn a_preview_starts_on_clones_keeps_them_and_expires_with_them() {
-    let (site, shop) = (Site::start(&["a", "b"]).await, Project::new("shop", COMPOSE));
+    let site = Site::start(&["a", "b"]).await;
+    let shop = Project::new("shop", COMPOSE);
     shop.write("files/rows", "seed").deploy(&site.laptop).await;
     let rows = |service| ["/db", "/files"].map(|path| site.files(service, path).join("rows"));
     let read = |service| rows(service).map(|file| fs::read_to_string(file).unwrap());
     rows("shop/db").iter().for_each(|file| fs::write(file, "production").unwrap());
-    let (manifest, source, ci) = (
-        preview(&shop, "pr-1", 3600),
-        "shop".parse().unwrap(),
-        site.connect("pr", &["shop-pr-*"]).await,
-    );
+    let manifest = preview(&shop, "pr-1", 3600);
+    let source = "shop".parse().unwrap();
+    let ci = site.connect("pr", &["shop-pr-*"]).await;
     let resolved = ci.resolve(&manifest).await.unwrap();
     assert_eq!(
         ci.clone_into_preview(&source, &resolved, |_| ()).await.unwrap_err().code(),
@@ -70,7 +67,8 @@ async fn a_preview_starts_on_clones_keeps_them_and_expires_with_them() {
 
 #[tokio::test]
 async fn on_a_node_a_preview_neither_mounts_nor_copies_the_live_directory() {
-    let (site, shop) = (Site::start(&["a"]).await, Project::new("shop", COMPOSE));
+    let site = Site::start(&["a"]).await;
+    let shop = Project::new("shop", COMPOSE);
     shop.write("files/rows", "production").deploy(&site.local()).await;
     deploy(&site.local(), &preview(&shop, "pr-1", 3600)).await;
     assert_eq!(site.storage("shop-pr-1/db", "/files").1, "jaco_shop-pr-1_dir.files");
@@ -83,7 +81,8 @@ async fn on_a_node_a_preview_neither_mounts_nor_copies_the_live_directory() {
 
 #[tokio::test]
 async fn a_preview_takes_neither_the_name_nor_the_domain_of_a_deployment() {
-    let (site, shop) = (Site::start(&["a"]).await, Project::new("shop", &database("")));
+    let site = Site::start(&["a"]).await;
+    let shop = Project::new("shop", &database(""));
     Project::new("shop-staging", &database("")).deploy(&site.laptop).await;
     assert_conflict(&site.local(), &preview(&shop, "staging", 60), "not a preview").await;
     site.delete("shop-staging", false).await;

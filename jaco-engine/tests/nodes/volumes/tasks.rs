@@ -86,8 +86,8 @@ async fn a_service_waits_for_the_task_that_repairs_its_volume() {
     for compose in [&*database(""), "services: {db: {image: 'pg:15', volumes: [/db]}}"] {
         let site = Site::start(&["a"]).await;
         Project::new("shop", compose).deploy(&site.laptop).await;
-        let (data, deployment) =
-            (site.storage("shop/db", "/db"), site.laptop.deployment_named("shop"));
+        let data = site.storage("shop/db", "/db");
+        let deployment = site.laptop.deployment_named("shop");
         deployment.stop().await.unwrap().wait().await.unwrap();
         let mut options = TaskOptions::new(["repair"]);
         options.detach = true;
@@ -152,7 +152,8 @@ networks: {own: {}}",
     assert_eq!(finish(site.create_task("console", script("true")).await.unwrap(), "").await, "0");
     assert_eq!(site.refuse_task("other", script("true")).await, ErrorCode::ContentMissing);
     assert_eq!(site.refuse_task("root", script("true")).await, ErrorCode::PrivilegeDenied);
-    let (local, root) = (site.local(), "root".parse().unwrap());
+    let local = site.local();
+    let root = "root".parse().unwrap();
     assert_eq!(
         finish(local.create_task(&shop(), &root, script("true")).await.unwrap(), "").await,
         "0"

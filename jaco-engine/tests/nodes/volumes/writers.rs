@@ -40,7 +40,8 @@ async fn only_a_person_downgrades_a_database() {
     let site = Site::start(&["a"]).await;
     site.nodes[0].runtime.image_runs("app:2", "exit 1");
     let compose = "services:\n  db: {image: 'pg:15', volumes: ['data:/db']}\n  web: {image: 'app:1', depends_on: [db], restart: 'no'}\nvolumes: {data: {}}\n";
-    let (project, shop) = (Project::new("shop", compose), "shop".parse().unwrap());
+    let project = Project::new("shop", compose);
+    let shop = "shop".parse().unwrap();
     let first = project.deploy(&site.laptop).await.revision;
     project.write("compose.yaml", &compose.replace("pg:15", "pg:16").replace("app:1", "app:2"));
     drop(site.laptop.deploy(&project.manifest()).await.unwrap());

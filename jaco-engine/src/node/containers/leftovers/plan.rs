@@ -66,7 +66,8 @@ pub(super) fn report_lost(
             reason: Some(Reason { code: None, message }),
             ..replica.observed.clone()
         };
-        let (id, observation) = (replica.id.clone(), Some(observation));
+        let id = replica.id.clone();
+        let observation = Some(observation);
         ReplicaReport { id, observation, prepared: None, log_tail: None }
     };
     state.replicas_on(node).map(|replica| &**replica).filter(is_lost).map(report).collect()
@@ -86,7 +87,8 @@ mod tests {
     }
 
     fn container(id: &str, replica: &ReplicaId, generation: u64) -> ContainerSummary {
-        let (replica, generation) = (replica.to_string(), generation.to_string());
+        let replica = replica.to_string();
+        let generation = generation.to_string();
         ContainerSummary {
             id: id.to_owned(),
             name: format!("jaco.{replica}"),

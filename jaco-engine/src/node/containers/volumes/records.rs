@@ -37,9 +37,11 @@ impl NodeVolumes {
         }
         let mut states = self.membership.state.subscribe();
         let mut backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(30));
-        let (mut is_compared, mut files) = (false, BTreeMap::new());
+        let mut is_compared = false;
+        let mut files = BTreeMap::new();
         loop {
-            let (state, assignment) = (states.newest(), assignments.borrow_and_update().clone());
+            let state = states.newest();
+            let assignment = assignments.borrow_and_update().clone();
             if state.supports(Feature::VolumeIdentity) {
                 is_compared = is_compared || self.compare_records(&state).await;
                 self.record_written_files(&state, assignment.as_deref(), &mut files).await;
@@ -74,7 +76,8 @@ impl NodeVolumes {
             }
         };
         let is_inventory = !state.is_inventoried(node);
-        let (mut found, mut confirmed) = (Vec::new(), BTreeMap::new());
+        let mut found = Vec::new();
+        let mut confirmed = BTreeMap::new();
         for (name, volume) in &inventory.volumes {
             let adopted = volume.is_foreign() && !has_random_name(name) && !is_host_path(name);
             match (state.volume_record(name, node), &volume.creator) {

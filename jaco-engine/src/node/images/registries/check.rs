@@ -105,7 +105,8 @@ impl LoginCheck<'_> {
     /// Asks the registry for its version, and returns the URL for that.
     async fn reach(&self, allows_plain: bool) -> Result<(String, RegistryAnswer), RegistryError> {
         let url = |scheme: &str| format!("{scheme}://{}/v2/", self.client.host);
-        let (with_tls, plain) = (url("https"), url("http"));
+        let with_tls = url("https");
+        let plain = url("http");
         let error = match self.client.send(Request::get(&with_tls), String::new()).await {
             Ok(answer) => return Ok((with_tls, answer)),
             Err(error) if !allows_plain => return Err(error),
@@ -132,7 +133,8 @@ impl LoginCheck<'_> {
             _ => false,
         };
         if !is_safe {
-            let (host, realm) = (self.client.host.clone(), realm.to_owned());
+            let host = self.client.host.clone();
+            let realm = realm.to_owned();
             return Err(RegistryError::PlainRealm { host, realm });
         }
         let Credential { username, password } = self.credential;
@@ -181,7 +183,8 @@ impl LoginCheck<'_> {
     }
 
     fn unexpected(&self, answer: &RegistryAnswer) -> RegistryError {
-        let (host, answer) = (self.client.host.clone(), answer.describe());
+        let host = self.client.host.clone();
+        let answer = answer.describe();
         RegistryError::Unexpected { host, answer }
     }
 }

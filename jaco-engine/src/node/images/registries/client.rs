@@ -63,7 +63,8 @@ impl RegistryClient {
         let request = request.body(form).map_err(|error| self.unreachable(&server, error))?;
         let exchange = async {
             let response = client.execute(request.try_into()?).await?;
-            let (status, headers) = (response.status(), response.headers().clone());
+            let status = response.status();
+            let headers = response.headers().clone();
             Ok(RegistryAnswer {
                 status,
                 headers,
@@ -78,7 +79,8 @@ impl RegistryClient {
         server: &str,
         error: impl std::error::Error + Send + Sync + 'static,
     ) -> RegistryError {
-        let (server, registry) = (server.to_owned(), self.host.clone());
+        let server = server.to_owned();
+        let registry = self.host.clone();
         RegistryError::Unreachable { server, registry, source: Box::new(error) }
     }
 }

@@ -28,7 +28,8 @@ impl From<RegistryError> for ApiError {
             RegistryError::Refused { .. } => ErrorCode::RegistryLoginRefused,
             _ => ErrorCode::RegistryUnreachable,
         };
-        let (mut message, mut has_unknown_issuer) = (error.to_string(), false);
+        let mut message = error.to_string();
+        let mut has_unknown_issuer = false;
         let mut cause = error.source();
         while let Some(inner) = cause {
             message = format!("{message}: {inner}");

@@ -54,7 +54,8 @@ impl ClusterLogins {
     /// Returns the login for the smallest part of the registry that contains the image. Its description tells the user and the
     /// registry, which only administrators may see.
     pub(crate) fn select(&self, image: &str) -> Result<PullLogin, RuntimeError> {
-        let (state, repository) = (self.state.newest(), RegistryPath::of_image(image));
+        let state = self.state.newest();
+        let repository = RegistryPath::of_image(image);
         let of_host = logins(&state).filter(|(registry, _)| registry.host() == repository.host());
         let of_host: Vec<_> = of_host.collect();
         let fitting = of_host.iter().filter(|(registry, _)| registry.contains(&repository));
@@ -69,7 +70,8 @@ impl ClusterLogins {
                 format!("the cluster's registry credentials cannot be decrypted: {error}");
             RuntimeError::PullFailed { image: image.to_owned(), message }
         })?;
-        let (username, password) = (secret.username.clone(), secret.password.clone());
+        let username = secret.username.clone();
+        let password = secret.password.clone();
         let description = describe(&username, registry, login.updated_at);
         Ok(PullLogin { credential: Some(Credential { username, password }), description })
     }

@@ -36,7 +36,8 @@ use crate::{
 const BOB: &str = "Basic Ym9iOnJpZ2h0";
 
 fn admin() -> Principal {
-    let (identity, role) = ("ci".parse().unwrap(), Role::Admin);
+    let identity = "ci".parse().unwrap();
+    let role = Role::Admin;
     Principal { identity, role, deployments: Vec::new(), allow_privileged: true, uid: None }
 }
 
@@ -195,7 +196,8 @@ struct ClusterWithLogins {
 
 impl ClusterWithLogins {
     fn new() -> Self {
-        let (world, keyring) = (World::with_current_version(&["a"]), Keyring::ephemeral());
+        let world = World::with_current_version(&["a"]);
+        let keyring = Keyring::ephemeral();
         let (publisher, state) = watch::channel(world.state().clone());
         let logins = Arc::new(ClusterLogins::new(state, keyring.clone()));
         Self { world, publisher, keyring, logins }
