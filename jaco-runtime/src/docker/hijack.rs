@@ -161,8 +161,10 @@ mod tests {
         let all =
             [frame(1, "out"), frame(2, ""), frame(2, "\u{1}\u{2}err"), frame(0, "x")].concat();
         for cut in 0..=all.len() {
-            let (mut decoder, mut bytes) = (FrameDecoder::default(), BytesMut::new());
-            let (mut out, mut err) = (Vec::new(), Vec::new());
+            let mut decoder = FrameDecoder::default();
+            let mut bytes = BytesMut::new();
+            let mut out = Vec::new();
+            let mut err = Vec::new();
             for part in [&all[..cut], &all[cut..]] {
                 bytes.extend_from_slice(part);
                 while let Some(piece) = decoder.decode(&mut bytes).unwrap() {

@@ -318,7 +318,8 @@ fn archive_file(source: &Path, name: &Path) -> io::Result<TarStream> {
     const BLOCK_BYTES: u64 = 512;
     let file = fs::File::open(source)?;
     let metadata = file.metadata()?;
-    let (mut header, mut start) = (tar::Header::new_gnu(), tar::Builder::new(Vec::new()));
+    let mut header = tar::Header::new_gnu();
+    let mut start = tar::Builder::new(Vec::new());
     header.set_metadata(&metadata);
     start.append_data(&mut header, name, io::empty())?;
     let size = metadata.len();
@@ -339,7 +340,8 @@ mod tests {
     #[tokio::test]
     async fn a_streamed_archive_equals_one_built_in_memory() {
         let directory = tempfile::tempdir().unwrap();
-        let (source, name) = (directory.path().join("file"), PathBuf::from("n".repeat(120)));
+        let source = directory.path().join("file");
+        let name = PathBuf::from("n".repeat(120));
         for size in [0, 1, 512, 100_001] {
             fs::write(&source, vec![7; size]).unwrap();
             let mut expected = tar::Builder::new(Vec::new());

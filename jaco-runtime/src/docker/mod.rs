@@ -111,7 +111,8 @@ impl DockerRuntime {
     /// [`RuntimeError::BadEndpoint`] when the address is invalid.
     pub fn lazy(endpoint: &str) -> Result<Self, RuntimeError> {
         let bad = |problem: &str| {
-            let (endpoint, problem) = (endpoint.to_owned(), problem.to_owned());
+            let endpoint = endpoint.to_owned();
+            let problem = problem.to_owned();
             Err(RuntimeError::BadEndpoint { endpoint, problem })
         };
         let path = match endpoint.split_once("://") {
@@ -125,7 +126,8 @@ impl DockerRuntime {
             return bad("the path of the socket is not absolute");
         }
         let files = memory::MemoryFiles::default();
-        let (socket, log_limit) = (PathBuf::from(path), Some(DEFAULT_LOG_LIMIT));
+        let socket = PathBuf::from(path);
+        let log_limit = Some(DEFAULT_LOG_LIMIT);
         Ok(Self {
             socket,
             session: Arc::default(),
@@ -205,7 +207,8 @@ impl DockerRuntime {
         if (spoken.major_version, spoken.minor_version)
             < (MIN_API_VERSION.major_version, MIN_API_VERSION.minor_version)
         {
-            let (found, needed) = (spoken.to_string(), MIN_API_VERSION.to_string());
+            let found = spoken.to_string();
+            let needed = MIN_API_VERSION.to_string();
             return Err(RuntimeError::EngineTooOld { found, needed });
         }
         let client = client.with_request_modifier(move |sent| request::correct(sent, spoken));

@@ -48,7 +48,8 @@ impl NodeSampler {
     }
 
     fn at(proc: impl Into<PathBuf>, cgroup: impl Into<PathBuf>) -> Result<Self, SampleError> {
-        let (proc, cgroup) = (proc.into(), cgroup.into());
+        let proc = proc.into();
+        let cgroup = cgroup.into();
         let before = CpuSample::take(&proc, &cgroup)?;
         Ok(Self { proc, cgroup, before })
     }

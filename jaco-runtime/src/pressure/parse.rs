@@ -32,7 +32,8 @@ pub(super) fn memory(meminfo: &str) -> Option<HostMemory> {
         let line = meminfo.lines().find_map(|l| l.strip_prefix(key)?.strip_prefix(':'))?;
         line.split_whitespace().next()?.parse::<u64>().ok()
     };
-    let (total, available) = (kib("MemTotal")?, kib("MemAvailable")?);
+    let total = kib("MemTotal")?;
+    let available = kib("MemAvailable")?;
     Some(HostMemory { used: total.saturating_sub(available) << 10, total: total << 10 })
 }
 

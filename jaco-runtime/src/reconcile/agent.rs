@@ -76,7 +76,9 @@ impl AgentOptions {
         reports: mpsc::Sender<AgentReport>,
     ) -> Self {
         let now = Timestamp::from_system_time(std::time::SystemTime::now());
-        let (credentials, directory, underlay) = (Arc::new(NoCredentials), None, None);
+        let credentials = Arc::new(NoCredentials);
+        let directory = None;
+        let underlay = None;
         Self { runtime, assignments, reports, credentials, now, directory, underlay }
     }
     /// Sets the present time on the engine's host.
@@ -261,7 +263,8 @@ impl Agent {
         stop: CancellationToken,
     ) {
         let mut helpers = JoinSet::new();
-        let (engine, observations) = (self.engine.clone(), self.observations.clone());
+        let engine = self.engine.clone();
+        let observations = self.observations.clone();
         helpers.spawn(Reporter { engine, observations, reports }.run());
         helpers.spawn(housekeeping::run(self.engine.clone(), self.observations.clone()));
         let mut status = EngineStatusPublisher::new(status);
@@ -357,7 +360,8 @@ impl Agent {
     fn spawn_worker(&mut self, key: String, assigned: WorkerAssignment) {
         let (assignment, receiver) = watch::channel(assigned);
         let shared = Arc::new(SharedWorkerState::default());
-        let (engine, observations) = (self.engine.clone(), self.observations.clone());
+        let engine = self.engine.clone();
+        let observations = self.observations.clone();
         let worker =
             Worker::new(key.clone(), receiver, shared.clone(), engine, observations, self.began);
         self.workers.insert(key.clone(), WorkerHandle { assignment, shared });

@@ -34,7 +34,8 @@ impl BoundedEngine {
     }
 
     async fn send<T>(&self, request: impl Future<Output = T>) -> T {
-        let (permit, mut request) = (self.requests.acquire().await, pin!(request));
+        let permit = self.requests.acquire().await;
+        let mut request = pin!(request);
         let response = timeout(STUCK_REQUEST_TIMEOUT, &mut request).await;
         drop(permit);
         match response {
@@ -87,7 +88,8 @@ mod tests {
 
     /// Returns the time that three times the allowed number of requests take, each of this duration.
     async fn send_many(each: Duration) -> Duration {
-        let (engine, began) = (BoundedEngine::new(Arc::new(FakeRuntime::new())), Instant::now());
+        let engine = BoundedEngine::new(Arc::new(FakeRuntime::new()));
+        let began = Instant::now();
         join_all((0..3 * MAX_REQUESTS).map(|_| engine.send(async { sleep(each).await }))).await;
         began.elapsed()
     }

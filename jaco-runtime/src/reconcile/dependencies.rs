@@ -126,7 +126,8 @@ mod tests {
 
     /// Returns the seconds at which a replica that failed at second 0 is tried at once.
     fn attempts(history: &[(u64, DependencyStatus)]) -> Vec<u64> {
-        let (app, mut memory) = ("shop.app.1".parse().unwrap(), DependencyMemory::default());
+        let app = "shop.app.1".parse().unwrap();
+        let mut memory = DependencyMemory::default();
         let mut attempts = Vec::new();
         for (second, status) in history {
             if memory.update(&app, Some(status), true, at(*second)) {
@@ -138,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_failed_replica_is_tried_again_when_another_service_has_become_healthy() {
-        let (without, with) = (status(&[]), status(&[("shop.db.1", 5, false)]));
+        let without = status(&[]);
+        let with = status(&[("shop.db.1", 5, false)]);
         assert_eq!(attempts(&[(0, without.clone()), (5, with.clone()), (6, with.clone())]), [5]);
         assert_eq!(attempts(&[(0, with.clone()), (5, with.clone())]), [0; 0], "it failed with it");
         let later = status(&[("shop.db.1", 9, false)]);
@@ -150,7 +152,8 @@ mod tests {
     #[test]
     fn a_service_that_has_become_healthy_during_an_attempt_is_a_reason_for_the_next_one() {
         let app = "shop.app.1".parse().unwrap();
-        let (without, with) = (status(&[]), status(&[("shop.db.1", 5, false)]));
+        let without = status(&[]);
+        let with = status(&[("shop.db.1", 5, false)]);
         for (at_start, is_tried) in [(&without, true), (&with, false)] {
             let mut memory = DependencyMemory::default();
             // It runs from second 0 to second 30.
@@ -164,7 +167,8 @@ mod tests {
 
     #[test]
     fn a_service_that_was_restarted_counts_when_it_has_lasted() {
-        let (without, with) = (status(&[]), status(&[("shop.db.1", 5, true)]));
+        let without = status(&[]);
+        let with = status(&[("shop.db.1", 5, true)]);
         let lasts =
             [(0, without.clone()), (5, with.clone()), (14, with.clone()), (15, with.clone())];
         assert_eq!(attempts(&lasts), [15]);
@@ -176,7 +180,8 @@ mod tests {
 
     #[test]
     fn after_an_outage_a_replica_waits_for_its_dependencies_within_a_limit() {
-        let (app, mut memory) = ("shop.app.1".parse().unwrap(), DependencyMemory::default());
+        let app = "shop.app.1".parse().unwrap();
+        let mut memory = DependencyMemory::default();
         let mut waits = DependencyStatus::default();
         waits.unmet.insert("shop.app.1".parse().unwrap(), vec!["db to be healthy".to_owned()]);
         memory.update(&app, Some(&waits), false, at(1));

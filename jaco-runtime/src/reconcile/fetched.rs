@@ -89,7 +89,9 @@ fn read(file: &Path) -> io::Result<Times> {
     // An image with an invalid line has no known time.
     let line = |line: &str| {
         let mut words = line.splitn(3, ' ');
-        let (at, platform, name) = (words.next()?, words.next()?, words.next()?);
+        let at = words.next()?;
+        let platform = words.next()?;
+        let name = words.next()?;
         let platform = Some(platform.to_owned()).filter(|platform| platform != "-");
         Some((ImageRef { name: name.to_owned(), platform }, at.parse().ok()?))
     };
@@ -108,7 +110,8 @@ mod tests {
             name: name.to_owned(),
             platform: platform.map(str::to_owned),
         };
-        let (old, new) = (image("app:1", None), image("app:1", Some("linux/arm64")));
+        let old = image("app:1", None);
+        let new = image("app:1", Some("linux/arm64"));
         let fetched = FetchTimes::at(Some(directory.clone()));
         fetched.load();
         fetched.set(&old, Timestamp(5_000), |_| true);

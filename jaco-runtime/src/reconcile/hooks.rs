@@ -180,7 +180,8 @@ impl Hooks {
                 });
             }
             (Point::PreStop, _, Some((_, stop))) => {
-                (stop.has_ended, stop.failure) = (true, failed.map(|failed| failed.reason(point)));
+                stop.has_ended = true;
+                stop.failure = failed.map(|failed| failed.reason(point));
             }
             _ => {}
         }

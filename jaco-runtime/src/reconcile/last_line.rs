@@ -104,7 +104,8 @@ fn mask(replica: &AssignedReplica, line: &str) -> String {
 
 /// Masks the password in `scheme://user:password@host`.
 fn mask_url_passwords(line: &str) -> String {
-    let (mut masked, mut rest) = (String::new(), line);
+    let mut masked = String::new();
+    let mut rest = line;
     while let Some(start) = rest.find("://") {
         let (before, after) = rest.split_at(start + "://".len());
         masked.push_str(before);

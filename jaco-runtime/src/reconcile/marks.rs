@@ -62,7 +62,8 @@ impl HookMarks {
 
     /// Records that all hooks of this start have ended. The mark is on disk when this returns.
     pub(crate) fn set(&self, run: &RunId) {
-        let (id, start) = (run.0.clone(), text_of(run.1));
+        let id = run.0.clone();
+        let start = text_of(run.1);
         self.known().insert(id.clone(), start.clone());
         let Some(directory) = self.directory.clone().filter(|_| is_name(&id)) else { return };
         if let Err(error) = blocking(|| write(&directory, &id, &start)) {

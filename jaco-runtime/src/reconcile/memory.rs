@@ -162,7 +162,8 @@ impl WorkerMemory {
     pub(crate) fn align(&mut self, replica: &AssignedReplica) -> bool {
         let other = self.generation != replica.generation;
         if other {
-            let (images, hooks) = (take(&mut self.images), take(&mut self.hooks));
+            let images = take(&mut self.images);
+            let hooks = take(&mut self.hooks);
             let inherited = take(&mut self.inherited);
             *self = Self { images, hooks, inherited, ..Self::seeded(replica) };
             self.images.retain(|_, image| image.is_present());
@@ -270,7 +271,8 @@ impl WorkerMemory {
                 _ => Duration::ZERO,
             };
             let age = if self.settled.as_ref() == Some(&id) { age.max(SETTLED) } else { age };
-            let (first_seen, alive) = (now.at, true);
+            let first_seen = now.at;
+            let alive = true;
             self.run = Some(LastRun { id: id.clone(), age, first_seen, healthy: None, alive });
             self.dependencies = DependencyMemory::default();
         }

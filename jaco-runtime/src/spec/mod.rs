@@ -223,7 +223,8 @@ pub fn volumes(
     id: &ReplicaId,
     spec: &ContainerSpec,
 ) -> (Vec<VolumeRequest>, Vec<String>) {
-    let (mut made, mut awaited) = (Vec::new(), Vec::new());
+    let mut made = Vec::new();
+    let mut awaited = Vec::new();
     for mount in &spec.mounts {
         let MountSource::Volume { name, external, driver, driver_opts, labels: own, .. } =
             &mount.source

@@ -64,7 +64,8 @@ impl Program {
     /// Parses a shell script. As process 1 it ignores signals that it does not trap.
     pub(crate) fn script(script: &str) -> Self {
         let (on_stop, body) = trap(script);
-        let (mut actions, mut ports) = (Vec::new(), BTreeSet::new());
+        let mut actions = Vec::new();
+        let mut ports = BTreeSet::new();
         for line in body.split([';', '\n']).flat_map(|l| l.split("&&")).map(str::trim) {
             ports.extend(port(&line.split_whitespace().collect::<Vec<_>>()));
             match action(line) {

@@ -115,7 +115,8 @@ async fn crashes_and_failing_checks_end_as_they_should() {
     let mut wrong = service("true");
     wrong.command = Some(vec!["/nonexistent/server".into()]);
     let mut job = sample::replica_of("sad.job.1", 1, service("echo done"));
-    (job.mode, job.restart.condition) = (Mode::Job, RestartCondition::OnFailure);
+    job.mode = Mode::Job;
+    job.restart.condition = RestartCondition::OnFailure;
     let replicas = [
         sample::replica_of("sad.crash.1", 1, service("echo about to fail; exit 42")),
         sample::replica_of("sad.sick.1", 1, sick),

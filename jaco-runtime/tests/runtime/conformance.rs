@@ -186,7 +186,8 @@ async fn an_image_is_present_for_its_own_platform_only() {
     let Some(engine) = docker::engine().await else { return };
     let own = engine.version().await.expect("version").platform;
     for (platform, expected) in [(own.as_str(), true), ("linux/mips64le", false)] {
-        let (name, platform) = (docker::IMAGE.to_owned(), Some(platform.to_owned()));
+        let name = docker::IMAGE.to_owned();
+        let platform = Some(platform.to_owned());
         let image = ImageRef { name, platform };
         let found = engine.image_present(&image).await.expect("image_present");
         assert_eq!(found, expected, "{image:?}");

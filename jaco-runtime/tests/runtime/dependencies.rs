@@ -157,7 +157,8 @@ async fn a_job_that_was_cut_off_runs_again_and_one_that_failed_does_not() {
     for (code, starts) in [(255, 2), (1, 1)] {
         let engine = FakeRuntime::new();
         let once = |r: &mut AssignedReplica| {
-            (r.mode, r.restart.condition) = (Mode::Job, RestartCondition::None);
+            r.mode = Mode::Job;
+            r.restart.condition = RestartCondition::None;
         };
         let mut node = running(&engine, once).await;
         node.restart_with(|n| end(n, code)).await;
@@ -174,7 +175,8 @@ async fn a_job_fails_with_its_own_limit_however_long_it_runs() {
             let engine = FakeRuntime::new();
             engine.image_runs("app:1", script);
             let job = |r: &mut AssignedReplica| {
-                (r.mode, r.restart.condition) = (Mode::Job, RestartCondition::OnFailure);
+                r.mode = Mode::Job;
+                r.restart.condition = RestartCondition::OnFailure;
                 r.restart.max_attempts = max_attempts;
             };
             let mut node = Node::start(&engine, one(job));
@@ -189,7 +191,8 @@ async fn a_job_fails_with_its_own_limit_whatever_happens_to_its_engine() {
     let engine = FakeRuntime::new();
     engine.image_runs("app:1", "sleep 60; exit 1");
     let job = |r: &mut AssignedReplica| {
-        (r.mode, r.restart.condition) = (Mode::Job, RestartCondition::OnFailure);
+        r.mode = Mode::Job;
+        r.restart.condition = RestartCondition::OnFailure;
         r.restart.max_attempts = 3;
     };
     let mut node = Node::start(&engine, one(job));
@@ -209,7 +212,8 @@ async fn what_a_restarted_engine_answers_late_shows_no_failure() {
     for mode in [Mode::Service, Mode::Job] {
         let engine = FakeRuntime::new();
         let once = |r: &mut AssignedReplica| {
-            (r.mode, r.restart.condition) = (mode, RestartCondition::None);
+            r.mode = mode;
+            r.restart.condition = RestartCondition::None;
         };
         let mut node = running(&engine, once).await;
         engine.delay(Op::List, Duration::from_secs(5));
@@ -226,7 +230,8 @@ async fn what_a_restarted_engine_answers_late_shows_no_failure() {
 /// The agent checks all containers every 30 s. Here it waits for the answer while the engine restarts.
 #[tokio::test(start_paused = true)]
 async fn a_check_of_all_containers_hides_no_restart_of_the_engine() {
-    let (engine, began) = (FakeRuntime::new(), tokio::time::Instant::now());
+    let engine = FakeRuntime::new();
+    let began = tokio::time::Instant::now();
     let mut node = running(&engine, |r| r.restart.condition = RestartCondition::None).await;
     node.pass(Duration::from_millis(29_900).saturating_sub(began.elapsed())).await;
     let checks = engine.count(Op::List);

@@ -27,7 +27,9 @@ fn hook(script: &str) -> Hook {
 fn with_hooks(post_start: &[&str], pre_stop: &[&str]) -> ContainerSpec {
     let all = |scripts: &[&str]| scripts.iter().map(|script| hook(script)).collect();
     let command = ["sh", "-c", "trap 'exit 0' TERM; sleep infinity"].map(str::to_owned).to_vec();
-    let (post_start, pre_stop, command) = (all(post_start), all(pre_stop), Some(command));
+    let post_start = all(post_start);
+    let pre_stop = all(pre_stop);
+    let command = Some(command);
     ContainerSpec { post_start, pre_stop, command, ..sample::spec("app:1") }
 }
 

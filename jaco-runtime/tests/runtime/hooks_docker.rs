@@ -146,7 +146,8 @@ post_start:
                 u64::from_str_radix(line.split_whitespace().nth(1).unwrap(), 16).unwrap()
             };
             let admin = 1 << 21;
-            let (own, all) = (rights("/first").await, rights("/second").await);
+            let own = rights("/first").await;
+            let all = rights("/second").await;
             assert!(own & admin == 0 && all & admin != 0, "{own:x} {all:x}");
         }
     }

@@ -65,7 +65,9 @@ async fn run(policy: PullPolicy, have_image: Option<bool>, registry: bool) -> (O
 #[tokio::test(start_paused = true)]
 async fn other_nodes_are_asked_before_the_registry_unless_the_policy_is_to_pull() {
     let daily = PullPolicy::Refresh(Span::secs(86_400));
-    let (have, lack, silent) = (Some(true), Some(false), None);
+    let have = Some(true);
+    let lack = Some(false);
+    let silent = None;
     for (policy, nodes, registry, runs, pulls) in [
         (PullPolicy::Missing, have, true, true, 0),
         (PullPolicy::Missing, lack, true, true, 1),

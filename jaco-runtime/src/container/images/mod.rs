@@ -41,7 +41,8 @@ impl DiskSpace {
     /// Returns the used part in thousandths, as `df` calculates it.
     #[must_use]
     pub fn used_permille(self) -> u32 {
-        let (used, available) = (u128::from(self.used_bytes), u128::from(self.available_bytes));
+        let used = u128::from(self.used_bytes);
+        let available = u128::from(self.available_bytes);
         let permille = (used * 1000).div_ceil((used + available).max(1));
         u32::try_from(permille).unwrap_or(1000)
     }

@@ -13,7 +13,9 @@ use super::{Binds, FileBind, list, map, set, signed};
 
 /// Sets all mounts. `needs_file_labels` says whether containers can read `files` only with an SELinux label.
 pub(super) fn fill(all: &[Mount], files: &Binds, needs_file_labels: bool, host: &mut HostConfig) {
-    let (mut binds, mut mounts, mut memory) = (Vec::new(), Vec::new(), HashMap::new());
+    let mut binds = Vec::new();
+    let mut mounts = Vec::new();
+    let mut memory = HashMap::new();
     // The files of a manifest are in `files`.
     for one in all.iter().filter(|mount| mount.as_content().is_none()) {
         match &one.source {

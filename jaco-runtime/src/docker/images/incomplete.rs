@@ -24,7 +24,8 @@ pub(super) fn is_incomplete(image: &ImageInspect) -> bool {
 impl DockerRuntime {
     /// Describes an image for no particular platform. The client library rejects the description of an incomplete one.
     pub(super) async fn inspect_leniently(&self, name: &str) -> Result<ImageInspect, RuntimeError> {
-        let (client, operation) = (self.client().await?, "image");
+        let client = self.client().await?;
+        let operation = "image";
         match client.inspect_image(name).await.engine(self, operation) {
             Err(RuntimeError::NotUnderstood { .. }) => {}
             described => return described,
@@ -43,7 +44,8 @@ impl DockerRuntime {
         &self,
         image: Option<String>,
     ) -> Result<BTreeSet<String>, RuntimeError> {
-        let (client, operation) = (self.client().await?, "read the volumes of an image");
+        let client = self.client().await?;
+        let operation = "read the volumes of an image";
         let host_config =
             Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() });
         let body = ContainerCreateBody {

@@ -34,7 +34,8 @@ const PLATFORM_API: (usize, usize) = (1, 49);
 /// Returns a platform as an engine expects it in a request. `None` if an engine of this version would ignore it.
 pub(super) fn requested_platform(platform: &str, spoken: ClientVersion) -> Option<String> {
     let mut parts = platform.split('/').map(str::to_owned);
-    let (os, architecture) = (parts.next(), parts.next()?);
+    let os = parts.next();
+    let architecture = parts.next()?;
     let platform = OciPlatform {
         os,
         architecture: Some(canonical_architecture(&architecture).to_owned()),

@@ -76,7 +76,8 @@ pub(in crate::docker) fn login_for(image: &str, credential: &Credential) -> Dock
         // The engine compares it with the name of the image, and upper case counts.
         _ => image.split('/').next().unwrap_or(image),
     };
-    let (serveraddress, password) = (Some(address.to_owned()), Some(credential.password.clone()));
+    let serveraddress = Some(address.to_owned());
+    let password = Some(credential.password.clone());
     if credential.username == Credential::IDENTITY_TOKEN {
         let identitytoken = password;
         return DockerCredentials { serveraddress, identitytoken, ..DockerCredentials::default() };

@@ -108,7 +108,8 @@ impl DockerRuntime {
         let client = self.client().await?.with_timeout(STOP_TIMEOUT);
         let body = bollard::body_try_stream(archive);
         let mut steps = client.import_image(options, body, None).boxed();
-        let (mut is_loaded, mut failure) = (false, None);
+        let mut is_loaded = false;
+        let mut failure = None;
         while let Some(step) = steps.next().await {
             match step.engine(self, "load an image") {
                 Ok(_) => is_loaded = true,

@@ -103,7 +103,8 @@ async fn a_network_that_other_nodes_cannot_reach_is_replaced_once_none_of_its_co
     let runtime = Arc::new(fake.clone());
     let engine = SharedEngine::new(runtime, Arc::new(NoCredentials), assignments, None);
     let engine = engine.with_network_readiness(Some(ready));
-    let (cluster, container) = (sample::cluster(), replica.spec.clone().unwrap());
+    let cluster = sample::cluster();
+    let container = replica.spec.clone().unwrap();
     let mode_with = async |api: &str| {
         engine.mark_up(EngineVersion { api: api.to_owned(), ..EngineVersion::default() });
         engine.ensure_networks(cluster, &replica, &container).await.unwrap();

@@ -73,7 +73,8 @@ impl fmt::Debug for ImageCleaner {
 
 impl ImageCleaner {
     pub(crate) fn new(engine: Arc<SharedEngine>, began: (Instant, Timestamp)) -> Self {
-        let (cleaning, disk_full) = (tokio::sync::Mutex::default(), watch::Sender::default());
+        let cleaning = tokio::sync::Mutex::default();
+        let disk_full = watch::Sender::default();
         Self { engine, began, cleaning, disk_full }
     }
 
@@ -87,7 +88,8 @@ impl ImageCleaner {
     pub async fn run(&self, needs: &dyn ImageNeeds) {
         let mut link = self.engine.link();
         let mut search_at = Instant::now() + SEARCH_DELAYS.0;
-        let (mut failures, mut retry_at) = (0_u32, Instant::now());
+        let mut failures = 0_u32;
+        let mut retry_at = Instant::now();
         loop {
             let up = |link: &EngineConnection| matches!(link.status, EngineStatus::Up(_));
             if link.wait_for(up).await.is_err() {
@@ -96,7 +98,8 @@ impl ImageCleaner {
             let is_nearly_full = self.measure_disk().await >= CLEANING_THRESHOLD;
             let now = Instant::now();
             if !is_nearly_full {
-                (failures, retry_at) = (0, now);
+                failures = 0;
+                retry_at = now;
             } else if now >= retry_at {
                 if self.free_disk(needs).await {
                     failures = 0;
@@ -114,7 +117,9 @@ impl ImageCleaner {
                 // The image of a new version takes space, and nothing may need an earlier one any more. The search also
                 // records that deployments use the images that clients have sent before.
                 () = self.engine.image_fetched.notified() => {
-                    (failures, retry_at, search_at) = (0, Instant::now(), Instant::now());
+                    failures = 0;
+                    retry_at = Instant::now();
+                    search_at = Instant::now();
                 }
             }
         }

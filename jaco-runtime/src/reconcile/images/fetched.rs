@@ -126,7 +126,9 @@ fn read(file: &Path) -> io::Result<ImageRecords> {
     // An image with an invalid line stays.
     let line = |line: &str| {
         let mut words = line.split(' ');
-        let (id, since, origin) = (words.next()?, words.next()?, words.next()?);
+        let id = words.next()?;
+        let since = words.next()?;
+        let origin = words.next()?;
         let origin = ORIGINS.into_iter().find(|known| word_of(*known) == origin)?;
         let unneeded_since = match since {
             "-" => None,

@@ -166,7 +166,9 @@ mod tests {
 
     #[test]
     fn failures_count_to_three_and_pauses_double_to_an_hour() {
-        let (mut image, mut at, mut pauses) = (NodeImage::default(), Duration::ZERO, Vec::new());
+        let mut image = NodeImage::default();
+        let mut at = Duration::ZERO;
+        let mut pauses = Vec::new();
         assert_eq!(image.next(PullPolicy::Missing, at), ImageStep::Look);
         for _ in 0..14 {
             image.missing();
@@ -215,7 +217,8 @@ mod tests {
     fn a_copy_is_old_when_its_age_is_over_and_not_before() {
         let image = |name: &str| ImageRef { name: name.to_owned(), platform: None };
         let daily = PullPolicy::Refresh(Span::secs(86_400));
-        let (at, day) = (Timestamp(1_000), 86_400_000);
+        let at = Timestamp(1_000);
+        let day = 86_400_000;
         for (name, policy, fetched_at, now, stale) in [
             ("app:1", daily, Some(at), Timestamp(1_000 + day), false),
             ("app:1", daily, Some(at), Timestamp(1_001 + day), true),

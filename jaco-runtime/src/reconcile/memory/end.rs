@@ -64,7 +64,8 @@ impl WorkerMemory {
             if replica.mode == Mode::Service {
                 self.failures = 0;
             }
-            (self.failure, self.repeated_failure) = (None, None);
+            self.failure = None;
+            self.repeated_failure = None;
             self.dependencies.mark_outage(now.at);
         } else if finished {
             let completes_at = match replica.mode {

@@ -32,7 +32,8 @@ impl WorkerMemory {
             // The state does not contain the number of failures. These are the least that it can be.
             memory.failures =
                 if seen.state == ReplicaState::Failed { MIN_REPORTED_FAILURES } else { 1 };
-            (memory.reported_end, memory.failure) = (run, seen.reason.clone());
+            memory.reported_end = run;
+            memory.failure = seen.reason.clone();
         }
         memory.end = match seen.state {
             ReplicaState::Completed => Some(End::Completed),

@@ -321,7 +321,10 @@ proptest! {
             replica.intent = Intent::Remove;
         }
         let mut memory = WorkerMemory::seeded(&replica);
-        let (hooks_fail, stops_with_hooks, serial, at) = (hooks.2, 0, 0, Duration::ZERO);
+        let hooks_fail = hooks.2;
+        let stops_with_hooks = 0;
+        let serial = 0;
+        let at = Duration::ZERO;
         let mut engine = FakeEngine {
             containers,
             image,
@@ -387,7 +390,8 @@ fn hooks_of_a_start_are_due_once_for_each_run_of_a_container() {
     // A replica that the replicated state shows as running has run its hooks.
     let (mut replica, c, _) = replica_with_hooks();
     replica.observed.state = ReplicaState::Running;
-    (replica.observed.container, replica.observed.started_at) = (Some(c.id.clone()), c.started_at);
+    replica.observed.container = Some(c.id.clone());
+    replica.observed.started_at = c.started_at;
     let mut memory = WorkerMemory::seeded(&replica);
     assert_eq!(step_of(&replica, &mut memory, &[c]), WorkerStep::Wait(None));
 }
@@ -403,7 +407,8 @@ fn a_frozen_container_has_no_hooks_run_in_it() {
 
 #[test]
 fn a_frozen_container_is_of_no_use_and_has_not_failed() {
-    let (replica, mut c) = (web(), container("new", NAME, 2, ContainerStatus::Running));
+    let replica = web();
+    let mut c = container("new", NAME, 2, ContainerStatus::Running);
     let mut memory = WorkerMemory::seeded(&replica);
     let mut state_of = |c: &Container| {
         assert_eq!(step_of(&replica, &mut memory, std::slice::from_ref(c)), WorkerStep::Wait(None));
@@ -430,7 +435,8 @@ fn a_failure_of_a_hook_counts_a_moment_later_and_once() {
     for _ in 0..3 {
         memory.look(&replica, Some(&c), MainContainer::NotNeeded, later);
     }
-    let (desired, main) = (choose_desired(Some(&replica), None, true), MainContainer::NotNeeded);
+    let desired = choose_desired(Some(&replica), None, true);
+    let main = MainContainer::NotNeeded;
     let step = next(desired, Some(&c), &[], main, &memory, later.at);
     assert_eq!(step, WorkerStep::PreStop("new".into()));
     assert_eq!(memory.retry_at, Some(at(102)), "counted once");
@@ -448,7 +454,8 @@ fn documents_of_earlier_revisions_say_what_their_containers_want_before_a_stop()
     replica.retired.insert(7, replica.spec.clone().unwrap());
     assert!(hooks::spec_with_pre_stop(&replica, &old).is_some());
     // The container was restarted in the same revision.
-    (replica.revision, replica.retired) = (7, Default::default());
+    replica.revision = 7;
+    replica.retired = Default::default();
     assert!(hooks::spec_with_pre_stop(&replica, &old).is_some());
 }
 

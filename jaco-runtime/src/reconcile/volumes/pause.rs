@@ -126,10 +126,8 @@ struct PauseSignals {
 impl SharedEngine {
     /// Thaws the containers that an earlier agent has left frozen.
     pub(in crate::reconcile) fn recover_pauses(self: &Arc<Self>) {
-        let (engine, ids) = (
-            Arc::clone(self),
-            Vec::from_iter(self.pauses.containers.lock_anyway().keys().cloned()),
-        );
+        let engine = Arc::clone(self);
+        let ids = Vec::from_iter(self.pauses.containers.lock_anyway().keys().cloned());
         if !ids.is_empty() {
             self.pauses.tasks.spawn(async move { engine.end_pause(&ids).await });
         }
@@ -141,8 +139,9 @@ impl SharedEngine {
         limit: Option<Duration>,
         work: impl Future<Output = T>,
     ) -> Result<(T, Duration), PauseError> {
-        let ((frozen, is_frozen), (working, done), engine) =
-            (oneshot::channel(), oneshot::channel(), Arc::clone(self));
+        let (frozen, is_frozen) = oneshot::channel();
+        let (working, done) = oneshot::channel();
+        let engine = Arc::clone(self);
         let pause = self.pauses.tasks.spawn(async move {
             let mut marked = Vec::new();
             let holding =

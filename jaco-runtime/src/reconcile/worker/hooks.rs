@@ -48,12 +48,14 @@ impl Worker {
                 None => return,
             },
         };
-        let (at, run) = (self.now().at, hooks::run_of(c));
+        let at = self.now().at;
+        let run = hooks::run_of(c);
         if let Some(other) = self.hooks.take() {
             self.memory().hooks.cancel(other.point);
         }
         tracing::debug!(replica = self.key, %point, count = hooks.len(), "running hooks");
-        let (engine, of) = (self.engine.clone(), run.clone());
+        let engine = self.engine.clone();
+        let of = run.clone();
         let task = tokio::spawn(async move { run_all(&engine, point, &of, &hooks, limit).await });
         self.memory().hooks.mark_begun(point, &run, at);
         self.hooks = Some(RunningHooks { point, run, task: AbortOnDropHandle::new(task) });
@@ -157,7 +159,8 @@ async fn run_one(
     let Exec { input, mut output, control } = runtime.exec(id, &hook.to_exec()).await?;
     drop(input);
     let control: Arc<dyn ExecControl> = control;
-    let (mut early, mut until) = (None, None);
+    let mut early = None;
+    let mut until = None;
     let mut over = std::pin::pin!(ended(control.clone()));
     loop {
         tokio::select! {

@@ -111,12 +111,18 @@ impl Worker {
         observations: Arc<ObservationStore>,
         began: (Instant, Timestamp),
     ) -> Self {
-        let (link, dependencies) = (engine.link(), engine.dependencies.clone());
-        let (logins, storage_changes) =
-            (engine.login_changes(), engine.storage_changes.subscribe());
-        let (session, memory, fetch, removed) = (0, None, None, None);
-        let (hooks, last) = (None, None);
-        let (stopping_since, volumes_recorded_for) = (None, None);
+        let link = engine.link();
+        let dependencies = engine.dependencies.clone();
+        let logins = engine.login_changes();
+        let storage_changes = engine.storage_changes.subscribe();
+        let session = 0;
+        let memory = None;
+        let fetch = None;
+        let removed = None;
+        let hooks = None;
+        let last = None;
+        let stopping_since = None;
+        let volumes_recorded_for = None;
         Self {
             key,
             assignments,

@@ -68,7 +68,8 @@ impl Worker {
                 }
             }
             (WorkerStep::LookForImage(image), Desired::Running(replica, _)) => {
-                let (policy, now) = (policy_for(replica, &image), self.now().wall);
+                let policy = policy_for(replica, &image);
+                let now = self.now().wall;
                 let stale = self.engine.is_stale(&image, policy, now).await?;
                 let known = self.memory().images.entry(image).or_default();
                 match stale {
@@ -124,7 +125,8 @@ impl Worker {
                 }
                 self.engine.freed.notify_one();
                 if self.removed.as_ref() == Some(&id) {
-                    let (operation, source) = ("removing a container", "it is still there".into());
+                    let operation = "removing a container";
+                    let source = "it is still there".into();
                     return Err(RuntimeError::NotUnderstood { operation, source });
                 }
                 self.removed = Some(id);
@@ -221,7 +223,8 @@ impl Worker {
         self.engine.wait_for_networks(replica, spec).await?;
         let mut spec = self.with_volumes(replica, spec).await?;
         fill::disable_image_copy(&mut spec, &replica.files);
-        let (cluster, facts) = (assigned.cluster, read_volume_facts(replica).unwrap_or_default());
+        let cluster = assigned.cluster;
+        let facts = read_volume_facts(replica).unwrap_or_default();
         let delivered = self.engine.deliver_directories(cluster, replica, &spec, &facts).await?;
         self.engine.ensure_volumes(cluster, replica, &spec, &facts).await?;
         let mut replica = replica.clone();
@@ -229,7 +232,8 @@ impl Worker {
         self.engine
             .deliver_files(cluster, &replica.id, (&mut spec, &mut replica.files), &facts)
             .await?;
-        let (replica, spec) = (&replica, Arc::new(spec));
+        let replica = &replica;
+        let spec = Arc::new(spec);
         let readiness = self.engine.wait_for_network_readiness().await?;
         let mut request = spec::container(assigned.cluster, replica, &spec);
         self.engine.prefer_open_networks(&mut request.networks);
@@ -395,7 +399,9 @@ impl Worker {
     }
 
     fn start_fetch(&mut self, image: ImageRef, policy: PullPolicy) {
-        let (engine, desired, now) = (self.engine.clone(), image.clone(), self.now().wall);
+        let engine = self.engine.clone();
+        let desired = image.clone();
+        let now = self.now().wall;
         let task = tokio::spawn(async move { engine.fetch(&desired, policy, now).await });
         if let Some((old, _)) = self.fetch.replace((image.clone(), AbortOnDropHandle::new(task))) {
             self.memory().images.entry(old).or_default().cancel_fetch();

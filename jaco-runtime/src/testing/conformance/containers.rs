@@ -60,7 +60,8 @@ pub(super) async fn create(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
 pub(super) async fn missing(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     let id = test.create(&test.request("c", "sleep 1000")).await?;
     test.remove(&id).await?;
-    let (engine, query) = (test.engine, ContainerLogQuery::default());
+    let engine = test.engine;
+    let query = ContainerLogQuery::default();
     let is_expected = RuntimeError::is_not_found;
     test.refuse("not find a removed container", engine.inspect(&id), is_expected).await?;
     test.refuse("not start a removed container", engine.start(&id), is_expected).await?;

@@ -309,7 +309,8 @@ impl EngineTest<'_> {
 
     /// Creates a network. Returns its name.
     pub(super) async fn create_network(&self, part: &str) -> Result<String, BrokenRule> {
-        let (name, labels) = (self.name(part), self.labels());
+        let name = self.name(part);
+        let labels = self.labels();
         let request = NetworkRequest { name: name.clone(), labels, ..NetworkRequest::default() };
         self.ask("create a network", self.engine.create_network(&request)).await?;
         Ok(name)

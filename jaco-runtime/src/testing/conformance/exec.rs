@@ -60,7 +60,8 @@ impl EngineTest<'_> {
     async fn read_to_end(&self, mut exec: Exec) -> Result<FinishedCommand, BrokenRule> {
         let should = "return the output of a command to its end";
         self.begin(should);
-        let (mut out, mut err) = (Vec::new(), Vec::new());
+        let mut out = Vec::new();
+        let mut err = Vec::new();
         while let Some(piece) = exec.output.next().await {
             let piece = self.accept(should, piece)?;
             let to = if piece.stderr { &mut err } else { &mut out };
@@ -119,7 +120,8 @@ pub(super) async fn input(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
         input.shutdown().await.map_err(|error| not_read(should, &error))
     };
     let (ended, ()) = tokio::try_join!(test.read_to_end(exec), written)?;
-    let (found, expected) = (ended.out.len(), long.len());
+    let found = ended.out.len();
+    let expected = long.len();
     let is_same = ended.out == long && ended.exited_with(0);
     check(is_same, should, &format!("{found} of {expected} bytes, {:?}", ended.exit_code))?;
     let ended = test.finish(&id, &command(&["cat"])).await?;

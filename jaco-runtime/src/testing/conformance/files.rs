@@ -130,7 +130,8 @@ pub(super) async fn copy(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
 
 pub(super) async fn missing(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     const MISSING: &str = "/no/such/path";
-    let (engine, tar) = (test.engine, archive(b"x"));
+    let engine = test.engine;
+    let tar = archive(b"x");
     let id = test.run(&test.request("c", "sleep 1000")).await?;
     test.copy_in(&id, &tar).await?;
     let is_missing = |error: &RuntimeError| matches!(error, RuntimeError::NoSuchPath { .. });

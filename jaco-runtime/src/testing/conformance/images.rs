@@ -7,7 +7,8 @@ use super::engine_test::{BrokenRule, EngineTest, MISSING_IMAGE, check, is_confli
 use crate::container::{EngineImage, ImageRef, RuntimeError, full_reference, loaded_name};
 
 pub(super) async fn present(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
-    let (own, engine) = (test.image_ref(), test.engine);
+    let own = test.image_ref();
+    let engine = test.engine;
     let missing = ImageRef { name: MISSING_IMAGE.to_owned(), platform: None };
     for (image, expected) in [(&own, true), (&missing, false)] {
         let should = match expected {
@@ -52,7 +53,8 @@ pub(super) async fn list(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
 }
 
 pub(super) async fn archive(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
-    let (image, engine) = (test.image_ref(), test.engine);
+    let image = test.image_ref();
+    let engine = test.engine;
     let should = "describe the image of the suite";
     let found = test.ask(should, engine.stored_image(&image)).await?;
     let found = some(found, should, &None::<()>)?;

@@ -4,7 +4,8 @@ use super::engine_test::{BrokenRule, EngineTest, check, is_conflict};
 use crate::container::{Capability, NetworkJoin, NetworkRequest, RuntimeError};
 
 pub(super) async fn networks(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
-    let (engine, labels) = (test.engine, test.labels());
+    let engine = test.engine;
+    let labels = test.labels();
     let name = test.create_network("net").await?;
     let found = test.ask("list networks", engine.networks(&labels)).await?;
     let should = "list the only network with these labels";

@@ -27,7 +27,8 @@ impl EngineTest<'_> {
 
 /// Checks the requests that people may send to any engine. The answer `Unsupported` tells them that it is not their mistake.
 pub(super) async fn unsupported(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
-    let (engine, image) = (test.engine, test.image_ref());
+    let engine = test.engine;
+    let image = test.image_ref();
     let id = test.run(&test.request("c", "sleep 1000")).await?;
     let command = ExecCommand { command: vec!["true".to_owned()], ..ExecCommand::default() };
     test.refuse_without(Capability::Exec, engine.exec(&id, &command)).await?;

@@ -340,8 +340,10 @@ impl ContainerRuntime for FakeRuntime {
         fake.seen.oom_killed = false;
         fake.seen.error = None;
         fake.seen.health = if fake.health.is_some() { Health::Starting } else { Health::None };
-        let (id, run) = (fake.seen.id.clone(), fake.run);
-        let (program, health) = (fake.program.clone(), fake.health.clone());
+        let id = fake.seen.id.clone();
+        let run = fake.run;
+        let program = fake.program.clone();
+        let health = fake.health.clone();
         world.emit(&id, EventAction::Started);
         drop(world);
         self.output.send_modify(|n| *n += 1);
@@ -425,7 +427,8 @@ impl ContainerRuntime for FakeRuntime {
 
     async fn events(&self, labels: &Labels) -> Result<EventStream, RuntimeError> {
         self.request(Op::Events, "").await?;
-        let (events, labels) = (self.lock().events.subscribe(), labels.clone());
+        let events = self.lock().events.subscribe();
+        let labels = labels.clone();
         let all = stream::unfold(events, |mut events| async move {
             loop {
                 match events.recv().await {
@@ -516,7 +519,9 @@ impl ContainerRuntime for FakeRuntime {
             let source = std::io::Error::from(std::io::ErrorKind::ConnectionRefused).into();
             return Err(RuntimeError::PortUnreachable { container, port, source });
         }
-        let (run, engine, held) = (fake.run, self.clone(), fake.seen.id.clone());
+        let run = fake.run;
+        let engine = self.clone();
+        let held = fake.seen.id.clone();
         let (ours, theirs) = tokio::io::duplex(PIECE_BYTES);
         tokio::spawn(async move {
             let (mut from, mut to) = tokio::io::split(theirs);

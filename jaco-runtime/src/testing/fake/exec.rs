@@ -112,7 +112,8 @@ impl FakeRuntime {
             output,
             terminal: request.terminal.map(|_| sized),
         };
-        let (engine, held) = (self.clone(), container.clone());
+        let engine = self.clone();
+        let held = container.clone();
         tokio::spawn(async move {
             if is_main {
                 // The start ends the run with the number 0.

@@ -27,7 +27,8 @@ impl FakeRuntime {
         let mut images: Vec<EngineImage> = Vec::new();
         for name in self.image_names() {
             let id = id_of(&name).unwrap_or_else(|| format!("sha256:{name}"));
-            let (containers, tags) = (self.users_of_image(&name), vec![name]);
+            let containers = self.users_of_image(&name);
+            let tags = vec![name];
             if let Some(same) = images.iter_mut().find(|image| image.id == id) {
                 same.containers.extend(containers);
                 same.tags.extend(tags);

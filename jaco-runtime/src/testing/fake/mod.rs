@@ -151,7 +151,8 @@ impl FakeRuntime {
         let now = self.now();
         let mut world = self.lock();
         let image = world.images.entry(name.to_owned()).or_default();
-        (image.present, image.fetched_at) = (true, Some(now));
+        image.present = true;
+        image.fetched_at = Some(now);
         drop(world);
         self
     }
@@ -208,7 +209,8 @@ impl FakeRuntime {
     }
     /// Lets the registry of an image refuse every pull without this login.
     pub fn require_login(&self, name: &str, username: &str, password: &str) -> &Self {
-        let (username, password) = (username.to_owned(), password.to_owned());
+        let username = username.to_owned();
+        let password = password.to_owned();
         self.lock().logins.insert(name.to_owned(), Credential { username, password });
         self
     }

@@ -82,7 +82,8 @@ impl FakeWorld {
         alive
             .map(|fake| {
                 let mounts: Vec<_> = fake.request.spec.mounts.iter().filter_map(locate).collect();
-                let (name, labels) = (fake.seen.name.clone(), fake.seen.labels.clone());
+                let name = fake.seen.name.clone();
+                let labels = fake.seen.labels.clone();
                 ContainerMounts::from_mounts(name, labels, &mounts)
             })
             .collect()

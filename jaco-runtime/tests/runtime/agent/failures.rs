@@ -247,8 +247,9 @@ async fn each_process_that_runs_out_of_memory_is_reported_while_the_container_ke
 async fn a_scheduled_run_that_an_earlier_agent_has_reported_as_failed_never_starts_again() {
     let engine = FakeRuntime::new();
     let mut run = sample::replica_of(WEB, 1, sample::spec("app:1"));
-    (run.tick, run.mode, run.restart.condition) =
-        (Some(Timestamp(1)), Mode::Job, RestartCondition::OnFailure);
+    run.tick = Some(Timestamp(1));
+    run.mode = Mode::Job;
+    run.restart.condition = RestartCondition::OnFailure;
     let reason =
         Some(Reason { code: Some(ErrorCode::ContainerExited), message: "next try".into() });
     run.observed = Observation {

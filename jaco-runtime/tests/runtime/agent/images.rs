@@ -127,7 +127,8 @@ async fn the_next_image_is_fetched_while_the_present_one_serves() {
 async fn the_next_image_is_fetched_again_when_the_state_has_forgotten_the_result() {
     let engine = FakeRuntime::new();
     let mut node = running(&engine).await;
-    let (image, message) = ("app:2".to_owned(), "no space left on device".to_owned());
+    let image = "app:2".to_owned();
+    let message = "no space left on device".to_owned();
     engine.next_pull("app:2", Duration::ZERO, Err(RuntimeError::ImageNotFound { image, message }));
     let prepared = |n: &Node<FakeRuntime>| {
         n.assignment().replicas[&WEB.parse::<ReplicaId>().unwrap()].prepared.clone()

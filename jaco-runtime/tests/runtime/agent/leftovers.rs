@@ -108,7 +108,8 @@ async fn of_two_containers_of_one_replica_one_is_kept() {
 async fn a_container_with_our_name_that_is_not_ours_is_an_error_and_stays() {
     let engine = FakeRuntime::new();
     let mut foreign = request("x", "y");
-    (foreign.name, foreign.labels) = (NAME.to_owned(), Labels::new());
+    foreign.name = NAME.to_owned();
+    foreign.labels = Labels::new();
     engine.foreign(foreign).await.unwrap();
     let mut node = Node::start(&engine, one(sample::spec("app:1")));
     let seen = node.until_state(WEB, ReplicaState::Degraded).await;

@@ -89,7 +89,8 @@ async fn an_idle_node_says_nothing_and_asks_little() {
         node.until_state(id, ReplicaState::Running).await;
     }
     node.pass(Duration::from_secs(40)).await;
-    let (logged, asked) = (node.log.len(), engine.calls().len());
+    let logged = node.log.len();
+    let asked = engine.calls().len();
     node.pass(Duration::from_secs(600)).await;
     assert_eq!(node.log.len(), logged);
     let asked = engine.calls().len() - asked;
@@ -123,7 +124,8 @@ async fn jobs_complete_and_are_not_run_again() {
     engine.image_runs("ok:1", "sleep 5; exit 0").image_runs("bad:1", "sleep 1; exit 4");
     let job = |id: &str, image: &str, condition| {
         let mut job = sample::replica_of(id, 1, sample::spec(image));
-        (job.mode, job.restart.condition) = (Mode::Job, condition);
+        job.mode = Mode::Job;
+        job.restart.condition = condition;
         job
     };
     let mut node = Node::start(

@@ -73,7 +73,8 @@ async fn a_network_has_the_addresses_it_is_assigned_and_its_end_is_told() {
     let guest = sample::replica_of("guest.app.1", 1, sample::spec("app:1"));
     let mut request =
         jaco_runtime::spec::container(sample::cluster(), &guest, &Arc::new(sample::spec("app:1")));
-    (request.labels, request.name) = (Labels::new(), "guest".to_owned());
+    request.labels = Labels::new();
+    request.name = "guest".to_owned();
     request.networks[0].network = "jaco_shop_default".to_owned();
     let guest = engine.foreign(request).await.unwrap();
     engine.start(&guest).await.unwrap();

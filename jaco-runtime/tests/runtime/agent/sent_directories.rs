@@ -21,14 +21,16 @@ pub(crate) struct DiskNode {
 impl DiskNode {
     /// Starts a node without replicas.
     pub(crate) fn new() -> Self {
-        let (engine, scratch) = (FakeRuntime::new(), tempfile::tempdir().unwrap());
+        let engine = FakeRuntime::new();
+        let scratch = tempfile::tempdir().unwrap();
         engine.keep_volumes_in(scratch.path());
         let directory = Some(scratch.path().join("agent"));
         Self { node: Node::start_in(&engine, sample::assignment([]), directory), scratch }
     }
 
     pub(crate) async fn run(&mut self, replica: AssignedReplica) {
-        let (id, added) = (replica.id.to_string(), sample::assignment([replica]));
+        let id = replica.id.to_string();
+        let added = sample::assignment([replica]);
         self.node.change(|a| {
             a.replicas.extend(added.replicas);
             a.networks.extend(added.networks);
@@ -105,7 +107,8 @@ async fn a_written_directory_is_left_alone_and_its_links_are_not_followed() {
         },
     ];
     for (case, write) in writes.into_iter().enumerate() {
-        let (mut disk, outside) = (DiskNode::new(), tempfile::tempdir().unwrap());
+        let mut disk = DiskNode::new();
+        let outside = tempfile::tempdir().unwrap();
         fs::write(outside.path().join("b"), "1").unwrap();
         disk.run(writer(&[("a", "1"), ("empty", ""), ("sub/b", "1")])).await;
         write(&disk.path(""), outside.path());
@@ -174,7 +177,8 @@ async fn without_a_path_a_directory_is_filled_through_the_engine() {
 
 #[tokio::test(start_paused = true)]
 async fn the_size_counts_each_file_once_and_follows_no_links() {
-    let (mut disk, outside) = (DiskNode::new(), tempfile::tempdir().unwrap());
+    let mut disk = DiskNode::new();
+    let outside = tempfile::tempdir().unwrap();
     disk.run(writer(&[("sub/a", &"x".repeat(1 << 20))])).await;
     fs::write(outside.path().join("b"), vec![1; 4 << 20]).unwrap();
     symlink(outside.path(), disk.path("link")).unwrap();

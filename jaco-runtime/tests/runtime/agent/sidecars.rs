@@ -142,7 +142,8 @@ async fn a_sidecar_is_stopped_before_its_main_container() {
     engine.image_runs("app:1", "trap '' TERM; sleep 100000");
     let mut node = running_pair(&engine, |s| s.network = true).await;
     let id = |name: &str| container(&node, name).unwrap().id;
-    let (own, main) = (id(NAME), id("jaco.shop.vpn.1"));
+    let own = id(NAME);
+    let main = id("jaco.shop.vpn.1");
     node.change(|a| a.replicas.values_mut().for_each(|r| r.intent = Intent::Remove));
     node.until("both are gone", |n| n.assignment().replicas.is_empty()).await;
     assert!(engine.containers().is_empty());

@@ -20,12 +20,14 @@ impl Delegate for ClosedPorts {
 }
 
 async fn start(is_routed: bool, is_immediate: bool) -> (Node<ClosedPorts>, Instant) {
-    let (mut check, mut spec) = (StartCheck::default(), sample::spec("app:1"));
-    (check.ports, check.is_routed, check.is_immediate) =
-        ([80, 443].into(), is_routed, is_immediate);
+    let mut check = StartCheck::default();
+    let mut spec = sample::spec("app:1");
+    check.ports = [80, 443].into();
+    check.is_routed = is_routed;
+    check.is_immediate = is_immediate;
     check.attach(&mut spec);
-    let (began, mut node) =
-        (Instant::now(), Node::start(&ClosedPorts(FakeRuntime::new()), one(spec)));
+    let began = Instant::now();
+    let mut node = Node::start(&ClosedPorts(FakeRuntime::new()), one(spec));
     node.until_state(WEB, ReplicaState::Starting).await;
     (node, began)
 }

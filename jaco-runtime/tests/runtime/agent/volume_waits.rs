@@ -59,7 +59,8 @@ async fn a_replica_waits_for_its_recorded_volume_without_failing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_container_is_not_started_again_without_its_host_path() {
-    let (engine, scratch) = (FakeRuntime::new(), tempfile::tempdir().unwrap());
+    let engine = FakeRuntime::new();
+    let scratch = tempfile::tempdir().unwrap();
     let path = scratch.path().to_str().unwrap();
     let mut node = Node::start(&engine, sample::assignment([with_mounts(DB, [bind(path)])]));
     node.until_state(DB, ReplicaState::Running).await;
@@ -179,7 +180,8 @@ async fn a_replica_releases_its_data_while_it_waits_for_a_dependency() {
         let mut node = Node::start(&engine, sample::assignment([web]));
         node.until_state(WEB, ReplicaState::Running).await;
         node.change_replica(WEB, |web| {
-            (web.generation, web.waiting_on) = (2, vec!["db to be healthy".to_owned()]);
+            web.generation = 2;
+            web.waiting_on = vec!["db to be healthy".to_owned()];
             change_facts(web, |facts| facts.releases_data = releases_data);
         });
         node.pass(Duration::from_secs(60)).await;

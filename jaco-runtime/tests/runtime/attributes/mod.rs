@@ -197,7 +197,8 @@ async fn prepare(
     let replica = sample::replica_of(&id.to_string(), 1, container.clone());
     let Assignment { cluster, .. } = sample::assignment([replica.clone()]);
     for (network, network_spec) in &document.networks {
-        let (deployment, network) = (id.deployment.clone(), network.clone());
+        let deployment = id.deployment.clone();
+        let network = network.clone();
         let name = jaco_model::model::NetworkSpec::engine_name(&deployment, &network);
         let spec = network_spec.clone();
         let assigned = AssignedNetwork { deployment, network, spec, subnet: None };

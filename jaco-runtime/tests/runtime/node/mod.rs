@@ -59,7 +59,8 @@ impl<E: ContainerRuntime + Clone> Node<E> {
         self.agent.take().unwrap().shutdown().await;
         meanwhile(self);
         let log = std::mem::take(&mut self.log);
-        let (timeout, directory) = (self.timeout, self.directory.clone());
+        let timeout = self.timeout;
+        let directory = self.directory.clone();
         let dependencies = self.dependencies.borrow().clone();
         *self = Self { log, timeout, ..Self::start_in(&self.engine, self.assignment(), directory) };
         self.dependencies.send_replace(dependencies);
@@ -84,7 +85,8 @@ impl<E: ContainerRuntime + Clone> Node<E> {
     pub(crate) fn advance(&self, id: &str, spec: ContainerSpec) {
         self.change_replica(id, |r| {
             r.retired = r.spec.iter().map(|old| (r.revision, old.clone())).collect();
-            (r.generation, r.revision) = (r.generation + 1, r.revision + 1);
+            r.generation = r.generation + 1;
+            r.revision = r.revision + 1;
             r.spec = Some(Arc::new(spec));
             r.prepare = None;
             r.prepared = None;

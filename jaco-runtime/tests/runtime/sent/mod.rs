@@ -6,7 +6,8 @@ use jaco_model::model::*;
 
 /// Returns a sent file that belongs to the user of the test.
 pub(crate) fn file(target: &str, content: &str) -> AssignedFile {
-    let (uid, gid) = (rustix::process::getuid().as_raw(), rustix::process::getgid().as_raw());
+    let uid = rustix::process::getuid().as_raw();
+    let gid = rustix::process::getgid().as_raw();
     AssignedFile { target: target.to_owned(), content: content.into(), uid, gid, mode: 0o640 }
 }
 

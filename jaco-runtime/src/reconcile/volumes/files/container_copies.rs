@@ -39,7 +39,8 @@ impl SharedEngine {
             Some(format!("{container} {} {volume} {target}\n", name_version(file)))
         });
         let record: String = lines.collect();
-        let (copies, key) = (&self.deliveries.copies, replica.id.to_string());
+        let copies = &self.deliveries.copies;
+        let key = replica.id.to_string();
         let save = || match copies.load(&key)? {
             // A replica that is being removed has no facts any more.
             Some(old) if facts.files.is_empty() && old.starts_with(container) => Ok(()),

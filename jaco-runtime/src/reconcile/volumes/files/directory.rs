@@ -117,7 +117,8 @@ impl DirectoryVolume<'_> {
             }
         }
         for (path, entry) in &sent.entries {
-            let (id, own) = (EntryId::from_sent(path, entry), scan.own.get(path));
+            let id = EntryId::from_sent(path, entry);
+            let own = scan.own.get(path);
             let is_current = own.is_some_and(|(own, found)| {
                 *own == id && FileAccess::from_metadata(found) == entry.access
             });

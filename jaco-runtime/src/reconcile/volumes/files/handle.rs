@@ -183,7 +183,8 @@ impl DirectoryHandle {
     /// Creates a symbolic link. Fails if the name exists.
     pub(super) fn write_link(&self, name: &OsStr, to: &[u8], access: FileAccess) -> io::Result<()> {
         fs::symlinkat(to, &self.0, name)?;
-        let (uid, gid) = (Uid::from_raw(access.uid), Gid::from_raw(access.gid));
+        let uid = Uid::from_raw(access.uid);
+        let gid = Gid::from_raw(access.gid);
         Ok(fs::chownat(&self.0, name, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW)?)
     }
 

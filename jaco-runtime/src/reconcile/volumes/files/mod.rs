@@ -94,8 +94,8 @@ impl VolumeFiles {
         let Some(path) = engine.find_writable_path(volume).await? else { return Ok(true) };
         let mount_points = &engine.list_assigned_mount_points(volume);
         access_files("inspect a volume", || {
-            let (root, fingerprints) =
-                (DirectoryHandle::open(&path)?, &engine.deliveries.fingerprints);
+            let root = DirectoryHandle::open(&path)?;
+            let fingerprints = &engine.deliveries.fingerprints;
             let sent = sent.map(SentTree::from_archive).transpose()?;
             DirectoryVolume { name: volume, root, fingerprints, mount_points }
                 .is_written(sent.as_ref())
