@@ -29,18 +29,16 @@ async fn respond(stream: &mut (impl AsyncReadExt + AsyncWriteExt + Unpin)) -> St
 
 /// Starts a server whose certificate is its own CA. It is also a proxy that leads to itself.
 async fn serve(name: &str, last_year: i32) -> (SocketAddr, CertificateDer<'static>) {
-    let (key, mut facts) =
-        (KeyPair::generate().unwrap(), CertificateParams::new([name.to_owned()]).unwrap());
-    (facts.is_ca, facts.not_after) =
-        (IsCa::Ca(BasicConstraints::Unconstrained), date_time_ymd(last_year, 1, 1));
+    let key = KeyPair::generate().unwrap();
+    let mut facts = CertificateParams::new([name.to_owned()]).unwrap();
+    facts.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    facts.not_after = date_time_ymd(last_year, 1, 1);
     let certificate = facts.self_signed(&key).unwrap().der().clone();
     let tls = rustls::ServerConfig::builder()
         .with_no_client_auth()
         .with_single_cert(vec![certificate.clone()], key.into());
-    let (tls, listener) = (
-        tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap())),
-        TcpListener::bind("127.0.0.1:0").await.unwrap(),
-    );
+    let tls = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
@@ -80,8 +78,8 @@ async fn a_self_signed_ca_serves_if_it_is_trusted_valid_and_has_the_name() {
 
 #[tokio::test]
 async fn redirects_may_be_relative_but_keep_tls_and_credentials_safe() {
-    let ((first, one), (second, two)) =
-        (serve("127.0.0.1", 2999).await, serve("127.0.0.1", 2999).await);
+    let (first, one) = serve("127.0.0.1", 2999).await;
+    let (second, two) = serve("127.0.0.1", 2999).await;
     for (location, expected, has_secret) in [
         ("../files/x".to_owned(), "GET /files/x ", true),
         (format!("//{second}/x"), "GET /x ", false),
@@ -95,8 +93,8 @@ async fn redirects_may_be_relative_but_keep_tls_and_credentials_safe() {
 
 #[tokio::test]
 async fn proxies_are_used_except_for_loopback_and_listed_hosts() {
-    let ((proxy, certificate), (direct, _)) =
-        (serve("store.test", 2999).await, serve("other.test", 2999).await);
+    let (proxy, certificate) = serve("store.test", 2999).await;
+    let (direct, _) = serve("other.test", 2999).await;
     let variable = |name: &str| match name {
         "https_proxy" => Some(proxy.to_string()),
         "HTTP_PROXY" => Some(format!("http://me:pw@{proxy}")),

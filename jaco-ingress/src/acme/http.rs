@@ -86,8 +86,10 @@ impl HttpClient for AcmeHttpClient {
         &self,
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, instant_acme::Error>> + Send>> {
-        let (client, (head, body)) = (self.client.clone(), request.into_parts());
-        let (timeout, error_response) = (self.timeout, Arc::clone(&self.error_response));
+        let client = self.client.clone();
+        let (head, body) = request.into_parts();
+        let timeout = self.timeout;
+        let error_response = Arc::clone(&self.error_response);
         let answer = async move {
             let Ok(body) = body.collect().await;
             let sent = client

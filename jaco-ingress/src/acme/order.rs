@@ -283,7 +283,8 @@ async fn answer_challenges(
         }
         let offered = authorization.challenges.iter().map(|c| format!("{:?}", c.r#type)).collect();
         let Some(mut handle) = authorization.challenge(challenge_type(request.challenge)) else {
-            let (name, wanted) = (request.domain.to_string(), request.challenge.as_str());
+            let name = request.domain.to_string();
+            let wanted = request.challenge.as_str();
             return Err(AcmeError::NoChallenge { name, wanted, offered });
         };
         let challenge = build_challenge(&handle, request);

@@ -77,9 +77,12 @@ impl PropagatedDns {
     }
 
     async fn find_name_servers(&self, name: &Name) -> Vec<SocketAddr> {
-        let (mut zone, mut names, mut servers) = (name.clone(), Vec::new(), Vec::new());
+        let mut zone = name.clone();
+        let mut names = Vec::new();
+        let mut servers = Vec::new();
         while names.is_empty() && !zone.is_root() {
-            (names, zone) = (self.look_up(&zone, RecordType::NS).await, zone.base_name());
+            names = self.look_up(&zone, RecordType::NS).await;
+            zone = zone.base_name();
         }
         for server in names {
             let RData::NS(server) = server else { continue };
@@ -102,7 +105,8 @@ impl DnsProvider for PropagatedDns {
         let name = self.follow_cnames(record).await?;
         let text = name.to_ascii().trim_end_matches('.').to_owned();
         self.provider.publish_at(&text, record).await?;
-        let (waited, began) = (self.propagation_timeout(), Instant::now());
+        let waited = self.propagation_timeout();
+        let began = Instant::now();
         for server in self.find_name_servers(&name).await {
             // A server that this host cannot reach, for example over IPv6, does not count.
             let Some(mut reply) =

@@ -43,7 +43,8 @@ pub(super) async fn serve(shared: Arc<PortState>, listener: TcpListener, stop: C
             shared.counters.refused.fetch_add(1, Relaxed);
             continue;
         }
-        let (shared, stop) = (Arc::clone(&shared), tunnel_stop.clone());
+        let shared = Arc::clone(&shared);
+        let stop = tunnel_stop.clone();
         tasks.spawn(async move {
             if let Err(error) = forward(&shared, stream, peer, &stop).await {
                 tracing::trace!(%peer, %error, "connection ended with an error");

@@ -147,8 +147,8 @@ impl LiveConfig {
             }
         }
         let mut build_route = |route: &Route| {
-            let (rules, identity) =
-                (policy_of(route), identities.get(&(&route.deployment, &route.service)));
+            let rules = policy_of(route);
+            let identity = identities.get(&(&route.deployment, &route.service));
             let policy = (rules.is_some() || identity.is_some()).then(|| {
                 Box::new(LivePolicy::new(
                     route,
@@ -158,7 +158,8 @@ impl LiveConfig {
                 ))
             });
             let passthrough = rules.and_then(|rules| rules.passthrough.as_ref());
-            let (key, options) = (RouteKey::from_route(route), &route.options);
+            let key = RouteKey::from_route(route);
+            let options = &route.options;
             let access = if options.rate_limit.is_some() {
                 let kept = previous.access.get(&key).filter(|kept| kept.matches(options));
                 let own = kept.map_or_else(|| Arc::new(AccessControl::new(options)), Arc::clone);
@@ -260,7 +261,8 @@ mod tests {
         let routes = routes.map(|(domain, options)| route(domain, options)).to_vec();
         let config = IngressConfig { routes, ..IngressConfig::default() };
         let next = |previous: &LiveConfig| {
-            let (endpoints, registry) = (EndpointRegistry::default(), CounterRegistry::default());
+            let endpoints = EndpointRegistry::default();
+            let registry = CounterRegistry::default();
             LiveConfig::from_config(
                 config.clone(),
                 RoutePolicies::new(),

@@ -94,7 +94,8 @@ fn read_v1(line: &str) -> Option<Option<SocketAddr>> {
         [family @ ("TCP4" | "TCP6"), source, destination, from, to] => {
             let source: IpAddr = source.parse().ok()?;
             let destination: IpAddr = destination.parse().ok()?;
-            let (from, _): (u16, u16) = (from.parse().ok()?, to.parse().ok()?);
+            let from: u16 = from.parse().ok()?;
+            let _: u16 = to.parse().ok()?;
             let v4 = family == "TCP4";
             (source.is_ipv4() == v4 && destination.is_ipv4() == v4)
                 .then_some(Some(SocketAddr::new(source, from)))

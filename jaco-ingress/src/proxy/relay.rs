@@ -227,7 +227,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn silence_is_counted_from_the_last_byte_of_either_side() {
-        let ((mut client, front), (back, mut server)) = (duplex(64), duplex(64));
+        let (mut client, front) = duplex(64);
+        let (back, mut server) = duplex(64);
         let began = Instant::now();
         let relaying = tokio::spawn(relay(front, back, IDLE));
         for n in 0..4 {
@@ -244,7 +245,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_silent_connection_stays_while_both_sides_want_it() {
-        let ((mut client, front), (back, mut server)) = (duplex(64), duplex(64));
+        let (mut client, front) = duplex(64);
+        let (back, mut server) = duplex(64);
         let relaying = tokio::spawn(relay(front, back, Target::TCP_IDLE));
         // Two hours are the default of TCP keepalive.
         tokio::time::sleep(Duration::from_secs(3 * 3600)).await;
@@ -260,11 +262,13 @@ mod tests {
     #[tokio::test]
     async fn each_side_gets_all_that_the_other_sent_and_then_its_end() {
         // The pipes are smaller than a copy buffer, and one side buffers data until it is flushed.
-        let ((client, front), (back, server)) = (duplex(1000), duplex(300));
+        let (client, front) = duplex(1000);
+        let (back, server) = duplex(300);
         let relaying = tokio::spawn(relay(BufStream::new(front), back, IDLE));
         let text =
             |seed: u8| -> Vec<u8> { (0..300_000_u32).map(|n| (n % 251) as u8 ^ seed).collect() };
-        let (asked, answered) = (text(0), text(1));
+        let asked = text(0);
+        let answered = text(1);
         let (mut from_client, mut to_server) = split(client);
         let (mut from_server, mut to_client) = split(server);
         let ask = async {
@@ -294,7 +298,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_who_waits_for_a_receiver_holds_a_buffer() {
-        let ((mut client, mut front), (mut back, mut server)) = (duplex(64), duplex(2));
+        let (mut client, mut front) = duplex(64);
+        let (mut back, mut server) = duplex(2);
         let mut direction = RelayDirection::default();
         let mut poll_once = async |direction: &mut RelayDirection| {
             poll_fn(|cx| {

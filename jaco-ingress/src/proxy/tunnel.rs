@@ -118,7 +118,8 @@ mod tests {
     }
 
     fn start(is_websocket: bool) -> TestTunnel {
-        let ((client, front), (back, replica)) = (duplex(4096), duplex(4096));
+        let (client, front) = duplex(4096);
+        let (back, replica) = duplex(4096);
         let stop = TunnelStop { pause: CancellationToken::new(), kill: CancellationToken::new() };
         let until = stop.clone();
         let running =

@@ -35,7 +35,8 @@ impl FrameTracker {
             bytes = rest;
             if let Some(length) = payload_length(&self.head[..self.head_bytes]) {
                 self.has_close_frame |= self.head[0] & 0x0f == CLOSE_OPCODE;
-                (self.head_bytes, self.payload_bytes) = (0, length);
+                self.head_bytes = 0;
+                self.payload_bytes = length;
             }
         }
     }

@@ -58,7 +58,8 @@ pub fn host_of(authority: &str) -> Option<Cow<'_, str>> {
         },
     };
     let name = name.strip_suffix('.').unwrap_or(name);
-    let (mut previous, mut has_uppercase) = (b'.', false);
+    let mut previous = b'.';
+    let mut has_uppercase = false;
     for byte in name.bytes() {
         match byte {
             b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b':' => {}

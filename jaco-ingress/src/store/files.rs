@@ -32,7 +32,8 @@ impl CertificateFiles {
             .mode(0o700)
             .create(&directory)
             .map_err(file_error("create", &directory))?;
-        let (writes, changed) = (AtomicU64::new(0), watch::Sender::new(0));
+        let writes = AtomicU64::new(0);
+        let changed = watch::Sender::new(0);
         Ok(Self { directory, suffix, writes, changed })
     }
 

@@ -59,7 +59,8 @@ impl SealedCertStore {
         directory: impl Into<PathBuf>,
         file: impl Into<PathBuf>,
     ) -> Result<Self, CertStoreError> {
-        let (directory, file) = (directory.into(), file.into());
+        let directory = directory.into();
+        let file = file.into();
         for parent in directory.parent().into_iter().chain(file.parent()) {
             create_directory(parent)?;
         }

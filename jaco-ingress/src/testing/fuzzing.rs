@@ -69,7 +69,8 @@ fn check_round_trip(version: ProxyHeader, source: SocketAddr) {
 /// If a rule is broken.
 pub fn websocket(data: &[u8]) {
     let Some((size, bytes)) = data.split_first() else { return };
-    let (mut whole, mut pieces) = (FrameTracker::default(), FrameTracker::default());
+    let mut whole = FrameTracker::default();
+    let mut pieces = FrameTracker::default();
     whole.advance(bytes);
     bytes.chunks(usize::from(*size).max(1)).for_each(|piece| pieces.advance(piece));
     assert_eq!(whole, pieces);
@@ -123,7 +124,8 @@ impl ParsedResponse {
         method: &Method,
         cache: &mut HeadCache,
     ) -> Result<Self, Http1Error> {
-        let (mut pieces, mut input) = (bytes.chunks(size), BytesMut::new());
+        let mut pieces = bytes.chunks(size);
+        let mut input = BytesMut::new();
         let mut head = loop {
             match read_response(&mut input, method, cache)? {
                 Some(head) => break head,
@@ -135,7 +137,8 @@ impl ParsedResponse {
         let bodiless = head.body.has_ended();
         assert!(lengths <= 1 && (bodiless || !coded || lengths == 0), "{head:?}");
         assert!(!(head.reusable && head.body.ends_by_closing()), "{head:?}");
-        let (mut body, mut trailers) = (Vec::new(), HeaderMap::new());
+        let mut body = Vec::new();
+        let mut trailers = HeaderMap::new();
         loop {
             match head.body.decode(&mut input)? {
                 Decoded::Data(data) => {
@@ -155,7 +158,8 @@ impl ParsedResponse {
             assert!(!trailers.contains_key(&name), "{trailers:?}");
         }
         input.extend(pieces.flatten());
-        let (status, headers) = (head.status, head.headers);
+        let status = head.status;
+        let headers = head.headers;
         Ok(Self { status, headers, body, trailers, behind: input.to_vec() })
     }
 }
@@ -168,7 +172,9 @@ pub fn route(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
     let mut lines = text.split('\n');
     let mut next = || lines.next().unwrap_or_default();
-    let (authority, path, prefix) = (next(), next(), next());
+    let authority = next();
+    let path = next();
+    let prefix = next();
     check_host(authority);
     if path.starts_with('/') {
         check_normal_form(path);
@@ -210,7 +216,8 @@ fn check_prefix(path: &str, prefix: &str) {
     if !left_out.is_empty() {
         return;
     }
-    let (plain, own) = (normal(path), normal(prefix));
+    let plain = normal(path);
+    let own = normal(prefix);
     let own = own.trim_end_matches('/');
     let below = read_segments(path).starts_with(&read_segments(prefix));
     assert_eq!(table.find("a.test", &plain).is_some(), below, "{path} under {prefix}");

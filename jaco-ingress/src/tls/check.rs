@@ -129,8 +129,8 @@ pub fn check_certificate(
         return Err(CertificateProblem::LeafIsCa { subject: leaf.subject().to_string() });
     }
     if let Some(at) = parsed.windows(2).position(|two| two[0].issuer() != two[1].subject()) {
-        let (issuer, next) =
-            (parsed[at].issuer().to_string(), parsed[at + 1].subject().to_string());
+        let issuer = parsed[at].issuer().to_string();
+        let next = parsed[at + 1].subject().to_string();
         return Err(CertificateProblem::OutOfOrder { position: at + 1, issuer, next });
     }
     check_key(&chain, key_pem)?;

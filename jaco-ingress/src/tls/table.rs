@@ -65,7 +65,8 @@ impl CertificateTable {
                 None => match load_certified_key(stored) {
                     Ok(key) => Some(Arc::new(TableCertificate { stored: stored.clone(), key })),
                     Err(error) => {
-                        let (domain, old_is_served) = (domain.clone(), old.is_some());
+                        let domain = domain.clone();
+                        let old_is_served = old.is_some();
                         unserved.push(Unserved { domain, error, old_is_served });
                         old.cloned()
                     }

@@ -85,7 +85,8 @@ impl Bind {
             return None;
         }
         let files = tempfile::tempdir().unwrap();
-        let (first, second) = (free_port(), free_port());
+        let first = free_port();
+        let second = free_port();
         let primary = format!(
             r#"zone "example" {{ type primary; file "zone"; allow-update {{ key "update-key"; }};
                 also-notify {{ 127.0.0.1 port {second}; }}; }};"#

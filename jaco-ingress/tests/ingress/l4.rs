@@ -50,8 +50,10 @@ struct TestPort {
 async fn serve_tcp(target: Target, bounds: Bounds) -> TestPort {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("bound");
-    let (port, stop) = (Port::new(target, bounds), CancellationToken::new());
-    let (serving, stopping) = (port.clone(), stop.clone());
+    let port = Port::new(target, bounds);
+    let stop = CancellationToken::new();
+    let serving = port.clone();
+    let stopping = stop.clone();
     let task = tokio::spawn(async move { serving.serve_tcp(listener, stopping).await });
     TestPort { port, address, stop, task }
 }
@@ -59,8 +61,10 @@ async fn serve_tcp(target: Target, bounds: Bounds) -> TestPort {
 async fn serve_udp(target: Target) -> TestPort {
     let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
     let address = socket.local_addr().expect("bound");
-    let (port, stop) = (Port::new(target, Bounds::default()), CancellationToken::new());
-    let (serving, stopping) = (port.clone(), stop.clone());
+    let port = Port::new(target, Bounds::default());
+    let stop = CancellationToken::new();
+    let serving = port.clone();
+    let stopping = stop.clone();
     let task = tokio::spawn(async move { serving.serve_udp(socket, stopping).await });
     TestPort { port, address, stop, task }
 }
@@ -275,7 +279,8 @@ async fn a_client_has_one_flow_until_it_is_silent() {
     let mut short = target(&[udp_echo("one ").await]);
     short.idle = Duration::from_secs(1);
     let served = serve_udp(short).await;
-    let (first, second) = (client(&served).await, client(&served).await);
+    let first = client(&served).await;
+    let second = client(&served).await;
     let begun = exchange(&first, "a").await;
     let same = exchange(&first, "a").await;
     assert_eq!(begun, same, "a flow has one socket");
@@ -293,7 +298,8 @@ async fn a_client_has_one_flow_until_it_is_silent() {
 
 #[tokio::test]
 async fn a_flow_moves_when_its_replica_is_gone() {
-    let (one, two) = (udp_echo("one ").await, udp_echo("two ").await);
+    let one = udp_echo("one ").await;
+    let two = udp_echo("two ").await;
     let served = serve_udp(target(&[one])).await;
     let client = client(&served).await;
     assert!(exchange(&client, "a").await.starts_with("one "));

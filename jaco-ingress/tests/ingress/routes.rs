@@ -133,7 +133,8 @@ fn measure_lookup(routes: usize) -> f64 {
 
 #[test]
 fn ten_thousand_routes_cost_about_as_much_as_ten() {
-    let (few, many) = (measure_lookup(10), measure_lookup(10_000));
+    let few = measure_lookup(10);
+    let many = measure_lookup(10_000);
     println!("10 routes: {few:.0} ns, 10,000 routes: {many:.0} ns, {:.1} times", many / few);
     // A factor of two is normal. With a linear search it would be a thousand.
     assert!(many < few * 50.0, "{few:.0} ns with 10 routes, {many:.0} ns with 10,000");

@@ -39,7 +39,8 @@ impl Ca {
         let mut params = CertificateParams::new(names).unwrap();
         let start = NOW.0 - 10 * DAY;
         let time = |day: u64| Timestamp(start + day * DAY).to_system_time().into();
-        (params.not_before, params.not_after) = (time(days.start), time(days.end));
+        params.not_before = time(days.start);
+        params.not_after = time(days.end);
         params.distinguished_name.push(DnType::CommonName, "a leaf");
         let key = KeyPair::generate().unwrap();
         let leaf = params.signed_by(&key, &self.0).unwrap();
@@ -186,7 +187,8 @@ fn clients_that_send_no_name_can_get_the_first_certificate() {
 fn what_is_served_is_what_is_stored_and_what_cannot_be_parsed_leaves_the_old() {
     let ca = Ca::new();
     let name = domain("shop.example");
-    let (first, second) = (ca.issue(&["shop.example"], 0..90), ca.issue(&["shop.example"], 0..90));
+    let first = ca.issue(&["shop.example"], 0..90);
+    let second = ca.issue(&["shop.example"], 0..90);
     let resolver = Resolver::default();
     assert!(resolver.serve([(&name, &first)], [], None).is_empty());
     let leaf = resolver.table().leaf(&name).unwrap().to_vec();
@@ -299,7 +301,8 @@ fn a_certificate_of_one_s_own_is_checked_and_each_fault_has_its_name() {
         assert!(matches!(check(name), Err(CertificateProblem::WrongName { .. })), "{name}");
     }
 
-    let (chain, key) = (good.chain.as_str(), good.key.as_str());
+    let chain = good.chain.as_str();
+    let key = good.key.as_str();
     let other = ca.issue(&["shop.example"], 0..90);
     assert_eq!(problem(chain, &other.key, "shop.example", *NOW), CertificateProblem::WrongKey);
     let late = problem(chain, key, "shop.example", Timestamp(NOW.0 + 81 * DAY));

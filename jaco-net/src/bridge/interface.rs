@@ -59,7 +59,8 @@ impl From<&LinkMessage> for InterfaceInfo {
             up: message.header.flags.contains(LinkFlags::Up),
             ..Self::default()
         };
-        let (mut peer, mut namespace) = (None, None);
+        let mut peer = None;
+        let mut namespace = None;
         for attribute in &message.attributes {
             match attribute {
                 LinkAttribute::IfName(name) => seen.name.clone_from(name),

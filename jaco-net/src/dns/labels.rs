@@ -58,7 +58,8 @@ impl Labels {
 
     /// Returns the labels from `first` up to `end`, as a key.
     pub(crate) fn range(&self, first: usize, end: usize) -> &[u8] {
-        let (first, end) = (self.at(first), self.at(end));
+        let first = self.at(first);
+        let end = self.at(end);
         self.bytes.get(first..end).unwrap_or_default()
     }
 

@@ -220,7 +220,8 @@ impl Resolver {
         if may_wait && view.is_unknown() && self.containers.load().desired.starting {
             return pending(query, PendingOn::ClientIdentity(origin));
         }
-        let (forwarder, key) = (self.forwarder_of(source.ip()), QueryKey::of(&query, packet));
+        let forwarder = self.forwarder_of(source.ip());
+        let key = QueryKey::of(&query, packet);
         match forwarder.known(&key) {
             Some(outcome) => {
                 write(&query, packet, max_bytes, &outcome, out);

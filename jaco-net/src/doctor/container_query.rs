@@ -101,7 +101,8 @@ async fn is_answered(
     block: Ipv4Net,
     gateway: Ipv4Addr,
 ) -> Result<Option<bool>, NetError> {
-    let (number, server) = (rand::random::<u16>(), SocketAddrV4::new(gateway, DNS_PORT));
+    let number = rand::random::<u16>();
+    let server = SocketAddrV4::new(gateway, DNS_PORT);
     let is_answer = |frame: ReceivedFrame<'_>| matches!(frame, ReceivedFrame::Datagram { source, content } if source == server && content.starts_with(&number.to_be_bytes()));
     send_as_container(
         bridge,

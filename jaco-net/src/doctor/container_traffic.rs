@@ -48,7 +48,8 @@ async fn check_peer(
     peer: &DesiredPeer,
     routed: &MeshPeer,
 ) -> Option<Finding> {
-    let (subject, mut silent) = (format!("containers on {}", peer.name), Vec::<Ipv4Addr>::new());
+    let subject = format!("containers on {}", peer.name);
+    let mut silent = Vec::<Ipv4Addr>::new();
     for address in rules.virtuals.values().flatten() {
         let shared = rules.bridges.iter().find(|(_, bridge)| {
             rules
@@ -77,13 +78,11 @@ async fn check_peer(
             Ok(None) | Err(_) => {}
         }
     }
-    let (cause, interface) = (
-        format!(
-            "the hosts reach each other, but containers of this node do not reach {}",
-            silent.first()?
-        ),
-        &mesh.interface,
+    let cause = format!(
+        "the hosts reach each other, but containers of this node do not reach {}",
+        silent.first()?
     );
+    let interface = &mesh.interface;
     let fix = format!(
         "unless that container has its own firewall, allow forwarding on both hosts: with nftables, add `iifname {interface} accept` and \
          `oifname {interface} accept` to your forward chain; {}",

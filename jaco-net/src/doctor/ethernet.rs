@@ -75,7 +75,8 @@ fn address_at(bytes: &[u8], at: usize) -> Option<Ipv4Addr> {
 
 /// Writes the question which interface has the address `target`.
 pub(super) fn arp_request(own: HardwareAddress, source: Ipv4Addr, target: Ipv4Addr) -> Vec<u8> {
-    let (source, target) = (source.octets(), target.octets());
+    let source = source.octets();
+    let target = target.octets();
     [&BROADCAST[..], &own, &ARP, &ARP_REQUEST, &own, &source, &[0; 6], &target].concat()
 }
 

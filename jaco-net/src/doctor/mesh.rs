@@ -35,7 +35,8 @@ pub(super) async fn check(desired: &DesiredMesh, device: &dyn MeshDevice) -> Vec
 }
 
 async fn read_state(desired: &DesiredMesh, device: &dyn MeshDevice) -> Result<MeshState, NetError> {
-    let (kernel, given_up) = (Links::connect()?, Instant::now() + HANDSHAKE_TIMEOUT);
+    let kernel = Links::connect()?;
+    let given_up = Instant::now() + HANDSHAKE_TIMEOUT;
     loop {
         let link = kernel.find(desired.interface.as_str()).await?;
         let held = match (link, device.read().await?) {

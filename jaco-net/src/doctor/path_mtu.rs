@@ -94,7 +94,8 @@ async fn measure(own: IpAddr, to: SocketAddr, mtu: u32) -> io::Result<ReceivedSi
     forbid_fragmentation(&socket, own)?;
     socket.connect(to).await?;
     let end = Instant::now() + PROBE_TIMEOUT;
-    let (mut arrived, mut asked) = (ReceivedSizes::default(), BTreeMap::new());
+    let mut arrived = ReceivedSizes::default();
+    let mut asked = BTreeMap::new();
     let mut answer = vec![0; usize::from(u16::MAX)];
     // The full size nearly always passes at once. The other sizes are sent only if it does not.
     let mut sizes_now = vec![mtu, SMALL_SIZES[1]];

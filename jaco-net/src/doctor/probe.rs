@@ -114,7 +114,8 @@ async fn request_tcp(own: IpAddr, to: SocketAddr, kind: FrameKind) -> io::Result
 }
 
 fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeResult) -> Finding {
-    let (name, interface) = (&peer.name, &mesh.interface);
+    let name = &peer.name;
+    let interface = &mesh.interface;
     let to = SocketAddr::new(peer.address, mesh.probe_port);
     let failed = |cause: String, fix: String| Finding::failed(Check::Probe, name, cause, fix);
     let refused = |result: &ProbeResult| match result {

@@ -191,8 +191,9 @@ impl ProbeListener {
                     let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
                         continue;
                     };
-                    let (udp, own, to) =
-                        (Arc::clone(&self.udp), self.own.ip(), self.responder_of(source));
+                    let udp = Arc::clone(&self.udp);
+                    let own = self.own.ip();
+                    let to = self.responder_of(source);
                     probing_back.spawn(async move {
                         let answered = probe_back_udp(own, to).await;
                         let reply =

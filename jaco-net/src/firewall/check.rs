@@ -179,7 +179,8 @@ impl Ruleset {
             if first == second {
                 return NetError::Contradictory(Contradiction::Nested { inner, outer });
             }
-            let (first, second) = (first.clone(), second.clone());
+            let first = first.clone();
+            let second = second.clone();
             NetError::OverlappingScopes { prefix: inner, first, second }
         })
     }
@@ -192,7 +193,8 @@ impl Ruleset {
             for (&block, &gateway) in &bridge.blocks {
                 let network = self.scopes.get(&bridge.scope);
                 if !network.is_some_and(|prefixes| prefixes.iter().any(|p| p.contains(&block))) {
-                    let (bridge, network) = (name.clone(), bridge.scope.clone());
+                    let network = bridge.scope.clone();
+                    let bridge = name.clone();
                     return Err(Contradiction::OutsideScope { block, bridge, scope: network });
                 }
                 if !block.contains(&gateway) {

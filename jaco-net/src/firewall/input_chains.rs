@@ -35,7 +35,9 @@ fn select(json: &[u8]) -> Vec<InputChain> {
     let objects = root.get("nftables").and_then(Value::as_array).into_iter().flatten();
     let ranked = objects.filter_map(|object| {
         let text = |key: &str| object.get("chain")?.get(key)?.as_str();
-        let (family, table, name) = (text("family")?, text("table")?, text("name")?);
+        let family = text("family")?;
+        let table = text("table")?;
+        let name = text("name")?;
         let is_candidate =
             text("hook")? == "input" && matches!(family, "inet" | "ip") && table != TABLE;
         let drops = text("policy") == Some("drop");

@@ -55,7 +55,8 @@ impl BridgeAddresses {
         if watching.as_ref().is_some_and(|task| !task.is_finished()) {
             return;
         }
-        let (mut changes, bridges) = (self.watcher.subscribe(), Arc::clone(&self.bridges));
+        let mut changes = self.watcher.subscribe();
+        let bridges = Arc::clone(&self.bridges);
         let task = tokio::spawn(async move {
             while changes.changed().await.is_ok() {
                 let bridges = bridges.lock_anyway().clone();

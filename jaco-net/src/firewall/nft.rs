@@ -165,7 +165,8 @@ impl NftFirewall {
     async fn read_unlocked(&self, known: &mut KnownState) -> Result<Option<Loaded>, NetError> {
         let ReferenceListing { listing: reference, routes_neighbours } = self.reference().await?;
         // This comes before the listing. So the next call learns of every change that the listing may lack.
-        let (changed, now) = (known.changes.take(), Instant::now());
+        let changed = known.changes.take();
+        let now = Instant::now();
         known.last = known.last.take().and_then(|last| last.after(changed, now));
         if let Some(loaded) = known.last.as_ref().and_then(|last| last.loaded.clone()) {
             return Ok(Some(loaded));

@@ -105,7 +105,8 @@ mod tests {
 
     #[test]
     fn only_messages_about_the_table_concern_it() {
-        let (inet, bridge) = (elements(INET, b"jaco\0"), elements(BRIDGE, b"jaco\0"));
+        let inet = elements(INET, b"jaco\0");
+        let bridge = elements(BRIDGE, b"jaco\0");
         let theirs = elements(INET, b"filter\0");
         assert_eq!(changed(&inet), INET_ONLY);
         assert_eq!(changed(&bridge), BRIDGE_ONLY);
@@ -129,7 +130,8 @@ mod tests {
 
     #[test]
     fn a_change_is_complete_when_its_transaction_ends() {
-        let (ours, theirs) = (elements(INET, b"jaco\0"), elements(INET, b"filter\0"));
+        let ours = elements(INET, b"jaco\0");
+        let theirs = elements(INET, b"filter\0");
         let mut pending = PendingTransaction::default();
         let mut add = |datagram: &[u8]| pending.add(datagram, "jaco");
         assert!(!add(&ours) && !add(&theirs), "more may follow");

@@ -62,8 +62,9 @@ pub(super) async fn run(
 
 /// Writes `input` and reads all output at the same time, so that neither side blocks the other.
 async fn exchange(mut child: Child, input: &str) -> io::Result<(bool, Vec<u8>, Vec<u8>)> {
-    let (mut stdin, stdout, stderr) =
-        (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let mut stdin = child.stdin.take();
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let write_input = async {
         let written = match &mut stdin {
             Some(stdin) => stdin.write_all(input.as_bytes()).await,

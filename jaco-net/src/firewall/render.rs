@@ -51,11 +51,13 @@ pub(super) fn script(rules: &Ruleset, routes_neighbours: bool) -> String {
 /// Common elements are not touched. If a whole set is replaced, the kernel briefly has no elements and drops allowed
 /// packets.
 pub(super) fn changes(held: &Ruleset, desired: &Ruleset, routes_neighbours: bool) -> String {
-    let (held, desired) = (elements(held, routes_neighbours), elements(desired, routes_neighbours));
+    let held = elements(held, routes_neighbours);
+    let desired = elements(desired, routes_neighbours);
     let mut out = String::new();
     let mut change = |verb: &str, from: &Elements, without: &Elements| {
         for spec in SETS {
-            let (from, without) = (from.get(spec.name), without.get(spec.name));
+            let from = from.get(spec.name);
+            let without = without.get(spec.name);
             let same = |(element, comment): &(&Element, &Option<String>)| {
                 without.and_then(|without| without.get(*element)) == Some(*comment)
             };
@@ -91,8 +93,10 @@ pub(super) fn hook_fields(chain: &str) -> Option<[(&'static str, Value); 4]> {
     let declaration = format!("chain {chain} {{{HOOK}");
     let hook = [CHAINS, BRIDGE_CHAINS].iter().find_map(|all| all.split_once(&declaration))?.1;
     let mut words = hook.split([' ', ';']).filter(|word| !word.is_empty());
-    let (kind, hook) = (words.next()?, words.nth(1)?);
-    let (priority, policy) = (words.nth(1)?.parse::<i32>().ok()?, words.nth(1)?);
+    let kind = words.next()?;
+    let hook = words.nth(1)?;
+    let priority = words.nth(1)?.parse::<i32>().ok()?;
+    let policy = words.nth(1)?;
     Some([
         ("type", kind.into()),
         ("hook", hook.into()),

@@ -102,7 +102,8 @@ impl TrackedConnection {
     /// Parses a listed connection; `None` for other messages.
     pub(super) fn read(message: &Message<'_>) -> Option<Self> {
         let all = message.attributes().filter(|_| message.kind == NEW)?;
-        let (original, reply) = (attribute(all, ORIGINAL)?, attribute(all, REPLY)?);
+        let original = attribute(all, ORIGINAL)?;
+        let reply = attribute(all, REPLY)?;
         let protocol = attribute(attribute(original, PROTOCOL)?, PROTOCOL_NUMBER)?.first()?;
         let status = attribute(all, STATUS).and_then(|bits| bits.try_into().ok());
         let status = u32::from_be_bytes(status.unwrap_or_default());
@@ -203,8 +204,10 @@ mod tests {
 
     #[test]
     fn what_leads_nowhere_is_forgotten_and_what_was_answered_goes_on() {
-        let (here, gone) = ([10, 244, 0, 3], [10, 244, 0, 4]);
-        let (held, desired) = (rules(&[here, gone]), rules(&[here]));
+        let here = [10, 244, 0, 3];
+        let gone = [10, 244, 0, 4];
+        let held = rules(&[here, gone]);
+        let desired = rules(&[here]);
         let stale = |tracked: TrackedConnection| tracked.is_stale(&held, &desired);
         assert!(stale(tracked(17, SERVICE, gone, ANSWERED | TRANSLATED)), "UDP");
         assert!(stale(tracked(1, SERVICE, gone, ANSWERED | TRANSLATED)), "an echo");
@@ -222,9 +225,11 @@ mod tests {
     #[test]
     fn connections_are_only_checked_if_one_can_be_stale() {
         use AffectedConnections::{All, Translated};
-        let (one, other) = ([10, 244, 0, 3], [10, 244, 0, 4]);
+        let one = [10, 244, 0, 3];
+        let other = [10, 244, 0, 4];
         let none = Ruleset::default();
-        let (few, many) = (rules(&[one]), rules(&[one, other]));
+        let few = rules(&[one]);
+        let many = rules(&[one, other]);
         let without_service = Ruleset { virtuals: Default::default(), ..few.clone() };
         for (what, held, desired, affected) in [
             ("a new replica", &few, &many, None),

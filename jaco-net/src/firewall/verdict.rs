@@ -156,7 +156,8 @@ impl Ruleset {
     /// Returns the source address inside the cluster: the one that the client has in the network of the destination.
     /// Only the client itself sees the address of the host.
     fn seen_within(&self, packet: &Packet) -> Seen {
-        let (source, destination) = (packet.source, packet.destination);
+        let source = packet.source;
+        let destination = packet.destination;
         if source == destination || self.other_addresses(source).any(|own| own == destination) {
             return Seen::Host;
         }

@@ -82,7 +82,8 @@ async fn forward_notifications(socket: &TokioSocket, table: &str, changed: &watc
     // all notifications about it, too. Tasks that were woken earlier could miss a change there.
     let mut pending = PendingTransaction::default();
     loop {
-        let (mut received, mut concerned) = (false, false);
+        let mut received = false;
+        let mut concerned = false;
         let burst = poll_fn(|context| {
             loop {
                 datagram.clear();

@@ -146,7 +146,8 @@ pub fn choose(mode: MeshMode, offered: &Facilities) -> Result<Choice, NoMesh> {
     let missing_for = |facility: &Option<Missing>| -> Vec<Missing> {
         no_net_admin.iter().chain(facility).cloned().collect()
     };
-    let (kernel, userspace) = (missing_for(&offered.kernel), missing_for(&offered.tun));
+    let kernel = missing_for(&offered.kernel);
+    let userspace = missing_for(&offered.tun);
     let choice = |kind, reason| Ok(Choice { kind: Some(kind), reason });
     match mode {
         MeshMode::Off => Ok(Choice { kind: None, reason: Reason::Configured }),

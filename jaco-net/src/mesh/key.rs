@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn new_keys_differ_and_are_clamped() {
-        let (one, other) = (PrivateKey::generate(), PrivateKey::generate());
+        let one = PrivateKey::generate();
+        let other = PrivateKey::generate();
         assert_ne!(one.expose(), other.expose());
         assert_ne!(one.public(), other.public());
         assert_eq!((one.expose()[0] & 7, one.expose()[31] >> 6), (0, 1));

@@ -169,7 +169,9 @@ mod tests {
 
     #[test]
     fn where_a_peer_was_heard_from_counts() {
-        let (here, there, heard) = ("192.0.2.1:1", "192.0.2.2:2", "198.51.100.9:9");
+        let here = "192.0.2.1:1";
+        let there = "192.0.2.2:2";
+        let heard = "198.51.100.9:9";
         let mut held = PeerStatus { endpoint: Some(heard.parse().unwrap()), ..Default::default() };
         assert_eq!(settled(None, None, &held), heard, "the learned endpoint is kept");
         assert_eq!(settled(Some(here), Some(here), &held), here, "the peer is not connected");

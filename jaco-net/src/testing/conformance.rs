@@ -40,7 +40,8 @@ fn full_ruleset() -> Ruleset {
     let networks: Vec<NetworkId> = rules.scopes.keys().cloned().collect();
     let mut bridge = |name, network: &NetworkId, blocks: &[(&str, &str)], internal| {
         let blocks = blocks.iter().map(|(block, gateway)| (prefix(block), address(gateway)));
-        let (network, blocks) = (network.clone(), blocks.collect());
+        let network = network.clone();
+        let blocks = blocks.collect();
         let bridge = Bridge { scope: network, blocks, internal, host_access: !internal };
         rules.bridges.insert(interface(name), bridge);
     };

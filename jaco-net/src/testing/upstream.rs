@@ -132,7 +132,8 @@ async fn serve_datagrams(socket: Arc<UdpSocket>, script: Arc<Mutex<Script>>) {
     let mut answering = JoinSet::new();
     while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
         let Ok(query) = Message::from_vec(&buffer[..length]) else { continue };
-        let (socket, script) = (Arc::clone(&socket), Arc::clone(&script));
+        let socket = Arc::clone(&socket);
+        let script = Arc::clone(&script);
         answering.spawn(async move {
             let (answers, delay) = answers(&query, &script, from, false);
             tokio::time::sleep(delay).await;

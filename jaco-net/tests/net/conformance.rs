@@ -20,7 +20,8 @@ async fn the_fake_mesh_conforms() {
 #[tokio::test]
 async fn the_fake_mesh_touches_no_peer_that_stays_and_keeps_where_one_was_heard_from() {
     let mesh = FakeMesh::default();
-    let (stays, goes) = (PublicKey([1; 32]), PublicKey([2; 32]));
+    let stays = PublicKey([1; 32]);
+    let goes = PublicKey([2; 32]);
     let peer = |n| MeshPeer {
         endpoint: None,
         allowed: [format!("10.244.{n}.0/24").parse().unwrap()].into(),

@@ -407,7 +407,8 @@ impl Model {
                 let served =
                     matches!(self.row.phase, IssuancePhase::Promoting | IssuancePhase::Renewing);
                 if current && served && self.settings.enabled {
-                    (self.certificate, self.window) = (Some(of), None);
+                    self.certificate = Some(of);
+                    self.window = None;
                 }
                 let attempt = self.row.attempt.wrapping_sub(u32::from(!current));
                 return self.take_step(Some((attempt, &IssuanceOutcome::Obtained(of))));
@@ -482,7 +483,8 @@ proptest! {
     #[test]
     fn waits_grow_up_to_their_cap(kind in kinds(), failures in 1..100u32, asked in proptest::option::of(0..3600u64)) {
         let failure = IssuanceFailure { kind, reason: String::new(), retry_after: asked.map(Duration::from_secs) };
-        let (now, next) = (delay(&failure, failures), delay(&failure, failures + 1));
+        let now = delay(&failure, failures);
+        let next = delay(&failure, failures + 1);
         prop_assert!(now <= next && next <= RETRY_DELAY_CAP);
         prop_assert!(now >= failure.retry_after.unwrap_or_default());
         let shortest = if kind == IssuanceFailureKind::RateLimited { RATE_LIMIT_DELAY } else { RETRY_DELAY };
@@ -497,10 +499,9 @@ fn fail_again(
     kind: IssuanceFailureKind,
     valid_until: Option<u64>,
 ) -> IssuanceProgress {
-    let (now, outcome) = (
-        Timestamp(1000),
-        IssuanceOutcome::Failed(IssuanceFailure { kind, reason: String::new(), retry_after: None }),
-    );
+    let now = Timestamp(1000);
+    let outcome =
+        IssuanceOutcome::Failed(IssuanceFailure { kind, reason: String::new(), retry_after: None });
     let row = IssuanceProgress { phase, failures, ..IssuanceProgress::new(now) };
     let certificate = valid_until
         .map(|end| CertificateValidity { not_before: Timestamp(0), not_after: Timestamp(end) });

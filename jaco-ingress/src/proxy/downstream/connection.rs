@@ -108,7 +108,8 @@ pub(crate) async fn serve(
     if let (Transport::Tls(_), Ok(address)) = (&transport, listener.local_addr()) {
         shared.https_port.store(address.port(), Relaxed);
     }
-    let (stop, kill) = (stop.child_token(), CancellationToken::new());
+    let stop = stop.child_token();
+    let kill = CancellationToken::new();
     // Dropping this future closes all connections. Locals are dropped in reverse order, so `stop` is cancelled before
     // `kill`.
     let killing = kill.clone().drop_guard();
@@ -362,7 +363,8 @@ impl HttpServer {
         let service_counts = Arc::clone(&counts);
         let server = Arc::clone(self);
         let service = service_fn(move |request: Request<Incoming>| {
-            let (server, guard) = (Arc::clone(&server), StreamGuard::new(&service_counts));
+            let server = Arc::clone(&server);
+            let guard = StreamGuard::new(&service_counts);
             let peer = Arc::clone(&peer);
             async move {
                 Ok::<_, Infallible>(
@@ -370,7 +372,8 @@ impl HttpServer {
                 )
             }
         });
-        let (streams, activity) = (StreamExecutor::default(), stream.watch());
+        let streams = StreamExecutor::default();
+        let activity = stream.watch();
         let connection = http2::Builder::new(streams.clone())
             .timer(TokioTimer::new())
             .max_concurrent_streams(limits.streams)

@@ -77,7 +77,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> PrefixedStream<S> {
 
     /// Reads the TLS ClientHello without consuming it. Returns its server name, which is empty if it has none or is malformed.
     pub(crate) async fn peek_server_name(&mut self) -> io::Result<String> {
-        let (mut acceptor, mut parsed) = (rustls::server::Acceptor::default(), 0);
+        let mut acceptor = rustls::server::Acceptor::default();
+        let mut parsed = 0;
         while parsed < MAX_HELLO_BYTES {
             if parsed == self.buffer.len() {
                 self.buffer.reserve(2048);

@@ -85,7 +85,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
             }
             [one] => Pin::new(&mut self.inner).poll_write(cx, one),
             _ => {
-                let (mut whole, mut end) = ([0; MAX_COPIED_BYTES], 0);
+                let mut whole = [0; MAX_COPIED_BYTES];
+                let mut end = 0;
                 for buf in bufs {
                     whole[end..end + buf.len()].copy_from_slice(buf);
                     end += buf.len();

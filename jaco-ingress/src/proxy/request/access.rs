@@ -86,7 +86,8 @@ impl AccessControl {
     }
 
     fn take_token(&self, rate: RateLimit, client: IpAddr) -> bool {
-        let (now, burst) = (Instant::now(), f64::from(rate.burst.max(1)));
+        let now = Instant::now();
+        let burst = f64::from(rate.burst.max(1));
         let refilled = |bucket: &TokenBucket| {
             let since = now.saturating_duration_since(bucket.updated).as_secs_f64();
             (bucket.tokens + since * rate.per_second()).min(burst)

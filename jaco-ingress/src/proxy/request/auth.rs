@@ -77,7 +77,8 @@ impl RequestContext<'_> {
     ) -> Result<Response<ResponseBody>, ProxyRefusal> {
         let (mut head, ()) =
             Request::get(&auth.path).body(()).map_err(|_| ProxyRefusal::NoAuth)?.into_parts();
-        let (map, original) = (&mut head.headers, &asked.request);
+        let map = &mut head.headers;
+        let original = &asked.request;
         map.clone_from(&original.headers);
         headers::strip_hop_by_hop(map);
         headers::join_cookies(map);

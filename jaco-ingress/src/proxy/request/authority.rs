@@ -72,7 +72,8 @@ impl RequestAuthority {
 /// Returns `None` if there is none, which HTTP/1.0 allows. Some health checks make use of it.
 fn find_authority(request: &Parts) -> Result<Option<&[u8]>, ProxyRefusal> {
     let mut lines = request.headers.get_all(header::HOST).iter();
-    let (host, second) = (lines.next().map(HeaderValue::as_bytes), lines.next());
+    let host = lines.next().map(HeaderValue::as_bytes);
+    let second = lines.next();
     if second.is_some() {
         return Err(ProxyRefusal::BadRequest("duplicate Host header"));
     }
@@ -106,7 +107,8 @@ mod tests {
     #[test]
     fn one_host_is_asked_for_whatever_was_before() {
         let cached = AuthorityCache::default();
-        let (old, new) = (Version::HTTP_11, Version::HTTP_2);
+        let old = Version::HTTP_11;
+        let new = Version::HTTP_2;
         let local = SocketAddr::from(([10, 0, 0, 1], 8080));
         for _ in 0..2 {
             for (target, hosts, version, expected) in [

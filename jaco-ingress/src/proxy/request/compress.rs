@@ -35,7 +35,8 @@ const EDITED_TYPES: &[&str] = &["text/calendar", "text/vcard"];
 pub(crate) fn accepts_gzip(request: &HeaderMap) -> bool {
     let lines = request.get_all(header::ACCEPT_ENCODING).into_iter();
     let members = lines.filter_map(|v| v.to_str().ok()).flat_map(|line| line.split(','));
-    let (mut gzip, mut any) = (None, false);
+    let mut gzip = None;
+    let mut any = false;
     for member in members {
         let mut parts = member.split(';').map(str::trim);
         let coding = parts.next().unwrap_or_default();

@@ -180,7 +180,8 @@ pub(crate) fn write_forwarding_headers(
 
 /// The two hexadecimal digits of each byte.
 const HEX_DIGITS: [[u8; 2]; 256] = {
-    let (mut digits, mut byte) = ([[0; 2]; 256], 0);
+    let mut digits = [[0; 2]; 256];
+    let mut byte = 0;
     while byte < digits.len() {
         digits[byte] = [b"0123456789abcdef"[byte >> 4], b"0123456789abcdef"[byte & 15]];
         byte += 1;

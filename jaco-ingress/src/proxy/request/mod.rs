@@ -373,7 +373,8 @@ fn finish_response(
     }
     if gzip {
         let length = response.body().size_hint().exact();
-        let (status, headers) = (response.status(), response.headers_mut());
+        let status = response.status();
+        let headers = response.headers_mut();
         if compress::is_compressible(method, status, headers, length) {
             compress::mark_compressed(headers);
             response = response.map(ResponseBody::into_compressed);

@@ -23,7 +23,8 @@ impl RequestContext<'_> {
         record: &mut RequestRecord,
     ) -> Response<ResponseBody> {
         self.enforce(route, policy, body, record).await.unwrap_or_else(|refusal| {
-            let (rules, mut response) = (&policy.rules, refusal.response());
+            let rules = &policy.rules;
+            let mut response = refusal.response();
             let page = match refusal {
                 ProxyRefusal::Maintenance => {
                     rules.maintenance_page.clone().or(Some(Bytes::from(MAINTENANCE_PAGE)))
@@ -51,7 +52,8 @@ impl RequestContext<'_> {
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Result<Response<ResponseBody>, ProxyRefusal> {
-        let (rules, request) = (&policy.rules, &record.request);
+        let rules = &policy.rules;
+        let request = &record.request;
         let is_preflight = rules.allow_preflight
             && request.method == Method::OPTIONS
             && body.is_end_stream()
@@ -68,7 +70,8 @@ impl RequestContext<'_> {
         if rules.is_closed_to(self.client.address) {
             return Err(ProxyRefusal::Maintenance);
         }
-        let (mut granted, mut identity) = (HeaderMap::new(), HeaderMap::new());
+        let mut granted = HeaderMap::new();
+        let mut identity = HeaderMap::new();
         if let Some((endpoint, to)) = rules.auth.as_ref().zip(policy.auth.as_ref())
             && !is_preflight
             && !auth::is_exempt(endpoint, request.uri.path())

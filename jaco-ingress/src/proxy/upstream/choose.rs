@@ -24,7 +24,8 @@ pub(crate) fn choose(candidates: &[UpstreamCandidate], random: [u32; 3]) -> Opti
         many => {
             let first = pick(many.len(), random[0]);
             let step = 1 + pick(many.len() - 1, random[1]);
-            let (a, b) = (many[first], many[(first + step) % many.len()]);
+            let a = many[first];
+            let b = many[(first + step) % many.len()];
             if b.in_flight < a.in_flight { b } else { a }
         }
     };

@@ -80,8 +80,8 @@ impl endpoint::UpstreamReplicas {
                 Ok(stream) => return Some((stream, in_flight)),
                 Err(error) => {
                     on_error();
-                    let (upstream, reason) =
-                        (in_flight.0.address, &error as &dyn std::error::Error);
+                    let upstream = in_flight.0.address;
+                    let reason = &error as &dyn std::error::Error;
                     tracing::debug!(%upstream, reason, "cannot connect to the replica");
                     tried.push(upstream);
                 }

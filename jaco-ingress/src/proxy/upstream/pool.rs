@@ -262,7 +262,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let cases = [(None, 4), (Some(2), 1), (Some(65), 55)];
-        let (mut opened, mut held) = (Vec::new(), Vec::new());
+        let mut opened = Vec::new();
+        let mut held = Vec::new();
         for _ in cases {
             let stream = endpoint.dial(TIMEOUT).await.expect("accepted");
             opened.push(http1::Http1Connection::new(stream));

@@ -73,10 +73,13 @@ impl FakeCa {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ca = format!("https://localhost:{}", listener.local_addr().unwrap().port());
         let requests: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (directory, noted) = (format!("{ca}/dir"), Arc::clone(&requests));
+        let directory = format!("{ca}/dir");
+        let noted = Arc::clone(&requests);
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, ca, noted) = (acceptor.clone(), ca.clone(), Arc::clone(&noted));
+                let acceptor = acceptor.clone();
+                let ca = ca.clone();
+                let noted = Arc::clone(&noted);
                 tokio::spawn(async move {
                     let Ok(stream) = acceptor.accept(stream).await else { return };
                     let mut stream = BufReader::new(stream);
@@ -119,7 +122,8 @@ impl FakeCa {
 }
 
 async fn read(stream: &mut (impl tokio::io::AsyncBufRead + Unpin)) -> Option<String> {
-    let (mut first, mut length) = (None, 0);
+    let mut first = None;
+    let mut length = 0;
     loop {
         let mut line = String::new();
         if stream.read_line(&mut line).await.ok()? == 0 {
@@ -343,7 +347,8 @@ async fn an_order_that_is_refused_with_what_it_replaces_is_placed_once_without_i
             2,
         ),
     ];
-    let (domain, leaf) = (domain("shop.example"), leaf_with_issuer());
+    let domain = domain("shop.example");
+    let leaf = leaf_with_issuer();
     for (number, (script, expected)) in scripts.into_iter().enumerate() {
         let ca = FakeCa::start(script).await;
         let account = ca.client().register(None, None).await.unwrap();

@@ -108,7 +108,8 @@ impl TestCa {
         let path = |name: &str| files.path().join(name).display().to_string();
         fs::write(path("cert.pem"), &pki.chain).unwrap();
         fs::write(path("key.pem"), &pki.key).unwrap();
-        let (port, management) = (free_port(), free_port());
+        let port = free_port();
+        let management = free_port();
         let config = format!(
             r#"{{"pebble": {{"listenAddress": "127.0.0.1:{port}", "managementListenAddress": "127.0.0.1:{management}",
                 "certificate": "{}", "privateKey": "{}", "httpPort": {}, "tlsPort": {},

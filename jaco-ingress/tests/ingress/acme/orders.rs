@@ -140,7 +140,8 @@ async fn an_account_with_another_contact_goes_on() {
 #[tokio::test]
 async fn a_certificate_of_another_account_is_renewed() {
     let Some(ca) = TestCa::start(Options::default()).await else { return };
-    let (former, present) = (ca.account().await, ca.account().await);
+    let former = ca.account().await;
+    let present = ca.account().await;
     let domain = domain("shop.example");
     let order = request(&domain, ChallengeKind::Http01);
     let first = ca.client().obtain(&former, order.clone(), &*ca.node).await.unwrap();

@@ -137,7 +137,8 @@ async fn issuers_come_and_go_and_each_ca_makes_one_certificate() {
     let Some(production) = TestCa::start(options()).await else { return };
     let settings =
         IssuanceSettings::new(true, &production.directory, Some(&staging.directory), false);
-    let (at_staging, at_production) = (staging.account().await, production.account().await);
+    let at_staging = staging.account().await;
+    let at_production = production.account().await;
     let cas = Cas { staging: (staging, at_staging), production: (production, at_production) };
     let replicated = ReplicatedState {
         domain: domain("shop.example"),

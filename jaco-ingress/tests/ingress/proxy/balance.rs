@@ -24,7 +24,8 @@ async fn spread(site: &TestSite, requests: usize) -> BTreeMap<String, usize> {
 
 #[tokio::test]
 async fn requests_are_spread_and_a_local_replica_comes_first() {
-    let (one, two) = (echo("one").await, echo("two").await);
+    let one = echo("one").await;
+    let two = echo("two").await;
     let site = TestSite::new(route_to(&[one, two])).await;
     let seen = spread(&site, 40).await;
     assert!(seen.len() == 2 && seen.values().all(|n| *n >= 5), "{seen:?}");
@@ -155,7 +156,8 @@ async fn a_draining_replica_ends_what_it_has_and_gets_nothing_new() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_request_is_dropped_while_pictures_are_swapped() {
-    let (one, two) = (echo("one").await, echo("two").await);
+    let one = echo("one").await;
+    let two = echo("two").await;
     let site = Arc::new(TestSite::new(route_to(&[one])).await);
     let asking: Vec<_> = (0..4)
         .map(|_| {

@@ -118,7 +118,8 @@ async fn calls_do_not_wait_for_each_other_when_a_connection_takes_only_one() {
     let started = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&started);
     let address = listen(move |stream| {
-        let (held, counted) = (held.clone(), Arc::clone(&counted));
+        let held = held.clone();
+        let counted = Arc::clone(&counted);
         async move {
             let service = hyper::service::service_fn(move |_| {
                 counted.fetch_add(1, Relaxed);

@@ -71,7 +71,8 @@ async fn one_address_has_so_many_connections() {
     })
     .await;
     let ask = b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n";
-    let (mut one, mut two) = (site.connect().await, site.connect().await);
+    let mut one = site.connect().await;
+    let mut two = site.connect().await;
     for stream in [&mut one, &mut two] {
         stream.write_all(ask).await.expect("taken");
         read_until(stream, "body 0").await;

@@ -176,10 +176,8 @@ async fn an_address_stays_with_one_replica() {
         assert!(!answer.contains("set-cookie"), "{answer}");
         by(&answer)
     };
-    let (site, other) = (
-        TestSite::with_limits(config.clone(), trusting).await,
-        TestSite::with_limits(config.clone(), trusting).await,
-    );
+    let site = TestSite::with_limits(config.clone(), trusting).await;
+    let other = TestSite::with_limits(config.clone(), trusting).await;
     let mut first = Vec::new();
     for client in 0..32 {
         first.push(asks(&site, client).await);

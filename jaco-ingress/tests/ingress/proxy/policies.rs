@@ -20,7 +20,8 @@ const SESSION: &str = "Cookie: session=ann\r\n";
 
 /// Serves routes, the first of which has a policy.
 async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
-    let (site, mut policy) = (TestSite::new(config([])).await, RoutePolicy::default());
+    let site = TestSite::new(config([])).await;
+    let mut policy = RoutePolicy::default();
     change(&mut policy);
     let key = (routes[0].domain.clone(), routes[0].path.clone());
     assert_eq!(site.ingress.set_with_policies(config(routes), [(key, policy)].into()), []);
@@ -259,8 +260,9 @@ fn pass_to(address: SocketAddr) -> impl FnOnce(&mut RoutePolicy) {
 
 #[tokio::test]
 async fn tls_passes_through_unless_another_route_claims_the_domain() {
-    let ((ours, our_roots), (theirs, their_roots), app) =
-        (self_signed(), self_signed(), [echo("app").await]);
+    let (ours, our_roots) = self_signed();
+    let (theirs, their_roots) = self_signed();
+    let app = [echo("app").await];
     let own_proxy = TestSite::start(config([]), Limits::default(), theirs).await;
     for (passed, claimed, roots) in [
         ("", "b.test", &their_roots),

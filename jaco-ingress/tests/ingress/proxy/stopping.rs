@@ -22,8 +22,9 @@ async fn clients_are_led_to_new_connections_before_the_end() {
     })
     .await;
     let site = TestSite::new(route_to(&[address])).await;
-    let (mut active, mut idle, mut busy) =
-        (site.connect().await, site.connect().await, site.connect().await);
+    let mut active = site.connect().await;
+    let mut idle = site.connect().await;
+    let mut busy = site.connect().await;
     for stream in [&mut active, &mut idle] {
         stream.write_all(ASK).await.expect("taken");
         let answer = read_until(stream, "done\n").await;

@@ -102,7 +102,8 @@ impl TestSite {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let stop = CancellationToken::new();
-        let (serving, stopping) = (ingress.clone(), stop.clone());
+        let serving = ingress.clone();
+        let stopping = stop.clone();
         let task = tokio::spawn(async move { serving.serve(listener, transport, stopping).await });
         Self { ingress, address, stop, task }
     }

@@ -143,7 +143,8 @@ fn skip_name(bytes: &[u8], mut at: usize) -> Option<usize> {
 
 fn walk_record(bytes: &[u8], at: usize) -> Option<RecordSpan> {
     let at = skip_name(bytes, at)?;
-    let (kind, ttl) = (be16(bytes, at)?, be32(bytes, at + 4)?);
+    let kind = be16(bytes, at)?;
+    let ttl = be32(bytes, at + 4)?;
     let start = at + 10;
     let data = start..start + usize::from(be16(bytes, at + 8)?);
     bytes.get(data.clone())?;
@@ -176,8 +177,10 @@ impl ForwardedAnswer {
             lifetime: Duration::ZERO,
             positive: false,
         };
-        let (mut at, mut high) = (question, 0);
-        let (mut shortest, mut absence) = (MAX_TTL, None);
+        let mut at = question;
+        let mut high = 0;
+        let mut shortest = MAX_TTL;
+        let mut absence = None;
         'walk: for section in 0..3 {
             for _ in 0..be16(&bytes, 6 + 2 * section)? {
                 let record = walk_record(&bytes, at)?;

@@ -85,10 +85,12 @@ mod tests {
 
     #[tokio::test]
     async fn one_asks_for_all_and_another_when_it_is_cancelled() {
-        let (in_flight, gate) = (Arc::new(InFlightQueries::default()), Arc::new(Semaphore::new(0)));
+        let in_flight = Arc::new(InFlightQueries::default());
+        let gate = Arc::new(Semaphore::new(0));
         let asked = Arc::new(AtomicU32::new(0));
         let join = || {
-            let (in_flight, gate) = (Arc::clone(&in_flight), Arc::clone(&gate));
+            let in_flight = Arc::clone(&in_flight);
+            let gate = Arc::clone(&gate);
             let asked = Arc::clone(&asked);
             tokio::spawn(async move {
                 let ask = || async {

@@ -72,8 +72,10 @@ async fn serve_stream(stream: TcpStream, from: SocketAddr, context: &ListenerCon
     let mut packet = vec![0; MAX_QUERY_BYTES];
     let mut reply = Vec::new();
     while let Ok(Ok(length)) = timeout(IDLE_TIMEOUT, read_query(&mut reader, &mut packet)).await {
-        let (packet, addresses) = (&packet[..length], (context.at, from));
-        let (resolver, seed) = (&context.resolver, rand::random());
+        let packet = &packet[..length];
+        let addresses = (context.at, from);
+        let resolver = &context.resolver;
+        let seed = rand::random();
         match resolver.handle_packet(packet, addresses, QueryTransport::Tcp, seed, &mut reply) {
             PacketAction::Ignore => break,
             PacketAction::Reply => {}
@@ -84,7 +86,8 @@ async fn serve_stream(stream: TcpStream, from: SocketAddr, context: &ListenerCon
                         in_flight.join_next().await;
                     }
                     while in_flight.try_join_next().is_some() {}
-                    let (writer, context) = (Arc::clone(&writer), context.clone());
+                    let writer = Arc::clone(&writer);
+                    let context = context.clone();
                     in_flight.spawn(async move {
                         let mut reply = Vec::new();
                         context.resolver.finish(*pending, &mut reply).await;

@@ -25,14 +25,16 @@ pub(super) async fn serve(socket: UdpSocket, context: ListenerContext) -> io::Er
         };
         let addresses = (context.at, from);
         let packet = &packet[..length];
-        let (resolver, seed) = (&context.resolver, rand::random());
+        let resolver = &context.resolver;
+        let seed = rand::random();
         match resolver.handle_packet(packet, addresses, QueryTransport::Udp, seed, &mut reply) {
             PacketAction::Ignore => continue,
             PacketAction::Reply => {}
             PacketAction::Wait(pending) => match Arc::clone(&context.permits).try_acquire_owned() {
                 Err(_) => context.resolver.reject_overloaded(&pending, &mut reply),
                 Ok(permit) => {
-                    let (socket, context) = (Arc::clone(&socket), context.clone());
+                    let socket = Arc::clone(&socket);
+                    let context = context.clone();
                     in_flight.spawn(async move {
                         let mut reply = Vec::new();
                         context.resolver.finish(*pending, &mut reply).await;

@@ -136,7 +136,8 @@ fn service_entry(service: &NamedService, replicas: Vec<ReplicaEntry>) -> Service
         let all = replicas.iter().enumerate();
         all.filter(|(_, m)| m.healthy && m.local == local).map(|(index, _)| index).collect()
     };
-    let (local, remote) = (healthy(true), healthy(false));
+    let local = healthy(true);
+    let remote = healthy(false);
     ServiceEntry {
         name: key(service.name.as_str()).unwrap_or_default(),
         vip: match &service.endpoint {

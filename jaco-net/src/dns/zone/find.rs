@@ -75,7 +75,8 @@ impl Zone {
 impl Zone {
     /// Returns true if `name` is a number and a service. It belongs to a former replica and must not be forwarded.
     pub(super) fn is_former_replica(&self, networks: &[usize], name: &Labels) -> bool {
-        let (slot, service) = (name.text(0), name.range(1, name.count()));
+        let slot = name.text(0);
+        let service = name.range(1, name.count());
         let number = slot.bytes().all(|byte| byte.is_ascii_digit());
         number && networks.iter().any(|n| self.networks[*n].services(service).next().is_some())
     }
@@ -130,7 +131,8 @@ impl ZoneNetwork {
     /// Finds `_<port>._<protocol>.<service>`.
     fn port(&self, name: &Labels, end: usize) -> impl Iterator<Item = (usize, u16)> {
         let service_name = if end > 2 { name.range(2, end) } else { &[] };
-        let (port, protocol) = (name.range(0, 1), name.label(1));
+        let port = name.range(0, 1);
+        let protocol = name.label(1);
         self.services(service_name).flat_map(move |service| {
             let all = self.services[service].ports.iter();
             let same = all.filter(move |p| {

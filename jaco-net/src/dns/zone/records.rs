@@ -131,7 +131,8 @@ impl Zone {
         context: QueryContext<'_>,
         apex: usize,
     ) -> ZoneAnswer {
-        let (mut data, mut additional) = (Vec::new(), Vec::new());
+        let mut data = Vec::new();
+        let mut additional = Vec::new();
         let mut numbers: Vec<u16> = ports.iter().map(|(_, _, number)| *number).collect();
         numbers.sort_unstable();
         numbers.dedup();
@@ -173,7 +174,8 @@ impl Zone {
         let candidate = |index: usize| {
             let member = &service.replicas[index];
             let identity = (deployment, &*service.name, Some(&member.slot));
-            let (own, local) = (own == Some(index), member.local);
+            let own = own == Some(index);
+            let local = member.local;
             CandidateRecord { network, identity, own, local, addresses: &member.addresses }
         };
         if let NameOwner::Replica(_, replica) = target {
@@ -181,7 +183,8 @@ impl Zone {
         }
         if own.is_none() && !context.direct && !service.vip.is_empty() {
             let identity = (deployment, &*service.name, None);
-            let (own, local) = (false, true);
+            let own = false;
+            let local = true;
             return vec![CandidateRecord {
                 network,
                 identity,

@@ -567,7 +567,8 @@ proptest! {
         seed: u64,
     ) {
         let zone = Zone::new(&names);
-        let (gateway, source) = (ip(&format!("10.244.{at}.1")), ip(&format!("10.244.{at}.{host}")));
+        let gateway = ip(&format!("10.244.{at}.1"));
+        let source = ip(&format!("10.244.{at}.{host}"));
         let view = zone.view(gateway, source).unwrap();
         let labels = Labels::of(&Name::from_ascii(&question).unwrap());
         let allowed = allowed(&names, source, gateway, &question);

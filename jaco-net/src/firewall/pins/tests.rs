@@ -195,7 +195,8 @@ fn a_container_in_several_networks_crosses_from_bridge_to_bridge() {
 fn deployments_that_share_a_network_cross_from_bridge_to_bridge() {
     let with_scopes = |scopes: [&str; 2]| {
         let bridge = |(name, scope): (&str, &str)| {
-            let (scope, blocks) = (scope.parse().unwrap(), BTreeMap::new());
+            let scope = scope.parse().unwrap();
+            let blocks = BTreeMap::new();
             (name.parse().unwrap(), Bridge { scope, blocks, internal: false, host_access: false })
         };
         let bridges = ["jaco-a", "jaco-b"].into_iter().zip(scopes).map(bridge).collect();

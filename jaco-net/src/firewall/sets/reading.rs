@@ -115,7 +115,8 @@ fn interfaces<'a>(held: &'a Elements, set: &str) -> BTreeSet<&'a InterfaceName> 
 
 /// Returns the bridges with a known network and at least one block that has a gateway.
 fn bridges(held: &Elements, rules: &Ruleset) -> BTreeMap<InterfaceName, Bridge> {
-    let (internal, trusted) = (interfaces(held, "internal"), interfaces(held, "trusted"));
+    let internal = interfaces(held, "internal");
+    let trusted = interfaces(held, "trusted");
     let blocks = paired(held, ["blocks4", "blocks6"]);
     let gateways = paired(held, ["gateways4", "gateways6"]);
     let by_prefix: BTreeMap<&IpNet, &NetworkId> = rules
@@ -135,7 +136,8 @@ fn bridges(held: &Elements, rules: &Ruleset) -> BTreeMap<InterfaceName, Bridge> 
             by_prefix.get(block).copied().or_else(|| rules.scope_of(block.addr()))
         });
         if let Some(network) = network.cloned() {
-            let (internal, host_access) = (internal.contains(name), trusted.contains(name));
+            let internal = internal.contains(name);
+            let host_access = trusted.contains(name);
             bridges.insert(name.clone(), Bridge { scope: network, blocks, internal, host_access });
         }
     }

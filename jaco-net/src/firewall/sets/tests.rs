@@ -94,7 +94,8 @@ fn every_replica_has_its_share_of_the_numbers() {
             *shares.entry(&element[2]).or_default() += 1;
         }
         assert_eq!(shares.len(), usize::from(count));
-        let (least, most) = (shares.values().min(), shares.values().max());
+        let least = shares.values().min();
+        let most = shares.values().max();
         let spread = most.copied().unwrap_or_default() - least.copied().unwrap_or_default();
         assert!(spread <= u32::from(count > MAX_EXACT_REPLICAS), "{count}: {least:?} to {most:?}");
         let picked = elements["services4"].keys().next().unwrap()[1].clone();

@@ -47,7 +47,8 @@ pub(super) fn build_requests(
     if !first.is_empty() {
         requests.push(first);
     }
-    let (mut peers, mut prefixes) = (Vec::new(), 0);
+    let mut peers = Vec::new();
+    let mut prefixes = 0;
     for (peer, more) in changes.iter().flat_map(|change| split_change(change, held)) {
         if peers.len() >= MAX_PEERS_PER_MESSAGE || prefixes + more > MAX_PREFIXES_PER_MESSAGE {
             requests.push(vec![WireguardAttribute::Peers(std::mem::take(&mut peers))]);
@@ -153,7 +154,8 @@ fn add_peer(held: &mut WireguardState, peer: &WireguardPeer, now: Duration) {
     for attribute in peer.iter() {
         match attribute {
             WireguardPeerAttribute::Endpoint(endpoint) => {
-                (entry.endpoint, status.endpoint) = (Some(*endpoint), Some(*endpoint));
+                entry.endpoint = Some(*endpoint);
+                status.endpoint = Some(*endpoint);
             }
             WireguardPeerAttribute::PersistentKeepalive(seconds) => {
                 let pause = Duration::from_secs((*seconds).into());
@@ -174,7 +176,8 @@ fn add_peer(held: &mut WireguardState, peer: &WireguardPeer, now: Duration) {
 }
 
 fn prefix_of(allowed: &WireguardAllowedIp) -> Option<IpNet> {
-    let (mut address, mut length): (Option<IpAddr>, _) = (None, None);
+    let mut address: Option<IpAddr> = None;
+    let mut length = None;
     for attribute in allowed.iter() {
         match attribute {
             WireguardAllowedIpAttr::IpAddr(ip) => address = Some(*ip),

@@ -82,7 +82,8 @@ impl Watcher {
         if listening.as_ref().is_none_or(JoinHandle::is_finished) {
             // The subscription exists before this function returns, so that no later change is missed.
             let announcements = Announcements::open();
-            let (filter, changed) = (self.filter.clone(), self.changed.clone());
+            let filter = self.filter.clone();
+            let changed = self.changed.clone();
             *listening = Some(tokio::spawn(listen(filter, changed, announcements)));
         }
         self.changed.subscribe()

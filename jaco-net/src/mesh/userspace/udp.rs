@@ -201,7 +201,8 @@ impl UdpSender {
 /// may be smaller.
 fn run_length(packets: &[(Packet, SocketAddr)]) -> usize {
     let Some((first, to)) = packets.first() else { return 0 };
-    let (size, mut bytes) = (first.len(), first.len());
+    let size = first.len();
+    let mut bytes = first.len();
     let mut count = 1;
     for (packet, other) in &packets[1..] {
         bytes += packet.len();
@@ -226,7 +227,8 @@ mod tests {
             (Packet::copy_from(&vec![0; *size][..]), to)
         };
         let packets: Vec<_> = packets.iter().map(packet).collect();
-        let (mut runs, mut rest) = (Vec::new(), &packets[..]);
+        let mut runs = Vec::new();
+        let mut rest = &packets[..];
         while !rest.is_empty() {
             runs.push(run_length(rest));
             rest = &rest[run_length(rest)..];

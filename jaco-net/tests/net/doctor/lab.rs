@@ -72,7 +72,8 @@ pub(crate) struct Lab {
 impl Lab {
     /// Creates both hosts without faults. `before` runs after they are joined and before anything is applied.
     pub(crate) fn new(before: impl FnOnce(&Host, &Host)) -> Self {
-        let (a, b) = (Host::new(1), Host::new(2));
+        let a = Host::new(1);
+        let b = Host::new(2);
         let pair = ["type", "veth", "peer", "name", "eth0", "netns", &b.namespace.0];
         a.ip(&[&["link", "add", "eth0"][..], &pair].concat());
         for (host, address) in [(&a, "10.99.0.1/24"), (&b, "10.99.0.2/24")] {
@@ -122,7 +123,8 @@ impl Host {
 
     /// Applies the desired state and starts the responders.
     fn serve(&mut self) {
-        let (desired, n) = (self.desired.clone(), self.n);
+        let desired = self.desired.clone();
+        let n = self.n;
         let (handles, names, probes) = self.block_on(async move {
             let firewall: Arc<dyn Firewall> = Arc::new(NftFirewall::new());
             firewall.apply(desired.rules.as_ref().unwrap()).await.unwrap();
@@ -144,12 +146,15 @@ impl Host {
             });
             (Handles { firewall: Some(firewall), mesh: Some(device) }, names, probes)
         });
-        (self.handles, self.names, self.probes) = (handles, Some(names), Some(probes));
+        self.handles = handles;
+        self.names = Some(names);
+        self.probes = Some(probes);
     }
 
     /// Runs the doctor on this host.
     pub(crate) fn examine(&self) -> Findings {
-        let (desired, handles) = (self.desired.clone(), self.handles.clone());
+        let desired = self.desired.clone();
+        let handles = self.handles.clone();
         let started = std::time::Instant::now();
         let findings = self.block_on(async move { examine(&desired, &handles).await });
         let took = started.elapsed();
@@ -159,7 +164,9 @@ impl Host {
 
     /// Applies the desired state again, as a repair does.
     pub(crate) fn repair(&self) {
-        let (desired, handles, n) = (self.desired.clone(), self.handles.clone(), self.n);
+        let desired = self.desired.clone();
+        let handles = self.handles.clone();
+        let n = self.n;
         self.block_on(async move {
             handles.firewall.unwrap().apply(&desired.rules.unwrap()).await.unwrap();
             handles.mesh.unwrap().apply(&key(n), &desired.mesh.unwrap().config).await.unwrap();
@@ -209,7 +216,9 @@ impl Host {
 
     /// Stops everything that the process of this host runs.
     pub(crate) fn end(&mut self) {
-        (self.names, self.probes, self.handles) = (None, None, Handles::default());
+        self.names = None;
+        self.probes = None;
+        self.handles = Handles::default();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_timeout(Duration::from_secs(1));
         }

@@ -168,7 +168,8 @@ fn a_path_that_drops_large_packets() {
          add chain inet hole in { type filter hook prerouting priority -400; }\n\
          add rule inet hole in iifname \"eth0\" udp dport 51820 meta length > 1400 drop\n",
     );
-    let (there, back) = (lab.a.examine(), lab.b.examine());
+    let there = lab.a.examine();
+    let back = lab.b.examine();
     there.assert_outcomes(&[(PathMtu, "node-b")], &[]);
     back.assert_outcomes(&[(PathMtu, "node-a")], &[]);
     let cause = there.cause(PathMtu, "node-b");

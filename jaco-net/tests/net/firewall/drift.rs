@@ -176,8 +176,9 @@ fn whatever_is_changed_is_repaired_at_once() {
     }
     let lab = Lab::new();
     let rules = lab::rules();
-    let (stop, repaired, leaked) =
-        (AtomicBool::new(false), AtomicUsize::new(0), AtomicUsize::new(0));
+    let stop = AtomicBool::new(false);
+    let repaired = AtomicUsize::new(0);
+    let leaked = AtomicUsize::new(0);
     let sender = lab.udp("a1", "10.244.0.2:0".parse().unwrap());
     let to: SocketAddr = "10.244.1.2:7777".parse().unwrap();
     let receiver = lab.udp("b1", to);

@@ -66,7 +66,8 @@ fn nothing_leaves_another_way_while_the_mesh_is_down() {
     let leaks = || {
         let to_world = targets.map(|(_, target)| {
             let at = SocketAddr::new(address(target), 7777);
-            let (from, to) = (if at.is_ipv4() { A1 } else { A1_V6 }, lab.udp("world", at));
+            let from = if at.is_ipv4() { A1 } else { A1_V6 };
+            let to = lab.udp("world", at);
             let sender = lab.udp(from.0, SocketAddr::new(address(from.1), 0));
             sender.send_to(b"x", at).unwrap();
             to.recv_from(&mut [0; 8]).is_ok()
@@ -93,7 +94,8 @@ fn an_answer_that_comes_in_elsewhere_is_none() {
     for (host, (_, container)) in [("10.243.0.1", FAR_A), ("fd00:243::1", FAR_A_V6)] {
         let node = lab.udp("host", SocketAddr::new(address(host), 0));
         let asked = SocketAddr::new(address(container), 7777);
-        let (right, wrong) = (lab.udp("peer", asked), lab.udp("world", asked));
+        let right = lab.udp("peer", asked);
+        let wrong = lab.udp("world", asked);
         node.send_to(b"?", asked).unwrap();
         let mut buffer = [0; 8];
         let (_, from) = right.recv_from(&mut buffer).unwrap();

@@ -50,7 +50,8 @@ fn accepts_are_kept_at_the_top(variant: &str, chains: &EngineChains) {
     if !lab::is_possible() || !found(&format!("iptables{variant}")) {
         return;
     }
-    let (iptables, save) = (format!("iptables{variant}"), format!("iptables{variant}-save"));
+    let save = format!("iptables{variant}-save");
+    let iptables = format!("iptables{variant}");
     let lab = Lab::new();
     let rules = lab::rules();
     lab.on_node(async || NftFirewall::new().apply(&rules).await).unwrap();

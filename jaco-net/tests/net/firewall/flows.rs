@@ -89,7 +89,8 @@ pub(crate) fn flows(from: &mut TcpStream, to: &mut TcpStream) -> bool {
 /// Returns true if an echo request is answered.
 pub(crate) fn ping(lab: &Lab, (from, source): (&str, &str), destination: &str) -> bool {
     lab.run(from, || {
-        let (v6, to) = (source.contains(':'), SocketAddr::new(address(destination), 0));
+        let v6 = source.contains(':');
+        let to = SocketAddr::new(address(destination), 0);
         let (family, protocol, request) = if v6 {
             (AddressFamily::INET6, ipproto::ICMPV6, 128)
         } else {

@@ -57,8 +57,10 @@ fn create_nodes() -> Lab {
             script +=
                 &format!("link add {bridge} type bridge forward_delay 0\nlink set {bridge} up\n");
             for v4 in [true, false] {
-                let (own, other) = (block(n, network, v4), block(3 - n, network, v4));
-                let (gateway, length) = (host_in(own, 1), own.prefix_len());
+                let own = block(n, network, v4);
+                let other = block(3 - n, network, v4);
+                let gateway = host_in(own, 1);
+                let length = own.prefix_len();
                 script += &format!("address add {gateway}/{length} dev {bridge}{}\n", nodad(v4));
                 let via = if v4 { "10.243.0." } else { "fd00:243::" };
                 script += &format!("route add {other} dev jaco0 via {via}{}\n", 3 - n);
@@ -79,7 +81,8 @@ fn create_nodes() -> Lab {
 
 /// Connects a container to its networks. The first one has the default route.
 fn connect_container(lab: &Lab, name: &str, node: usize, numbers: [Option<u8>; 2]) {
-    let (mut outside, mut inside) = (String::new(), String::from("link set lo up\n"));
+    let mut outside = String::new();
+    let mut inside = String::from("link set lo up\n");
     let mut default = true;
     for (network, number) in numbers.iter().enumerate() {
         let Some(number) = number else { continue };
@@ -89,7 +92,8 @@ fn connect_container(lab: &Lab, name: &str, node: usize, numbers: [Option<u8>; 2
         inside += &format!("link set {eth} up\n");
         for v4 in [true, false] {
             let block = block(node, network, v4);
-            let (own, length) = (host_in(block, *number), block.prefix_len());
+            let own = host_in(block, *number);
+            let length = block.prefix_len();
             inside += &format!("address add {own}/{length} dev {eth}{}\n", nodad(v4));
             if default {
                 inside += &format!("route add default via {}\n", host_in(block, 1));

@@ -186,7 +186,8 @@ static LABS: AtomicU32 = AtomicU32::new(0);
 impl Lab {
     /// Creates empty namespaces with these names.
     pub(crate) fn bare(names: impl IntoIterator<Item = &'static str>) -> Self {
-        let (pid, n) = (std::process::id(), LABS.fetch_add(1, Ordering::Relaxed));
+        let pid = std::process::id();
+        let n = LABS.fetch_add(1, Ordering::Relaxed);
         let names = names.into_iter().collect();
         let lab = Self { prefix: format!("jfw-{pid}-{n}-"), names };
         for name in &lab.names {
@@ -204,7 +205,8 @@ impl Lab {
             node += &format!("link add {bridge} type bridge forward_delay 0\n");
         }
         for test_host in TEST_HOSTS {
-            let (name, behind) = (test_host.name, test_host.behind);
+            let name = test_host.name;
+            let behind = test_host.behind;
             let namespace = lab.namespace(name);
             if bridged(behind) {
                 node += &cable(&format!("v-{name}"), behind, "eth0", &namespace);

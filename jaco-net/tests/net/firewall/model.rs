@@ -56,7 +56,8 @@ fn every_packet_fares_as_the_model_says() {
     let outcomes: Vec<_> =
         packets.iter().map(|packet| volley::expected_outcome(&rules, packet)).collect();
     let count = |desired| outcomes.iter().filter(|(.., verdict)| *verdict == desired).count();
-    let (drops, refusals) = (count(Verdict::Drop), count(Verdict::Refuse));
+    let drops = count(Verdict::Drop);
+    let refusals = count(Verdict::Refuse);
     let translated = |(_, packet, verdict): &&(_, jaco_net::Packet, Verdict)| {
         packet.translated && *verdict == Verdict::Accept
     };
@@ -163,7 +164,8 @@ fn vary_virtual_addresses(rules: &mut Ruleset, drop: &[bool], flip: &[bool]) {
     if flip[5] {
         rules.virtual_pools.clear();
     }
-    let (pools, virtual_pools) = (rules.pools.clone(), rules.virtual_pools.clone());
+    let pools = rules.pools.clone();
+    let virtual_pools = rules.virtual_pools.clone();
     let within = |pools: &BTreeSet<ipnet::IpNet>, a| pools.iter().any(|pool| pool.contains(&a));
     rules.virtuals.retain(|address, _| within(&virtual_pools, *address));
     for (address, replicas) in &mut rules.virtuals {

@@ -13,7 +13,9 @@ const CHANGES: usize = 12;
 
 /// Sends packets without a pause until `stop` is set. Returns how many were sent and how many arrived.
 fn flood(from: &UdpSocket, to: &UdpSocket, at: SocketAddr, stop: &AtomicBool) -> (usize, usize) {
-    let (mut sent, mut arrived, mut buffer) = (0, 0, [0; 8]);
+    let mut sent = 0;
+    let mut arrived = 0;
+    let mut buffer = [0; 8];
     let mut drain = || {
         while to.recv_from(&mut buffer).is_ok() {
             arrived += 1;
@@ -55,7 +57,8 @@ fn changing_the_rules_lets_nothing_through_and_loses_nothing() {
     let stop = AtomicBool::new(false);
     let (bridged, routed, leaked) = std::thread::scope(|scope| {
         let flood = |to, at| {
-            let (from, stop) = (near(), &stop);
+            let from = near();
+            let stop = &stop;
             scope.spawn(move || flood(&from, to, at, stop))
         };
         let threads = [

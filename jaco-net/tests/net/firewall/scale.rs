@@ -131,7 +131,8 @@ fn packets_do_not_wait_longer_where_there_are_many_deployments() {
     }
     // To load many rules takes much longer than to measure them, so each ruleset has a node of its own.
     let nodes = [large_ruleset(0, 1), large_ruleset(197, 50)].map(|rules| {
-        let (paths, firewall) = (DatagramPaths::new(), NftFirewall::new());
+        let paths = DatagramPaths::new();
+        let firewall = NftFirewall::new();
         let (near, to) = &paths.near[0];
         eprintln!("round trip {:?} without rules", round_trip(near, &paths.far, *to));
         paths.lab.on_node(async || firewall.apply(&rules).await).unwrap();
@@ -142,7 +143,8 @@ fn packets_do_not_wait_longer_where_there_are_many_deployments() {
     let times: Vec<[[Duration; 2]; 2]> = (0..10).map(measure).collect();
     for (path, what) in ["", " to a service"].into_iter().enumerate() {
         let best = |node: usize| times.iter().map(|all| all[node][path]).min().unwrap();
-        let (few, many) = (best(0), best(1));
+        let few = best(0);
+        let many = best(1);
         eprintln!("round trip{what} {few:?} with 3 deployments, {many:?} with 200");
         assert!(many < few * 3 / 2 + Duration::from_micros(5), "{few:?} became {many:?}");
     }

@@ -141,7 +141,8 @@ fn a_service_is_reached_by_those_who_share_its_scope_and_seen_as_said() {
             assert_eq!(Some(peer), seen.map(address), "{what}");
             assert_eq!(client.peer_addr().unwrap().ip(), address(service), "{what}");
             // All further packets go to the same replica.
-            let (mut client, mut server) = (client, server);
+            let mut client = client;
+            let mut server = server;
             for _ in 0..20 {
                 assert!(
                     flows(&mut client, &mut server) && flows(&mut server, &mut client),
@@ -159,7 +160,8 @@ fn what_nobody_answers_for_is_refused_at_once() {
         return;
     }
     let lab = applied(&lab::rules());
-    let (empty, unknown) = ("10.248.0.5", "10.248.0.99");
+    let empty = "10.248.0.5";
+    let unknown = "10.248.0.99";
     for (from, service) in [
         (A1, empty),
         (A1, unknown),
@@ -217,7 +219,8 @@ fn what_goes_to_a_replica_that_is_gone_goes_elsewhere() {
         load(serving(service, &[near.1]));
         let to = SocketAddr::new(address(service), PORT);
         let bind = |end: End| lab.udp(end.0, SocketAddr::new(address(end.1), PORT));
-        let (here, there) = (bind(near), bind(far));
+        let here = bind(near);
+        let there = bind(far);
         let sender = lab.udp(from.0, SocketAddr::new(address(from.1), 0));
         assert_eq!(arrives(&sender, to, &[&here, &there]), 0);
         let (mut open, mut opened) = dial_at(&lab, from, service, near, 80).unwrap();
@@ -302,7 +305,8 @@ fn no_connection_is_lost_while_replicas_come_and_go() {
     }
     let lab = Lab::new();
     let firewall = NftFirewall::new();
-    let (few, many) = (serving(SERVICE, &[A2.1]), serving(SERVICE, &[A2.1, FAR_A.1, "10.244.0.2"]));
+    let few = serving(SERVICE, &[A2.1]);
+    let many = serving(SERVICE, &[A2.1, FAR_A.1, "10.244.0.2"]);
     lab.on_node(async || firewall.apply(&few).await).unwrap();
     let sockets: Vec<UdpSocket> = [A1, A2, FAR_A]
         .iter()
@@ -312,10 +316,12 @@ fn no_connection_is_lost_while_replicas_come_and_go() {
             socket
         })
         .collect();
-    let (stop, to) = (AtomicBool::new(false), SocketAddr::new(address(SERVICE), PORT));
+    let stop = AtomicBool::new(false);
+    let to = SocketAddr::new(address(SERVICE), PORT);
     let (sent, arrived) = std::thread::scope(|scope| {
         let flood = scope.spawn(|| {
-            let (mut sent, mut arrived) = (0_u32, BTreeSet::new());
+            let mut sent = 0_u32;
+            let mut arrived = BTreeSet::new();
             let mut drain = || {
                 let mut id = [0; 4];
                 for socket in &sockets {

@@ -59,7 +59,8 @@ pub(crate) fn packets() -> Vec<TestPacket> {
                     (None, None) => Path::Input { from: interface("lo") },
                 };
                 let payload = Payload::Port(Protocol::Udp, port);
-                let (translated, reply) = (false, false);
+                let translated = false;
+                let reply = false;
                 let packet = Packet { path, source, destination, translated, payload, reply };
                 packets.push(TestPacket { from, to, port, packet });
             }
@@ -171,7 +172,8 @@ pub(crate) fn expected_outcome(
             Path::Forward { from, .. } | Path::Input { from } => Path::Forward { from, to: way },
             Path::Output { .. } => Path::Output { to: way },
         };
-        (packet.destination, packet.translated) = (replica, true);
+        packet.destination = replica;
+        packet.translated = true;
     }
     let verdict = rules.verdict(&packet);
     (to, packet, verdict)

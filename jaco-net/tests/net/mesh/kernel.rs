@@ -14,7 +14,8 @@ fn the_next_process_takes_the_interface_over() {
     }
     let (mut one, two) = Node::pair(MeshKind::Kernel);
     assert_eq!(one.reaches(&two, one.address(), TIMEOUT), Some(one.address()));
-    let (index, before) = (one.index(), one.status(two.public()));
+    let index = one.index();
+    let before = one.status(two.public());
     one.restart(MeshKind::Kernel);
     assert_eq!(one.read(), Some(one.config.clone()));
     one.apply().unwrap();

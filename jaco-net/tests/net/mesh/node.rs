@@ -59,7 +59,8 @@ impl Node {
 
     /// Creates two nodes, joined by a cable and by a mesh. Only the first one knows the endpoint of the other.
     pub(crate) fn pair(kind: MeshKind) -> (Self, Self) {
-        let (mut one, mut two) = (Self::new(kind, 1), Self::new(kind, 2));
+        let mut one = Self::new(kind, 1);
+        let mut two = Self::new(kind, 2);
         one.namespace.join("10.99.0.1/24", &two.namespace, "10.99.0.2/24");
         one.know(&two, Some("10.99.0.2:51820"));
         two.know(&one, None);
@@ -103,7 +104,8 @@ impl Node {
     }
 
     pub(crate) fn apply(&self) -> Result<(), NetError> {
-        let (key, config) = (PrivateKey::new(*self.key.expose()), self.config.clone());
+        let key = PrivateKey::new(*self.key.expose());
+        let config = self.config.clone();
         self.run(async move |device| device.apply(&key, &config).await)
     }
 
@@ -135,7 +137,8 @@ impl Node {
 
     /// Returns the source address that the other node sees; `None` if no datagram arrives.
     pub(crate) fn reaches(&self, other: &Self, from: IpAddr, timeout: Duration) -> Option<IpAddr> {
-        let (to, from) = (SocketAddr::new(other.address(), 7), SocketAddr::new(from, 0));
+        let to = SocketAddr::new(other.address(), 7);
+        let from = SocketAddr::new(from, 0);
         let sink = other.namespace.inside(|| UdpSocket::bind(to).unwrap());
         let source = self.namespace.inside(|| UdpSocket::bind(from).unwrap());
         sink.set_read_timeout(Some(Duration::from_millis(100))).unwrap();

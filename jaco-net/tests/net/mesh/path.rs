@@ -19,7 +19,8 @@ fn it_is_that_of_the_interface_or_of_the_route() {
         eprintln!("SKIPPED: not root; no path was looked at");
         return;
     }
-    let (one, two) = (Namespace::new(), Namespace::new());
+    let one = Namespace::new();
+    let two = Namespace::new();
     one.join("10.99.0.1/24", &two, "10.99.0.2/24");
     one.ip(&["addr", "add", "fd99::1/64", "dev", "eth0", "nodad"]);
     for mtu in [1500, 9000, 1450] {

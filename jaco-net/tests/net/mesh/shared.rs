@@ -131,7 +131,8 @@ fn learns_where_a_peer_is_and_keeps_it(kind: MeshKind) {
 fn rotates_its_key_without_losing_the_interface(kind: MeshKind) {
     let (mut one, mut two) = Node::pair(kind);
     reaches(&one, &two);
-    let (index, before) = (one.index(), one.public());
+    let index = one.index();
+    let before = one.public();
     one.key = PrivateKey::generate();
     one.apply().unwrap();
     assert_eq!(one.index(), index, "the same interface");
@@ -205,7 +206,8 @@ fn holds_a_thousand_peers_and_changes_one(kind: MeshKind) {
     for n in 0..1000u16 {
         let [high, low] = n.to_be_bytes();
         let mut key = [7; 32];
-        (key[0], key[1]) = (high, low);
+        key[0] = high;
+        key[1] = low;
         let block = |range: u8| format!("10.{}.{low}.0/24", range + high).parse().unwrap();
         let allowed = [block(100), block(110)].into();
         let peer = MeshPeer { endpoint: None, allowed, ..neighbour.clone() };

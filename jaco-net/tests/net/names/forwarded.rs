@@ -161,7 +161,9 @@ async fn one_who_does_not_know_edns_is_asked_without() {
 
 #[tokio::test]
 async fn a_dead_upstream_is_passed_over_at_once_and_a_slow_one_is_overtaken() {
-    let (silent, slow_one, good) = (upstream(2).await, upstream(3).await, upstream(4).await);
+    let silent = upstream(2).await;
+    let slow_one = upstream(3).await;
+    let good = upstream(4).await;
     silent.say("www.example.com", Says::Nothing);
     says(&slow_one, "192.0.2.1", 0);
     slow_one.behave(slow(1500));
@@ -185,7 +187,8 @@ async fn a_dead_upstream_is_passed_over_at_once_and_a_slow_one_is_overtaken() {
 
 #[tokio::test]
 async fn a_name_that_only_the_first_upstream_knows_is_found_however_slow_it_is() {
-    let (company, public) = (upstream(2).await, upstream(3).await);
+    let company = upstream(2).await;
+    let public = upstream(3).await;
     company.behave(slow(500));
     let records = |address: &str| Says::Records { contents: vec![address.to_owned()], ttl: 0 };
     company.say("git.corp.example", records("192.0.2.1"));
@@ -207,7 +210,8 @@ async fn a_name_that_only_the_first_upstream_knows_is_found_however_slow_it_is()
 
 #[tokio::test]
 async fn a_later_upstream_decides_when_the_earlier_ones_have_had_their_time() {
-    let (silent, other) = (upstream(2).await, upstream(3).await);
+    let silent = upstream(2).await;
+    let other = upstream(3).await;
     for n in 0..4 {
         silent.say(&format!("gone{n}.example.com"), Says::Nothing);
     }
@@ -225,7 +229,8 @@ async fn a_later_upstream_decides_when_the_earlier_ones_have_had_their_time() {
 
 #[tokio::test]
 async fn an_upstream_that_fails_is_not_the_last_word() {
-    let (failing, good) = (upstream(2).await, upstream(3).await);
+    let failing = upstream(2).await;
+    let good = upstream(3).await;
     for code in [2, 5] {
         let name = format!("code{code}.example.com");
         failing.say(&name, Says::Code(code));

@@ -93,8 +93,8 @@ pub(crate) struct TestNode {
 
 impl TestNode {
     pub(crate) async fn of(services: Vec<NamedService>, forwarders: Forwarders) -> Self {
-        let (zone, counters) =
-            (Zone::new(&names(at(1).ip(), services)), Arc::<QueryCounters>::default());
+        let zone = Zone::new(&names(at(1).ip(), services));
+        let counters = Arc::<QueryCounters>::default();
         let resolver =
             Resolver::with_counters(zone, forwarders, FORWARDER_TIMEOUT, Arc::clone(&counters));
         let responders = Responders::start(Arc::clone(&resolver));

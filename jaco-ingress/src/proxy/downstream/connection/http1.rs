@@ -46,7 +46,8 @@ impl HttpServer {
                 return;
             };
             stream = idle;
-            let (since, limit) = (Instant::now(), self.idle_time(&peer));
+            let since = Instant::now();
+            let limit = self.idle_time(&peer);
             let has_request = tokio::select! {
                 biased;
                 has_data = stream.wait_for_data() => has_data,
@@ -76,7 +77,8 @@ impl HttpServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        let (limits, activity) = (&self.shared.limits, stream.watch());
+        let limits = &self.shared.limits;
+        let activity = stream.watch();
         activity.is_idle.store(false, Relaxed);
         let service = service_fn(|request: Request<Incoming>| {
             request::handle_request(Arc::clone(self), Arc::clone(peer), None, request)

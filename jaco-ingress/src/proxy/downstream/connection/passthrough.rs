@@ -28,9 +28,11 @@ impl HttpServer {
         client: ClientStream,
         peer: Arc<ConnectedPeer>,
     ) {
-        let (shared, stop) = (Arc::clone(&self.shared), self.tunnels.stop.clone());
+        let shared = Arc::clone(&self.shared);
+        let stop = self.tunnels.stop.clone();
         self.tunnels.tasks.spawn(async move {
-            let (address, limits) = (peer.address.ip().to_canonical(), &shared.limits);
+            let address = peer.address.ip().to_canonical();
+            let limits = &shared.limits;
             let policy =
                 route.policy.as_ref().filter(|policy| !policy.rules.is_closed_to(address))?;
             route.access.check(address, &HeaderMap::new()).ok()?;

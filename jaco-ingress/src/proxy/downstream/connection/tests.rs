@@ -22,7 +22,8 @@ fn connect(trusted: bool, http2: bool) -> (DuplexStream, CancellationToken) {
         timers: TimerPool::default(),
         _connection: guard,
     });
-    let (stop, kill) = (CancellationToken::new(), CancellationToken::new());
+    let stop = CancellationToken::new();
+    let kill = CancellationToken::new();
     let tunnel_stop = TunnelStop { pause: stop.clone(), kill: kill.clone() };
     let server = Arc::new(HttpServer {
         shared,

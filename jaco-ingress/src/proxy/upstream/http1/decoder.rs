@@ -175,7 +175,9 @@ mod tests {
         mut decoder: Decoder,
         pieces: &[&[u8]],
     ) -> Result<(Vec<u8>, HeaderMap, Vec<u8>), Http1Error> {
-        let (mut input, mut body, mut trailers) = (BytesMut::new(), Vec::new(), HeaderMap::new());
+        let mut input = BytesMut::new();
+        let mut body = Vec::new();
+        let mut trailers = HeaderMap::new();
         let mut pieces = pieces.iter();
         loop {
             match decoder.decode(&mut input)? {

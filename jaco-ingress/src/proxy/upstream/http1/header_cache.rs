@@ -57,7 +57,8 @@ impl HeadCache {
     /// Finds the cached start of a head, which may be incomplete. Returns `None` if its status line is not cached.
     pub(crate) fn match_head(&self, head: &[u8]) -> Option<CachedHead> {
         let (raw, start) = self.start.as_ref().filter(|(raw, _)| head.starts_with(raw))?;
-        let (mut lines, mut length) = (0, raw.len());
+        let mut lines = 0;
+        let mut length = raw.len();
         for line in &self.lines {
             if !line.is_prefix_of(&head[length..]) {
                 break;
