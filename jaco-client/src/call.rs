@@ -48,7 +48,9 @@ impl Client {
         Fut: Future<Output = Result<Response<Resp>, Status>>,
     {
         let begun = Instant::now();
-        let (mut elections, mut restarts, mut lost_servers) = (0, 0, 0);
+        let mut elections = 0;
+        let mut restarts = 0;
+        let mut lost_servers = 0;
         let mut is_unsent = true;
         loop {
             let error = match self.send_once(message, &send).await {

@@ -219,9 +219,11 @@ impl ClientState {
         if let [only] = self.servers.as_slice() {
             return only.connect().await;
         }
-        let (count, first) = (self.servers.len(), self.current.load(Ordering::Relaxed));
+        let count = self.servers.len();
+        let first = self.current.load(Ordering::Relaxed);
         let mut untried = first..first + count;
-        let (mut attempts, mut refusal) = (FuturesUnordered::new(), None);
+        let mut attempts = FuturesUnordered::new();
+        let mut refusal = None;
         loop {
             let mut delay = NEXT_SERVER_DELAY;
             if let Some(index) = untried.next() {

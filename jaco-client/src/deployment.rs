@@ -67,7 +67,8 @@ impl DeploymentHandle {
     /// # Errors
     /// `deployment_not_found`.
     pub async fn status(&self) -> Result<DeploymentStatus, Error> {
-        let (name, view) = (self.name()?, self.view().await?);
+        let name = self.name()?;
+        let view = self.view().await?;
         view.deployment(name).cloned().ok_or_else(|| {
             let message = format!("there is no deployment {name}");
             ApiError::new(ErrorCode::DeploymentNotFound, message).into()
@@ -144,7 +145,8 @@ impl DeploymentHandle {
         service: impl AsRef<str>,
         replicas: u32,
     ) -> Result<Committed<Changed>, Error> {
-        let (name, service) = (self.name()?, ServiceName::new(service)?);
+        let name = self.name()?;
+        let service = ServiceName::new(service)?;
         let replicas = BTreeMap::from([(service.clone(), replicas)]);
         let changed = self.client.scale(name, &replicas).await?;
         let revision = Some(changed.revision);
@@ -169,7 +171,8 @@ impl DeploymentHandle {
         &self,
         service: impl AsRef<str>,
     ) -> Result<Committed<Changed>, Error> {
-        let (name, service) = (self.name()?, ServiceName::new(service)?);
+        let name = self.name()?;
+        let service = ServiceName::new(service)?;
         let changed = self.client.restart(name, slice::from_ref(&service)).await?;
         self.committed(changed, Goal::Running, Some(changed.revision), Some(service))
     }

@@ -99,7 +99,8 @@ impl ServerEndpoint {
         // The channel would hide the type of the error.
         let mut first = Some(Box::new(Box::pin(connect(target.clone())).await?));
         let connector = tower::service_fn(move |_: Uri| {
-            let (ready, next) = (first.take(), connect(target.clone()));
+            let ready = first.take();
+            let next = connect(target.clone());
             async move {
                 match ready {
                     Some(stream) => Ok(TokioIo::new(*stream)),

@@ -142,7 +142,8 @@ impl Cursor for LogCursor {
     type Item = pb::LogBatch;
 
     fn open(&self, client: Client) -> BoxFuture<'static, Result<Opened<pb::LogBatch>, Error>> {
-        let (request, began) = (self.next_request(), Arc::clone(&self.began));
+        let request = self.next_request();
+        let began = Arc::clone(&self.began);
         Box::pin(async move {
             let (start, stream) = client
                 .call(Idempotent::Yes, &request, |c, r| async move {
@@ -205,7 +206,8 @@ mod tests {
     fn a_stream_that_left_out_the_earlier_lines_continues_at_its_start() {
         let next = |tail, began: OnceLock<u64>| {
             let request = pb::LogsRequest { follow: true, tail, ..pb::LogsRequest::default() };
-            let (read, began) = (BTreeMap::new(), Arc::new(began));
+            let read = BTreeMap::new();
+            let began = Arc::new(began);
             let request = LogCursor { request, read, began }.next_request();
             (request.since, request.tail)
         };

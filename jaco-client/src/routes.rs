@@ -30,7 +30,8 @@ impl Client {
             })
             .await?;
         let reports: Vec<pb::RouteReport> = reports.try_collect().await?;
-        let (mut stored, mut nodes) = (None, Vec::new());
+        let mut stored = None;
+        let mut nodes = Vec::new();
         for report in reports {
             match report.message {
                 Some(Message::Stored(row)) => {

@@ -29,10 +29,8 @@ impl Client {
     /// # Errors
     /// `version_mismatch` when the node does not support the call.
     pub async fn volume_backups(&self, volume: Option<&str>) -> Result<VolumeBackupList, Error> {
-        let (request, mut list) = (
-            pb::ListVolumeBackupsRequest { volume: volume.map(str::to_owned) },
-            VolumeBackupList::default(),
-        );
+        let request = pb::ListVolumeBackupsRequest { volume: volume.map(str::to_owned) };
+        let mut list = VolumeBackupList::default();
         let response = self
             .call(Idempotent::Yes, &request, |c, r| async move {
                 VolumeTransfersClient::new(c).list_backups(r).await

@@ -94,13 +94,15 @@ impl Dashboard {
         self,
         incoming: impl Stream<Item = (T, SocketAddr)>,
     ) {
-        let (dashboard, mut incoming, mut connections) =
-            (Arc::new(self), std::pin::pin!(incoming), JoinSet::new());
+        let dashboard = Arc::new(self);
+        let mut incoming = std::pin::pin!(incoming);
+        let mut connections = JoinSet::new();
         while let Some((io, visitor)) = incoming.next().await {
             while connections.try_join_next().is_some() {}
             let dashboard = Arc::clone(&dashboard);
             let service = service_fn(move |request: Request<Incoming>| {
-                let (dashboard, (head, body)) = (Arc::clone(&dashboard), request.into_parts());
+                let dashboard = Arc::clone(&dashboard);
+                let (head, body) = request.into_parts();
                 async move {
                     // A form that is late or too large counts as empty, and is therefore refused.
                     let form =

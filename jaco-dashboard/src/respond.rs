@@ -99,10 +99,8 @@ impl Dashboard {
             .flat_map(|all| all.split(';'));
         let cookies: Vec<_> =
             cookies.filter_map(|cookie| cookie.trim().strip_prefix(COOKIE)).collect();
-        let (query, form) = (
-            request.uri().query().unwrap_or_default(),
-            (request.method() == Method::POST).then(|| Fields::decode(request.body())),
-        );
+        let query = request.uri().query().unwrap_or_default();
+        let form = (request.method() == Method::POST).then(|| Fields::decode(request.body()));
         match self.sessions.find(path, &cookies).await {
             Some(session) => Box::pin(self.visit(&session, page, query, form)).await,
             None => self
@@ -166,7 +164,8 @@ impl Dashboard {
         query: &str,
         form: Option<Fields>,
     ) -> Response<String> {
-        let (is_form, mut fields) = (form.is_some(), Fields::decode(query.as_bytes()));
+        let is_form = form.is_some();
+        let mut fields = Fields::decode(query.as_bytes());
         fields.0.extend(form.unwrap_or_default().0);
         let mut visit = Visit {
             client: session.client.clone(),

@@ -44,7 +44,8 @@ impl Sessions {
             identity: identity.to_owned(),
             used_at: Instant::now(),
         };
-        let (mut all, mut places) = (self.0.lock().await, 0..MAX_SESSIONS_PER_IDENTITY);
+        let mut all = self.0.lock().await;
+        let mut places = 0..MAX_SESSIONS_PER_IDENTITY;
         all.push_front(session.clone());
         all.retain(|other| other.identity != identity || places.next().is_some());
         session

@@ -100,7 +100,8 @@ impl Visit {
         deployment: Option<&DeploymentName>,
     ) -> Result<UsageHistory, Error> {
         let mut query = UsageQuery::new(self.period()?.to_std(), points);
-        (query.deployment, query.by_deployment) = (deployment.cloned(), deployment.is_none());
+        query.deployment = deployment.cloned();
+        query.by_deployment = deployment.is_none();
         let usage = if_supported(self.client.usage_history(&query).await)?.unwrap_or_default();
         // The graphs of something new begin with its first values.
         let series =

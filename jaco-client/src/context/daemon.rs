@@ -32,8 +32,9 @@ impl DaemonPaths {
         // The daemon accepts no relative paths. Here, they would lead to another file in each directory.
         let mut path =
             |key: &str| texts.remove(key).map(PathBuf::from).filter(|path| path.is_absolute());
-        let (data_dir, unix_socket, default) =
-            (path("data_dir"), path("unix_socket"), Self::default());
+        let data_dir = path("data_dir");
+        let unix_socket = path("unix_socket");
+        let default = Self::default();
         Self {
             data_dir: data_dir.unwrap_or(default.data_dir),
             unix_socket: unix_socket.unwrap_or(default.unix_socket),

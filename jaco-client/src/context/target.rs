@@ -272,8 +272,8 @@ mod tests {
     #[test]
     fn a_daemon_with_other_places_is_found() {
         let home = TestHome::without_contexts();
-        let (data_dir, unix_socket) =
-            (home.home.path().to_owned(), PathBuf::from("/srv/jaco.sock"));
+        let data_dir = home.home.path().to_owned();
+        let unix_socket = PathBuf::from("/srv/jaco.sock");
         let env =
             home.env().with_daemon(DaemonPaths { data_dir, unix_socket: unix_socket.clone() });
         let found = DialTarget::resolve(&DialOptions::default(), &env).unwrap();

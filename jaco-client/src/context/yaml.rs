@@ -246,7 +246,10 @@ impl<'a> YamlReader<'a> {
     }
 
     fn read_context(&mut self) -> Result<Context, InvalidContexts> {
-        let (mut servers, mut token, mut ca_cert, mut ca_fingerprint) = (None, None, None, None);
+        let mut servers = None;
+        let mut token = None;
+        let mut ca_cert = None;
+        let mut ca_fingerprint = None;
         self.read_mapping("a context", &mut |reader, key| {
             match key.as_str() {
                 "servers" => servers = Some(reader.read_texts("servers")?),

@@ -154,7 +154,9 @@ impl Client {
         progress: &Arc<dyn Fn(u64) + Send + Sync>,
         sent: &AtomicU64,
     ) -> Result<pb::PushImageResponse, Error> {
-        let (mut outage, mut attempts, mut lost_layers) = (Instant::now(), 0, 0);
+        let mut outage = Instant::now();
+        let mut attempts = 0;
+        let mut lost_layers = 0;
         let mut sent_before = 0;
         loop {
             let attempt = self.push_once(name, image, Arc::clone(source), Arc::clone(progress));
@@ -164,7 +166,9 @@ impl Client {
             };
             let now = sent.load(Ordering::Relaxed);
             if now > sent_before {
-                (outage, attempts, sent_before) = (Instant::now(), 0, now);
+                outage = Instant::now();
+                attempts = 0;
+                sent_before = now;
             }
             let has_lost_layer = error.code() == Some(ErrorCode::ContentMissing);
             lost_layers += u32::from(has_lost_layer);

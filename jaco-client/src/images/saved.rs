@@ -324,7 +324,8 @@ mod tests {
     /// Returns the received files, the layers by their files, and how often the archive was opened.
     fn send(transfer: &ImageTransfer, archive: &[u8]) -> (Vec<(u64, Vec<u8>)>, usize) {
         let mut files: Vec<(u64, Vec<u8>)> = Vec::new();
-        let (mut opened, mut end) = (0, None);
+        let mut opened = 0;
+        let mut end = None;
         let open = || {
             opened += 1;
             Ok(archive)

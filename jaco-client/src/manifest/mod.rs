@@ -192,7 +192,8 @@ impl Manifest {
     /// Fills in variables, includes other files and checks the result. `node` is this machine if it belongs to the cluster.
     fn resolve(&self, node: Option<NodeName>, volumes: Vec<VolumeDetails>) -> LocalResolution {
         let mut options = self.options.clone();
-        (options.node, options.volumes) = (node, volumes);
+        options.node = node;
+        options.volumes = volumes;
         self.resolve_with(&options)
     }
 

@@ -59,7 +59,8 @@ impl Manifest {
     /// Returns both names if `COMPOSE_PROJECT_NAME` and `jaco.yaml` disagree.
     #[must_use]
     pub fn find_name_conflict(&self) -> Option<NameConflict> {
-        let (deployment, project) = (read_deployment(&self.jaco)?, self.compose_project());
+        let deployment = read_deployment(&self.jaco)?;
+        let project = self.compose_project();
         (project.is_named_by_variable && project.name != deployment.as_str()).then(|| {
             NameConflict {
                 deployment,

@@ -107,7 +107,9 @@ impl ManifestOptions {
     /// # Errors
     /// When a file cannot be read or there is no compose file.
     pub fn read(self, path: impl AsRef<Path>) -> Result<Manifest, ManifestError> {
-        let (path, mut options, mut paths) = (path.as_ref(), self.resolve, self.compose);
+        let path = path.as_ref();
+        let mut options = self.resolve;
+        let mut paths = self.compose;
         set_working_directory(&mut options);
         options.variable_files = read_sources(&self.env_files)?;
         let jaco_path = if path.is_dir() {

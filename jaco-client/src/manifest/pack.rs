@@ -85,7 +85,8 @@ impl Archive {
         names.sort_unstable();
         for entry in names {
             self.check_room(0)?;
-            let (path, name) = (path.join(&entry), name.join(&entry));
+            let path = path.join(&entry);
+            let name = name.join(&entry);
             let found = fs::symlink_metadata(&path).map_err(unreadable(&path))?;
             if found.is_dir() {
                 self.add_directory(&path, &name, &found)?;

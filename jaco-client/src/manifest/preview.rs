@@ -32,7 +32,8 @@ impl Manifest {
     /// `validation_failed` for an invalid name or lifetime, or if the manifest is invalid or cannot be isolated.
     pub fn set_preview(&mut self, name: &str, ttl: Duration) -> Result<(), Error> {
         let of = self.preview().map_or_else(|| self.deployment(), |spec| Ok(spec.of.clone()))?;
-        let (spec, mut preview) = (PreviewSpec::new(of, name, ttl.into())?, self.clone());
+        let spec = PreviewSpec::new(of, name, ttl.into())?;
+        let mut preview = self.clone();
         preview.set_deployment(&spec.deployment)?;
         preview.options.preview = Some(spec.clone());
         // The compose file can use the URLs, which are known only once it has been read.
@@ -80,8 +81,8 @@ impl Client {
             DeploymentModesClient::new(c).reserve_preview(r).await
         })
         .await?;
-        let (mut result, mut volumes) =
-            (ClonedVolumes::default(), self.volume_details(false).await?);
+        let mut result = ClonedVolumes::default();
+        let mut volumes = self.volume_details(false).await?;
         volumes.retain(|volume| {
             volume.summary.deployment == *source
                 && !matches!(volume.state, VolumeState::Spare | VolumeState::Removing)

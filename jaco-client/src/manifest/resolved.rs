@@ -100,7 +100,8 @@ impl ResolvedManifest {
     /// # Errors
     /// As [`Client::deploy`].
     pub async fn diff(mut self, client: &Client, show_secrets: bool) -> Result<Applied, Error> {
-        (self.request.dry_run, self.request.show_secrets) = (true, show_secrets);
+        self.request.dry_run = true;
+        self.request.show_secrets = show_secrets;
         self.send(client).await
     }
 
@@ -120,7 +121,9 @@ impl ResolvedManifest {
         let compose_name = request.compose_name.clone();
         let remove_position = |d: &mut Diagnostic| {
             if d.file == compose_name {
-                (d.line, d.column, d.length) = (0, 0, 0);
+                d.line = 0;
+                d.column = 0;
+                d.length = 0;
             }
         };
         let mut attempts = 1;

@@ -89,7 +89,8 @@ impl exec_server::Exec for FakeCluster {
         let ends = outputs
             .last()
             .is_some_and(|o| matches!(o.output, Some(exec_output::Output::ExitCode(_))));
-        let (fake, mut inputs) = (self.clone(), r.into_inner());
+        let fake = self.clone();
+        let mut inputs = r.into_inner();
         // All input is recorded before the command ends.
         let (noted, all) = tokio::sync::oneshot::channel();
         tokio::spawn(async move {

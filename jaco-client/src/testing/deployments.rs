@@ -12,8 +12,8 @@ use super::Tables;
 /// Returns the first revision of a deployment, in which everything runs. It has no services if the manifest is not valid.
 pub(super) fn new_deployment(name: DeploymentName, request: &ApplyRequest) -> DeploymentStatus {
     let source = |name: &str, text: &str| Source { name: name.to_owned(), text: text.to_owned() };
-    let (jaco, compose) =
-        (source("jaco.yaml", &request.jaco), source("compose.yaml", &request.compose));
+    let jaco = source("jaco.yaml", &request.jaco);
+    let compose = source("compose.yaml", &request.compose);
     let services = check(&jaco, &compose).map(|checked| checked.document.services);
     let services = services.unwrap_or_default().into_iter().map(|(name, (schedule, _))| {
         let replicas = schedule.replicas;

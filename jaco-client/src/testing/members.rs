@@ -194,7 +194,8 @@ impl nodes_server::Nodes for FakeCluster {
     async fn rotate_mesh_key(&self, r: Request<RotateMeshKeyRequest>) -> Answer<MeshKeyRotation> {
         let node = r.get_ref().node.clone();
         self.answer(&r, format!("rotate mesh key {node}"), |t| {
-            let (former, public_key) = ("01".repeat(32), "02".repeat(32));
+            let former = "01".repeat(32);
+            let public_key = "02".repeat(32);
             change_node(t, &node, |row| {
                 if let Some(mesh) = row.facts.as_mut().and_then(|facts| facts.mesh.as_mut()) {
                     mesh.public_key.clone_from(&public_key);

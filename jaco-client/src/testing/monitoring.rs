@@ -58,8 +58,8 @@ impl Monitoring for FakeCluster {
     }
 
     async fn explain(&self, r: Request<pb::ExplainRequest>) -> Answer<pb::ExplainResponse> {
-        let (name, mut explanations) =
-            (&r.get_ref().name, self.edit_monitoring(|t| t.explanations.clone()));
+        let name = &r.get_ref().name;
+        let mut explanations = self.edit_monitoring(|t| t.explanations.clone());
         explanations.retain(|text| text.subject.rsplit(' ').next() == Some(name));
         if explanations.is_empty() {
             return Err(ApiError::new(

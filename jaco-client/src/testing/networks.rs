@@ -38,7 +38,8 @@ impl contents_server::Contents for FakeCluster {
         r: Request<Streaming<ContentPiece>>,
     ) -> Result<Response<PutContentResponse>, Status> {
         let mut pieces = r.into_inner();
-        let (mut digest, mut archive) = (Vec::new(), Vec::new());
+        let mut digest = Vec::new();
+        let mut archive = Vec::new();
         while let Some(piece) = pieces.message().await? {
             digest.extend_from_slice(&piece.digest);
             archive.extend_from_slice(&piece.data);

@@ -87,7 +87,8 @@ impl FakeCluster {
                 + batch.certificates.len()
                 + batch.removed_certificates.len();
             let first = !std::mem::replace(&mut sent.any, true);
-            (sent.deployments, sent.replicas) = (deployments, replicas);
+            sent.deployments = deployments;
+            sent.replicas = replicas;
             sent.certificates = certificates;
             (first || changes > 0).then_some(batch)
         })
@@ -213,7 +214,8 @@ impl deploy_server::Deploy for FakeCluster {
                     if service.running == service.desired {
                         service.running = *replicas;
                     }
-                    (service.desired, service.updated) = (*replicas, *replicas);
+                    service.desired = *replicas;
+                    service.updated = *replicas;
                 }
             }
             Ok(ChangeResponse {
@@ -341,7 +343,8 @@ impl logs_server::Logs for FakeCluster {
         let call =
             format!("logs {}/{} {} {} {:?}", q.deployment, q.service, q.replica, q.since, q.tail);
         self.answer(&r, call, |_| Ok(()))?;
-        let (mut sent, mut read) = (0, q.after);
+        let mut sent = 0;
+        let mut read = q.after;
         let fresh = move |t: &Tables, _: &LogBatch| {
             let new =
                 t.logs.iter().skip(sent).map(|batch| skip_read_lines(batch, &mut read)).collect();

@@ -15,7 +15,8 @@ impl FakeCluster {
         follow: bool,
         mut fresh: impl FnMut(&Tables, &T) -> Vec<T> + Send + 'static,
     ) -> Response<Rows<T>> {
-        let (fake, mut last) = (self.clone(), T::default());
+        let fake = self.clone();
+        let mut last = T::default();
         let (cut, stays) = self.read(|t| (t.cut, t.stays && follow));
         let mut new_items = move |fake: &FakeCluster| {
             let new = fake.read(|t| fresh(t, &last));

@@ -43,8 +43,8 @@ impl FakeCluster {
         request: &pb::StartTransfersRequest,
         volume: &mut pb::VolumeSummary,
     ) -> pb::VolumeTransfer {
-        let (mut tables, is_move) =
-            (self.transfers.lock_anyway(), request.kind == TransferKind::Move.as_str());
+        let mut tables = self.transfers.lock_anyway();
+        let is_move = request.kind == TransferKind::Move.as_str();
         let source = pb::VolumeRef {
             id: volume.id.clone(),
             name: volume.name.clone(),
@@ -95,7 +95,8 @@ impl VolumeTransfers for FakeCluster {
         &self,
         r: Request<pb::StartTransfersRequest>,
     ) -> Answer<pb::StartTransfersResponse> {
-        let (request, id) = (r.get_ref(), r.get_ref().volume.as_deref());
+        let request = r.get_ref();
+        let id = r.get_ref().volume.as_deref();
         self.answer(&r, format!("{} {}", request.kind, id.unwrap_or("volumes")), |t| {
             let chosen = t.volumes.iter_mut().filter(|v| {
                 id.is_none_or(|id| id == v.id)
@@ -189,8 +190,8 @@ impl VolumeTransfers for FakeCluster {
         r: Request<Streaming<pb::VolumeChunk>>,
     ) -> Answer<pb::UploadVolumeResponse> {
         let mut chunks = r.into_inner().map_ok(|chunk| chunk.data.to_vec());
-        let (id, archive) =
-            (chunks.try_next().await?.unwrap_or_default(), chunks.try_concat().await?);
+        let id = chunks.try_next().await?.unwrap_or_default();
+        let archive = chunks.try_concat().await?;
         self.edit_transfers(|t| {
             let volume = t
                 .transfers

@@ -21,7 +21,8 @@ pub(crate) async fn connect_ssh(
     let start = || {
         let (own, other) = std::os::unix::net::UnixStream::pair()?;
         own.set_nonblocking(true)?;
-        let (mut command, other) = (to.command(&["-W", &to.api.to_string()]), OwnedFd::from(other));
+        let mut command = to.command(&["-W", &to.api.to_string()]);
+        let other = OwnedFd::from(other);
         let child =
             command.stdin(other.try_clone()?).stdout(other).stderr(Stdio::piped()).spawn()?;
         io::Result::Ok((UnixStream::from_std(own)?, child))

@@ -288,7 +288,9 @@ impl Client {
     ) -> Result<WaitResult, Error> {
         let query =
             StatusQuery { deployment: Some(wait.deployment.clone()), ..StatusQuery::default() };
-        let (mut last, mut reached, mut rollback_cause) = (Vec::new(), None, None);
+        let mut last = Vec::new();
+        let mut reached = None;
+        let mut rollback_cause = None;
         let following = self.follow(&query, |view| {
             progress(view);
             if let Some(service) = wait.unknown_service(view) {
@@ -385,7 +387,8 @@ impl Client {
             Some(service) => format!("{}/{service}", wait.deployment),
             None => wait.deployment.to_string(),
         };
-        let (goal, after) = (wait.goal, wait.timeout);
+        let goal = wait.goal;
+        let after = wait.timeout;
         Err(match is_over {
             true => Error::NotInTime { what, goal, after, reasons },
             false => Error::NotReached { what, goal, reasons },

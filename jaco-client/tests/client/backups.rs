@@ -32,7 +32,8 @@ async fn a_backup_that_breaks_off_is_an_error() {
     let options = BackupOptions::default();
     fake.edit(|t| t.stays = true);
     // The connection breaks after the last piece, so only the missing end of the stream shows it.
-    let (cutter, mut missing) = (fake.clone(), 100_000);
+    let cutter = fake.clone();
+    let mut missing = 100_000;
     let write = |piece: &[u8]| {
         missing -= piece.len();
         if missing == 0 {

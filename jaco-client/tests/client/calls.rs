@@ -291,7 +291,8 @@ async fn a_replica_that_is_still_restarted_is_waited_for() {
     let reason = |code, message: &str| Some(Reason { code: Some(code), message: message.into() });
     for code in [ErrorCode::ContainerExited, ErrorCode::HookFailed] {
         let mut failed = replica("shop.web.1", ReplicaState::Failed);
-        (failed.restarts, failed.reason) = (50, reason(code, "no database"));
+        failed.restarts = 50;
+        failed.reason = reason(code, "no database");
         fake.insert_replica(failed);
         let short = Wait { timeout: Duration::from_millis(50), ..wait(Goal::Running, Some(1)) };
         let result = client.wait(&short, |_| ()).await.unwrap();
@@ -311,7 +312,8 @@ async fn an_image_that_cannot_be_fetched_ends_waiting_once_its_service_has_faile
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Pending, 0));
     let mut pulling = replica("shop.web.1", ReplicaState::Pulling);
-    let (code, message) = (Some(ErrorCode::ImagePullFailed), "access denied".to_owned());
+    let code = Some(ErrorCode::ImagePullFailed);
+    let message = "access denied".to_owned();
     pulling.reason = Some(Reason { code, message });
     fake.insert_replica(pulling);
     let client = fake.client();

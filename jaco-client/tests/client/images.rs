@@ -35,14 +35,16 @@ impl SavedImage {
             header.set_size(content.len() as u64);
             tar.append_data(&mut header, path, content).unwrap();
         }
-        let (id, platform) = (id.to_owned(), "linux/amd64".to_owned());
+        let id = id.to_owned();
+        let platform = "linux/amd64".to_owned();
         let image = StoredImage { id, platform, layers, ..StoredImage::default() };
         Self { image, archive: tar.into_inner().unwrap(), opened: Arc::default() }
     }
 
     async fn push(&self, fake: &FakeCluster) -> Result<PushedImage, Error> {
         let name: ImageName = "web:1".parse().unwrap();
-        let (archive, opened) = (self.archive.clone(), Arc::clone(&self.opened));
+        let archive = self.archive.clone();
+        let opened = Arc::clone(&self.opened);
         let open = move || {
             opened.fetch_add(1, Ordering::Relaxed);
             Ok(Cursor::new(archive.clone()))

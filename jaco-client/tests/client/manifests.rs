@@ -40,7 +40,8 @@ async fn everything_that_a_manifest_names_reaches_the_cluster() {
         (".env", "GREETING=hello\n"),
         ("web.conf", "listen 80"),
     ]);
-    let (fake, manifest) = (FakeCluster::default(), project.read().unwrap());
+    let fake = FakeCluster::default();
+    let manifest = project.read().unwrap();
     let client = fake.client();
     let count = || fake.read(|t| t.contents.len());
     assert_eq!(client.diff(&manifest).await.unwrap().revision, 0);
@@ -143,7 +144,8 @@ fn a_manifest_that_is_not_there_is_named() {
 #[tokio::test]
 async fn a_hazard_is_reported_by_a_diff_and_refused_until_it_is_allowed() {
     let project = Project::new(&[("compose.yaml", "name: shop\nservices: {web: {image: a}}")]);
-    let (fake, mut manifest) = (FakeCluster::default(), project.read().unwrap());
+    let fake = FakeCluster::default();
+    let mut manifest = project.read().unwrap();
     let client = fake.client();
     let hazards = [Hazard::VolumeShared, Hazard::VolumeInUse];
     fake.edit(|t| t.warnings = hazards.map(|h| h.to_warning(h.to_string(), "stop".into())).into());
@@ -168,15 +170,16 @@ async fn a_hazard_is_reported_by_a_diff_and_refused_until_it_is_allowed() {
 
 #[tokio::test]
 async fn the_cluster_learns_the_compose_project_and_where_the_name_comes_from() {
-    let (unnamed, named) =
-        ("services: {web: {image: a}}", "name: Blog\nservices: {web: {image: a}}");
+    let unnamed = "services: {web: {image: a}}";
+    let named = "name: Blog\nservices: {web: {image: a}}";
     for (compose, has_jaco_file, expected) in [
         (unnamed, false, ("my-app", true)),
         (unnamed, true, ("my-app", false)),
         (named, false, ("blog", false)),
         (named, true, ("blog", false)),
     ] {
-        let (project, fake) = (Project::new(&[]), FakeCluster::default());
+        let project = Project::new(&[]);
+        let fake = FakeCluster::default();
         let directory = project.0.path().join("my_app");
         fs::create_dir(&directory).unwrap();
         project.write("my_app/compose.yaml", compose);

@@ -80,7 +80,8 @@ async fn dial(addr: SocketAddr, trust: Trust) -> Result<Client, Error> {
 
 #[tokio::test]
 async fn the_pinned_ca_is_believed_by_certificate_and_by_fingerprint() {
-    let (fake, ca) = (FakeCluster::default(), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
     let addr = serve(&fake, ca.server(NODE)).await;
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ca.crt");
@@ -100,7 +101,9 @@ async fn the_pinned_ca_is_believed_by_certificate_and_by_fingerprint() {
 
 #[tokio::test]
 async fn another_ca_is_refused_before_the_token_is_sent() {
-    let (fake, ca, other) = (FakeCluster::default(), Ca::new("cluster"), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
+    let other = Ca::new("cluster");
     let addr = serve(&fake, ca.server(NODE)).await;
     for (trust, why) in [
         (Trust::CaPem(other.0.pem()), "its certificate was not issued by the pinned CA"),
@@ -115,7 +118,9 @@ async fn another_ca_is_refused_before_the_token_is_sent() {
 
 #[tokio::test]
 async fn showing_the_pinned_ca_without_being_signed_by_it_is_no_proof() {
-    let (fake, ca, other) = (FakeCluster::default(), Ca::new("cluster"), Ca::new("other"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
+    let other = Ca::new("other");
     let addr = serve(&fake, other.server_showing(NODE, &ca)).await;
     let error = dial(addr, Trust::Fingerprint(ca.fingerprint())).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::CaMismatch), "{error:?}");
@@ -123,7 +128,8 @@ async fn showing_the_pinned_ca_without_being_signed_by_it_is_no_proof() {
 
 #[tokio::test]
 async fn a_certificate_of_the_ca_that_names_no_node_is_refused() {
-    let (fake, ca) = (FakeCluster::default(), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
     let addr = serve(&fake, ca.server("https://example.com/")).await;
     let error = dial(addr, Trust::CaPem(ca.0.pem())).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::CaMismatch), "{error:?}");
@@ -159,7 +165,8 @@ async fn a_server_that_closes_during_the_handshake_may_answer_later() {
 
 #[tokio::test]
 async fn the_next_server_is_tried_when_one_is_unreachable() {
-    let (fake, ca) = (FakeCluster::default(), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
     let addr = serve(&fake, ca.server(NODE)).await;
     let (closed, nobody) = listen().await;
     drop(closed);
@@ -175,7 +182,9 @@ async fn the_next_server_is_tried_when_one_is_unreachable() {
 
 #[tokio::test]
 async fn silent_and_foreign_servers_do_not_delay_the_next_one() {
-    let (fake, foreign, ca) = (FakeCluster::default(), FakeCluster::default(), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let foreign = FakeCluster::default();
+    let ca = Ca::new("cluster");
     let (_listener, silent) = listen().await;
     let other = serve(&foreign, Ca::new("other").server(NODE)).await;
     let servers = [silent, other, serve(&fake, ca.server(NODE)).await];
@@ -199,7 +208,8 @@ async fn a_remote_server_needs_a_token_and_something_to_trust() {
 
 #[tokio::test]
 async fn a_saved_context_is_enough_to_connect_but_never_to_an_unknown_server() {
-    let (fake, ca) = (FakeCluster::default(), Ca::new("cluster"));
+    let fake = FakeCluster::default();
+    let ca = Ca::new("cluster");
     let addr = serve(&fake, ca.server(NODE)).await;
     let home = tempfile::tempdir().unwrap();
     let env = Environment::new([("HOME", home.path().to_str().unwrap())], "/nonexistent");

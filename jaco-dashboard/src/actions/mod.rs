@@ -91,17 +91,20 @@ impl Action {
 
 fn read_transfer_options(visit: &Visit, dry_run: bool) -> Result<TransferOptions, Error> {
     let mut options = TransferOptions::default();
-    (options.to, options.at, options.dry_run) =
-        (visit.fields.parse("to")?, visit.fields.parse("at")?, dry_run);
+    options.to = visit.fields.parse("to")?;
+    options.at = visit.fields.parse("at")?;
+    options.dry_run = dry_run;
     Ok(options)
 }
 
 pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
-    let (action, name) = (Action::from_visit(visit)?, visit.fields.text("name"));
+    let action = Action::from_visit(visit)?;
+    let name = visit.fields.text("name");
     if !action.is_offered(visit) {
         return Err(refuse(ErrorCode::PermissionDenied, "your role does not allow this action"));
     }
-    let ((.., label), plan) = (ACTIONS[action as usize], plans::plan(action, visit, name).await?);
+    let (.., label) = ACTIONS[action as usize];
+    let plan = plans::plan(action, visit, name).await?;
     let body = html! {
         form.card.stack.confirm method="post" {
             h2 { "What will happen" }
@@ -118,8 +121,9 @@ pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
 
 /// Performs an action, and returns the page that shows its progress.
 pub(crate) async fn perform(visit: &Visit) -> Result<String, Error> {
-    let (action, client, name) =
-        (Action::from_visit(visit)?, &visit.client, visit.fields.text("name"));
+    let action = Action::from_visit(visit)?;
+    let client = &visit.client;
+    let name = visit.fields.text("name");
     match action {
         Action::Drain => {
             drop(client.set_availability(&name.parse()?, Availability::Draining, false).await?)

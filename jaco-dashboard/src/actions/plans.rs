@@ -121,17 +121,16 @@ async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error>
 }
 
 async fn plan_transfer(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
-    let (client, options, mut plan) =
-        (&visit.client, read_transfer_options(visit, true)?, ActionPlan::default());
+    let client = &visit.client;
+    let options = read_transfer_options(visit, true)?;
+    let mut plan = ActionPlan::default();
     let planned = if action == Action::Move {
         client.move_volume(name, &options).await
     } else {
         client.restore_volume(name, None, &options).await
     };
-    let (nodes, chosen) = (
-        client.nodes().await?,
-        planned.as_ref().ok().map(|transfer| &transfer.to).or(options.to.as_ref()),
-    );
+    let nodes = client.nodes().await?;
+    let chosen = planned.as_ref().ok().map(|transfer| &transfer.to).or(options.to.as_ref());
     plan.details = html! { div { small { "Target node" } nav.periods aria-label="Target node" {
         @for node in nodes.iter().map(|row| &row.node.name) {
             a href=(visit.link_with("to", node.as_str())) aria-current=[(chosen == Some(node)).then_some("true")] { (node) }
@@ -145,8 +144,9 @@ async fn plan_transfer(action: Action, visit: &Visit, name: &str) -> Result<Acti
         }
         other => other?,
     };
-    let (volumes, size, to) =
-        (VolumeRef::join(&transfer.volumes), units::bytes(transfer.total_bytes), &transfer.to);
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let size = units::bytes(transfer.total_bytes);
+    let to = &transfer.to;
     plan.steps.push(match &transfer.backup {
         Some(backup) => format!("{volumes} ({size}) on {to} returns to the backup of {}. Later writes are no longer in it.", backup.taken_at),
         None => format!("{volumes} ({size}) is copied from {} to {to}, with about {} of downtime at the end.", transfer.from, units::span(transfer.expected_downtime.to_std())),

@@ -144,7 +144,8 @@ impl Curve {
         let marks = revisions.iter().filter(|(_, at)| *at > history.start).map(|(number, at)| {
             (number, at.since(history.start).div_duration_f32(length).min(1.0) * 100.0)
         });
-        let (mut marks, mut labelled) = (Vec::from_iter(marks), f32::MAX);
+        let mut marks = Vec::from_iter(marks);
+        let mut labelled = f32::MAX;
         marks.sort_by(|a, b| b.0.cmp(a.0));
         html! {
             figure.chart {

@@ -126,7 +126,8 @@ pub(crate) fn explain_link(name: &str) -> Markup {
 
 /// Shows a replica as a link to its explanation. Any state but `running` is spelt out.
 pub(crate) fn chip(replica: &ReplicaStatus, label: impl Display) -> Markup {
-    let (id, state) = (replica.id.to_string(), replica.state.as_str());
+    let id = replica.id.to_string();
+    let state = replica.state.as_str();
     html! { a.chip.(choose_tone(state)) href=(link("explain", &[("name", &id)])) title=(id) { (label) @if state != "running" { " · " (state) } } }
 }
 

@@ -33,7 +33,8 @@ struct DeploymentView<'a> {
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (client, name): (_, DeploymentName) = (&visit.client, visit.fields.require("name")?);
+    let client = &visit.client;
+    let name: DeploymentName = visit.fields.require("name")?;
     let status = client
         .status(&StatusQuery { deployment: Some(name.clone()), ..StatusQuery::default() })
         .await?;
@@ -46,15 +47,11 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         client.volume_details(false),
         visit.read_usage(120, Some(&name))
     );
-    let (view, mut problems) = (
-        DeploymentView { visit, status: &status, row, volumes: volumes?, usage: usage? },
-        if_supported(problems)?.unwrap_or_default(),
-    );
+    let view = DeploymentView { visit, status: &status, row, volumes: volumes?, usage: usage? };
+    let mut problems = if_supported(problems)?.unwrap_or_default();
     problems.retain(|problem| problem.deployments.contains(&name));
-    let (total, revisions) = (
-        sum_services(&view.usage),
-        Vec::from_iter(history?.iter().map(|revision| (revision.number, revision.at))),
-    );
+    let total = sum_services(&view.usage);
+    let revisions = Vec::from_iter(history?.iter().map(|revision| (revision.number, revision.at)));
     let mut services = Vec::from_iter(&row.services);
     services.sort_by_key(|service| {
         (row.routes.iter().all(|route| route.service != service.name), service.cron.is_some())
@@ -149,14 +146,13 @@ impl DeploymentView<'_> {
     }
 
     fn render_service(&self, service: &ServiceStatus) -> Markup {
-        let (visit, id) = (self.visit, format!("{}/{}", self.row.name, service.name));
-        let (series, is_job) = (
-            self.usage.services.get(&id),
-            service.cron.is_some()
-                || self
-                    .list_replicas(service)
-                    .any(|r| r.id.service == service.name && r.state.as_str() == "completed"),
-        );
+        let visit = self.visit;
+        let id = format!("{}/{}", self.row.name, service.name);
+        let series = self.usage.services.get(&id);
+        let is_job = service.cron.is_some()
+            || self
+                .list_replicas(service)
+                .any(|r| r.id.service == service.name && r.state.as_str() == "completed");
         let volumes = self.volumes.iter().filter(|volume| {
             volume
                 .users

@@ -30,11 +30,9 @@ struct Excerpt {
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (status, search, mut name) = (
-        visit.client.status(&StatusQuery::default()).await?,
-        visit.fields.text("search"),
-        visit.fields.text("name"),
-    );
+    let status = visit.client.status(&StatusQuery::default()).await?;
+    let search = visit.fields.text("search");
+    let mut name = visit.fields.text("name");
     let mut sources: Vec<_> = status
         .deployments()
         .flat_map(|d| {
@@ -93,7 +91,8 @@ async fn read(visit: &Visit, name: &str, since: Timestamp, search: &str) -> Resu
         (query.deployment, query.service) =
             parse_service(name).map(|(deployment, service)| (Some(deployment), service))?;
     }
-    let (mut batches, mut excerpt) = (visit.client.logs(&query).await?, Excerpt::default());
+    let mut batches = visit.client.logs(&query).await?;
+    let mut excerpt = Excerpt::default();
     let collect = async {
         while let Some(batch) = batches.try_next().await? {
             excerpt.notices.extend(
@@ -103,8 +102,8 @@ async fn read(visit: &Visit, name: &str, since: Timestamp, search: &str) -> Resu
                     .map(|gap| format!("Lines from {} are missing: {}.", gap.node, gap.message)),
             );
             for mut line in batch.lines {
-                (excerpt.newest, line.text) =
-                    (excerpt.newest.max(line.at), remove_controls(line.text.trim_end()));
+                excerpt.newest = excerpt.newest.max(line.at);
+                line.text = remove_controls(line.text.trim_end());
                 if line.text.to_lowercase().contains(search) {
                     if line.text.len() > MAX_LINE_BYTES {
                         line.text

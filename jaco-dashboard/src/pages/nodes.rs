@@ -21,7 +21,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     )?;
     let body = html! {
         @for NodeSummary { node, role, replicas, .. } in &nodes {
-            @let (name, facts) = (node.name.as_str(), &node.facts);
+            @let name = node.name.as_str();
+            @let facts = &node.facts;
             @let action = if node.availability == Availability::Active { Action::Drain } else { Action::Uncordon };
             article.card.stack id={ "node-" (name) } {
                 div.heading { h2 { (name) } (badge(node.status)) (action.button(visit, name)) }

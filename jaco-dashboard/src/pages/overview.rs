@@ -23,15 +23,20 @@ use crate::{
 const POINTS: u32 = 24;
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (client, query) = (&visit.client, StatusQuery::default());
+    let client = &visit.client;
+    let query = StatusQuery::default();
     let (problems, status, nodes, usage) = tokio::join!(
         client.problems(),
         client.status(&query),
         client.nodes(),
         visit.read_usage(POINTS, None)
     );
-    let (problems, status, nodes, usage) = (if_supported(problems)?, status?, nodes?, usage?);
-    let (mut deployments, total) = (Vec::from_iter(status.deployments()), sum_services(&usage));
+    let problems = if_supported(problems)?;
+    let status = status?;
+    let nodes = nodes?;
+    let usage = usage?;
+    let mut deployments = Vec::from_iter(status.deployments());
+    let total = sum_services(&usage);
     deployments.sort_by_key(|deployment| {
         matches!(deployment.state, DeploymentState::Active | DeploymentState::Stopped)
     });

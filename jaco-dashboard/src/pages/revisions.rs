@@ -10,8 +10,8 @@ use crate::{
 };
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (name, chosen): (DeploymentName, Option<u64>) =
-        (visit.fields.require("name")?, visit.fields.parse("revision")?);
+    let name: DeploymentName = visit.fields.require("name")?;
+    let chosen: Option<u64> = visit.fields.parse("revision")?;
     let mut history = visit.client.history(&name).await?;
     history.sort_by_key(|revision| std::cmp::Reverse(revision.number));
     let changes = match history

@@ -17,8 +17,8 @@ pub(super) fn route_link(route @ RouteSpec { domain, path, .. }: &RouteSpec<Hidd
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (status, ports) =
-        (visit.client.status(&StatusQuery::default()).await?, visit.client.ports().await?);
+    let status = visit.client.status(&StatusQuery::default()).await?;
+    let ports = visit.client.ports().await?;
     let routes = status.deployments().flat_map(|deployment| deployment.routes.iter().map(|route| {
         let healthy = deployment.services.iter().find(|service| service.name == route.service).map_or(0, |service| service.running);
         let (state, target) = match &route.options.redirect_to {

@@ -15,10 +15,11 @@ use crate::{
 const MAX_ROWS: usize = 100;
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (client, since, deployment) =
-        (&visit.client, visit.since()?, visit.fields.parse::<DeploymentName>("name")?);
-    let (name, before) =
-        (visit.fields.text("name"), visit.fields.parse("before")?.unwrap_or(Timestamp(u64::MAX)));
+    let client = &visit.client;
+    let since = visit.since()?;
+    let deployment = visit.fields.parse::<DeploymentName>("name")?;
+    let name = visit.fields.text("name");
+    let before = visit.fields.parse("before")?.unwrap_or(Timestamp(u64::MAX));
     let mut audit: Vec<_> = client
         .audit(&AuditFilter { since: Some(since), ..AuditFilter::default() })
         .await?

@@ -16,10 +16,8 @@ use crate::{
 };
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let (volumes, mut transfers) = (
-        visit.client.volume_details(false).await?,
-        if_supported(visit.client.transfers().await)?.unwrap_or_default(),
-    );
+    let volumes = visit.client.volume_details(false).await?;
+    let mut transfers = if_supported(visit.client.transfers().await)?.unwrap_or_default();
     transfers.retain(|transfer| transfer.kind != TransferKind::Copy);
     let (open, ended): (Vec<_>, Vec<_>) = transfers
         .iter()
@@ -43,8 +41,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 }
 
 fn list_volume(visit: &Visit, volume: &VolumeDetails) -> [Markup; 6] {
-    let (id, is_local) =
-        (&volume.id, volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network);
+    let id = &volume.id;
+    let is_local = volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network;
     let backup = html! {
         @match volume.backup.as_ref().and_then(|status| Some((status.taken_at?, status.bytes))) {
             Some((at, bytes)) => { (time(visit.now, at)) small { (units::bytes(bytes)) } }
@@ -84,7 +82,8 @@ pub(super) async fn render_backups(visit: &Visit) -> Result<Page, Error> {
     let name: Option<String> = visit.fields.parse("name")?;
     let list = visit.client.volume_backups(name.as_deref()).await?;
     let rows = list.backups.iter().rev().filter_map(|backup| {
-        let (id, at) = (&backup.volumes.first()?.volume.id, backup.taken_at.to_string());
+        let id = &backup.volumes.first()?.volume.id;
+        let at = backup.taken_at.to_string();
         let restore = match backup.is_dump {
             true => note(Some("A dump; `jaco volume export --dump` downloads it.")),
             false => Action::Restore.button_with(visit, &[("name", id), ("at", &at)]),

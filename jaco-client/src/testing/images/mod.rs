@@ -52,7 +52,8 @@ impl images_server::Images for FakeCluster {
     }
 
     async fn push(&self, mut r: Request<Streaming<ImagePiece>>) -> Answer<PushImageResponse> {
-        let (mut image, mut file) = (ImageStart::default(), Vec::new());
+        let mut image = ImageStart::default();
+        let mut file = Vec::new();
         let end = loop {
             let piece = r.get_mut().message().await?.and_then(|message| message.piece);
             match piece.ok_or_else(|| Status::invalid_argument("the image is incomplete"))? {

@@ -9,7 +9,8 @@ use crate::testing::{
 };
 
 fn shown(request: &RegistryLoginRequest) -> RegistryLogin {
-    let (registry, username) = (request.registry.clone(), Some(request.username.clone()));
+    let registry = request.registry.clone();
+    let username = Some(request.username.clone());
     RegistryLogin { registry, username, updated_at: 0 }
 }
 
@@ -19,7 +20,8 @@ impl registries_server::Registries for FakeCluster {
         let request = r.get_ref().clone();
         let call = format!("log in to {} as {}", request.registry, request.username);
         self.answer(&r, call, |t| {
-            let (login, checked) = (Some(shown(&request)), !request.unchecked);
+            let login = Some(shown(&request));
+            let checked = !request.unchecked;
             let former = t.registry_logins.insert(request.registry.clone(), request.clone());
             let changed = former.is_none_or(|former| former.password != request.password);
             Ok(RegistryLoginResponse { login, changed, checked })
