@@ -118,7 +118,8 @@ impl StagedRestore {
         refuse_locked(&lock, data_dir)?;
         // From here on, nobody else changes the directory.
         if data_dir.join(STAGED).exists() {
-            let (path, entry) = (data_dir.to_owned(), STAGED.to_owned());
+            let path = data_dir.to_owned();
+            let entry = STAGED.to_owned();
             return Err(BackupError::NotEmpty { path, entry });
         }
         let staged = stage(data_dir, archive, keys, order);

@@ -139,7 +139,8 @@ impl TreeWriter {
             if !is_hole {
                 self.write(offset, Some(run))?;
             }
-            (offset, bytes) = (offset + run.len() as u64, after);
+            offset = offset + run.len() as u64;
+            bytes = after;
         }
         Ok(())
     }

@@ -121,8 +121,8 @@ impl TreeDiff {
             self.emit(&CopyRecord::Zero { offset });
             return Ok(from);
         }
-        let (length, mut chunk) =
-            ((size - start).min(CHUNK_BYTES as u64), std::mem::take(&mut self.chunk));
+        let length = (size - start).min(CHUNK_BYTES as u64);
+        let mut chunk = std::mem::take(&mut self.chunk);
         seek(file, SeekFrom::Start(start))?;
         chunk.resize(length as usize, 0);
         // The file may have shrunk since its entry was sent.

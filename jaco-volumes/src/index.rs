@@ -35,8 +35,9 @@ impl IndexRecord {
 /// Returns the digest of an index. Replaces a missing or damaged index with an empty one.
 pub(crate) fn verify(path: &Path) -> io::Result<TreeDigest> {
     let read = || {
-        let (mut reader, mut digest, mut buffer) =
-            (IndexReader::open(path).ok()?, blake3::Hasher::new(), Vec::new());
+        let mut reader = IndexReader::open(path).ok()?;
+        let mut digest = blake3::Hasher::new();
+        let mut buffer = Vec::new();
         loop {
             if let IndexRecord::End(stored) = reader.next {
                 return (digest.finalize() == stored).then_some(stored);

@@ -126,7 +126,8 @@ impl Inode {
 
     /// Creates an entry of this directory in place of whatever has its name. Hard links are resolved from `top`.
     pub(crate) fn create(&self, entry: &TreeEntry, top: &Self) -> io::Result<()> {
-        let (name, mode) = (entry.path.name(), Mode::RWXU);
+        let name = entry.path.name();
+        let mode = Mode::RWXU;
         self.remove(name)?;
         if let Some(link) = &entry.link {
             link.check()?;

@@ -49,7 +49,8 @@ impl HardLinks {
             return Ok(first);
         }
         let head = &mut self.heads[(inode % BUCKETS) as usize];
-        let (older, mut frame) = (head.replace(self.file.seek(SeekFrom::End(0))?), Vec::new());
+        let older = head.replace(self.file.seek(SeekFrom::End(0))?);
+        let mut frame = Vec::new();
         append(&mut frame, &(older, inode, &entry.kind, &entry.path));
         write_frame(&mut self.file, &frame).map(|()| None)
     }

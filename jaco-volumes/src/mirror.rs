@@ -62,8 +62,8 @@ impl Mirror {
         let directory = lock_directory(path)?;
         fs::create_dir_all(path.join("data"))?;
         directory.remove("received")?;
-        let (writer, is_complete) =
-            (TreeWriter::open(&path.join("data"))?, path.join("complete").try_exists()?);
+        let writer = TreeWriter::open(&path.join("data"))?;
+        let is_complete = path.join("complete").try_exists()?;
         let mut mirror = Self {
             path: path.to_owned(),
             directory,

@@ -25,7 +25,9 @@ pub(crate) struct SortedNames {
 
 impl SortedNames {
     pub(crate) fn read(directory: &Path, scratch: &Path) -> io::Result<Self> {
-        let (mut sorted, mut names, mut bytes) = (Self::default(), Vec::new(), 0);
+        let mut sorted = Self::default();
+        let mut names = Vec::new();
+        let mut bytes = 0;
         for entry in fs::read_dir(directory)? {
             let name = entry?.file_name().into_vec();
             bytes += name.len() + size_of_val(&name);

@@ -254,7 +254,8 @@ impl CopySource {
         let mut listing = IndexReader::open(&clones.join("listing"))?;
         let entries = std::iter::from_fn(move || listing.take_entry(|_| true).transpose());
         let snapshot = entries.enumerate().map(move |(number, listed)| {
-            let ((entry, stamp), clone) = (listed?, clones.join(number.to_string()));
+            let (entry, stamp) = listed?;
+            let clone = clones.join(number.to_string());
             Ok(WalkedEntry {
                 shared_inode: None,
                 entry,

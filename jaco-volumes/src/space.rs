@@ -36,7 +36,8 @@ pub struct TreeSize {
 /// # Errors
 /// Fails if a file cannot be read.
 pub fn measure(roots: Roots, scratch: &Path, limit: Duration) -> Result<TreeSize> {
-    let (mut size, began) = (TreeSize::default(), Instant::now());
+    let mut size = TreeSize::default();
+    let began = Instant::now();
     for found in TreeWalk::new(roots, scratch) {
         if began.elapsed() > limit {
             return Ok(TreeSize { is_partial: true, ..size });

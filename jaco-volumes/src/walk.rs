@@ -125,7 +125,8 @@ impl TreeWalk {
             StampPolicy::Mirror => now,
             _ => Duration::ZERO,
         };
-        (self.device, self.links) = (inode.0.metadata()?.dev(), None);
+        self.device = inode.0.metadata()?.dev();
+        self.links = None;
         Ok(inode)
     }
 
@@ -164,8 +165,8 @@ impl TreeWalk {
         inode: &Inode,
         status: &Metadata,
     ) -> io::Result<WalkedEntry> {
-        let (is_of_mirror, changed) =
-            (self.policy == StampPolicy::Mirror, (status.ctime(), status.ctime_nsec()));
+        let is_of_mirror = self.policy == StampPolicy::Mirror;
+        let changed = (status.ctime(), status.ctime_nsec());
         let stamp = Some(ChangeStamp { is_of_mirror, inode: status.ino(), changed });
         if let Some(index) = &mut self.index {
             index.skip_while(|other| other < path)?;

@@ -85,7 +85,8 @@ pub fn check_archive(mut archive: impl Read) -> Result<u64, BackupError> {
     let mut pending = Vec::new();
     archive.by_ref().take(START.len() as u64 + 1).read_to_end(&mut pending)?;
     let start = pending.clone();
-    let (mut digest, mut bytes) = (Sha256::new(), 0);
+    let mut digest = Sha256::new();
+    let mut bytes = 0;
     let mut buffer = vec![0; 64 << 10];
     loop {
         let read = match archive.read(&mut buffer) {

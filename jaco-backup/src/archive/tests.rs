@@ -89,13 +89,15 @@ fn an_encrypted_backup_shows_nothing_until_its_key_unlocks_it() {
             .unwrap();
         file
     };
-    let (file, mut unpacked) = (write(), Vec::new());
+    let file = write();
+    let mut unpacked = Vec::new();
     std::io::copy(&mut flate2::read::GzDecoder::new(file.as_slice()), &mut unpacked).unwrap();
     let text = String::from_utf8_lossy(&unpacked);
     assert!(text.contains(META) && text.contains(SNAPSHOT) && !text.contains("hunter2"));
     assert!(contents.iter().all(|(digest, _)| !text.contains(&digest.to_string())));
 
-    let (mut archive, secret) = (open(&file).unwrap(), RecoverySecret::Key(key.clone()));
+    let mut archive = open(&file).unwrap();
+    let secret = RecoverySecret::Key(key.clone());
     assert!(matches!(archive.read_contents(|_, _| Ok(())), Err(BackupError::Locked)));
     assert_ne!(archive.snapshot()[32..], open(&write()).unwrap().snapshot()[32..]);
     let mut before_rotation = data_keys.clone();
@@ -146,7 +148,8 @@ fn a_changed_bit_is_reported_as_damage_at_a_thousand_places_of_a_large_backup() 
     rand::fill(&mut noise[..]);
     let mut file = sample_of(noise).file;
     for place in 0..PLACES {
-        let (at, bit) = (place * (file.len() - 1) / (PLACES - 1), 1_u8 << (place % 8));
+        let at = place * (file.len() - 1) / (PLACES - 1);
+        let bit = 1_u8 << (place % 8);
         file[at] ^= bit;
         let code = open(&file).unwrap_err().code();
         assert_eq!(code, Some(jaco_model::error::ErrorCode::BackupDamaged), "byte {at}");
@@ -205,8 +208,8 @@ fn tar_of(entries: &[Entry<'_>]) -> Vec<u8> {
 fn an_archive_has_exactly_the_files_of_a_backup() {
     use tar::EntryType::{Directory, Link, Regular, Symlink};
     let sample = sample();
-    let (meta, keys) =
-        (serde_json::to_vec(&sample.meta).unwrap(), serde_json::to_vec(&sample.keys).unwrap());
+    let meta = serde_json::to_vec(&sample.meta).unwrap();
+    let keys = serde_json::to_vec(&sample.keys).unwrap();
     let names: Vec<_> = sample.contents.iter().map(|(digest, _)| content_name(digest)).collect();
     let good = || {
         vec![

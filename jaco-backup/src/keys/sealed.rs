@@ -53,7 +53,8 @@ impl SealedKeys {
             let public_key = HpkePublicKey(recipient.public_key.to_vec());
             let (EncapsulatedSecret(encapsulated), keys) =
                 SUITE.seal(INFO, &snapshot.0, &plain, &public_key).map_err(BackupError::Seal)?;
-            let (encapsulated, keys) = (hex::encode(encapsulated), hex::encode(keys));
+            let encapsulated = hex::encode(encapsulated);
+            let keys = hex::encode(keys);
             Ok(SealedFor { recipient: recipient.clone(), encapsulated, keys })
         };
         Ok(Self { recipients: recipients.iter().map(seal).collect::<Result<_, _>>()? })

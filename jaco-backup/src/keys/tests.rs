@@ -40,7 +40,8 @@ fn each_recipient_opens_the_keys_and_nobody_else() {
 #[test]
 fn both_halves_are_texts_that_cannot_be_mixed_up() {
     let key = RecoveryKey::generate();
-    let (secret, public) = (key.to_text(), key.recipient().to_string());
+    let secret = key.to_text();
+    let public = key.recipient().to_string();
     assert_eq!(secret.parse::<RecoveryKey>().unwrap().recipient(), key.recipient());
     assert_eq!(public.parse::<BackupRecipient>().unwrap(), key.recipient());
     assert!(secret.parse::<BackupRecipient>().is_err());

@@ -39,7 +39,8 @@ fn append(
     archive: &mut Builder<impl Write>,
     WalkedEntry { entry, content, .. }: &WalkedEntry,
 ) -> io::Result<()> {
-    let (mut header, path) = (Header::new_gnu(), entry.path.within_root());
+    let mut header = Header::new_gnu();
+    let path = entry.path.within_root();
     let kind = match entry.kind {
         EntryKind::Directory => EntryType::Directory,
         EntryKind::File => EntryType::Regular,

@@ -83,8 +83,9 @@ pub(crate) fn unpack(
         }
     };
     writer.apply(&CopyRecord::Put { entry: template.clone(), is_new: true })?;
-    let (mut input, budget, mut chunk) =
-        (decompress(input)?, Cell::new(MAX_HEADER_BYTES), vec![0; CHUNK_BYTES]);
+    let mut input = decompress(input)?;
+    let budget = Cell::new(MAX_HEADER_BYTES);
+    let mut chunk = vec![0; CHUNK_BYTES];
     let mut archive = tar::Archive::new(StrictReader(&mut input, &budget));
     for (number, member) in archive.entries().map_err(refuse)?.enumerate() {
         let mut member = member.map_err(|error| {
@@ -126,7 +127,8 @@ fn describe(
     member: &mut tar::Entry<'_, impl Read>,
     root: &EntryPath,
 ) -> io::Result<Option<TreeEntry>> {
-    let (header, target) = (member.header(), member.link_name_bytes().unwrap_or_default());
+    let header = member.header();
+    let target = member.link_name_bytes().unwrap_or_default();
     let describe_device = |kind: FileType| -> io::Result<_> {
         let device = makedev(
             header.device_major()?.unwrap_or_default(),
@@ -167,7 +169,8 @@ fn describe(
     };
     for extension in member.pax_extensions()?.into_iter().flatten() {
         let extension = extension?;
-        let (key, value) = (extension.key().unwrap_or_default(), extension.value_bytes());
+        let key = extension.key().unwrap_or_default();
+        let value = extension.value_bytes();
         if let Some(name) = key.strip_prefix(ATTRIBUTE) {
             entry.attributes.insert(name.into(), value.into());
         } else if let Some(name) = key.strip_prefix(ENCODED_ATTRIBUTE) {

@@ -61,7 +61,8 @@ impl BlobTable {
         blobs: &[PackedBlob],
         is_indexed: bool,
     ) -> io::Result<()> {
-        let (first, mut bytes) = (self.next_record(), Vec::new());
+        let first = self.next_record();
+        let mut bytes = Vec::new();
         for (number, blob) in (first..).zip(blobs) {
             let older = std::mem::replace(&mut self.heads[find_bucket(blob.id)], number);
             bytes.extend(

@@ -96,7 +96,8 @@ impl RepositoryKey {
 
     /// Appends the encrypted form of `plain`.
     pub(super) fn seal_into(&self, plain: &[u8], to: &mut Vec<u8>) {
-        let (nonce, start) = (draw_random(), to.len() + BLOCK);
+        let nonce = draw_random();
+        let start = to.len() + BLOCK;
         to.reserve(plain.len() + 2 * BLOCK);
         to.extend_from_slice(&nonce);
         to.extend_from_slice(plain);
@@ -123,7 +124,8 @@ impl RepositoryKey {
 
     /// Returns a key file with which a password opens this key.
     pub(super) fn to_key_file(&self, name: &str, password: &str) -> Value {
-        let (salt, mut outer) = (draw_random::<64>(), Self(Zeroizing::new([0; 64])));
+        let salt = draw_random::<64>();
+        let mut outer = Self(Zeroizing::new([0; 64]));
         let cost = scrypt::Params::new(SCRYPT_LOG_N, 8, 1, 64).expect(FITS);
         scrypt::scrypt(password.as_bytes(), &salt, &cost, &mut *outer.0).expect(FITS);
         let [encrypt, k, r] =

@@ -37,7 +37,8 @@ pub(super) struct IndexSurvey {
 
 impl Repository {
     pub(super) fn load_index(&self) -> Result<(BlobTable, IndexSurvey)> {
-        let (mut table, mut listed) = (BlobTable::new(&self.scratch)?, BTreeSet::new());
+        let mut table = BlobTable::new(&self.scratch)?;
+        let mut listed = BTreeSet::new();
         let mut survey = IndexSurvey { unlisted: self.list("data")?, ..IndexSurvey::default() };
         for id in self.list("index")?.into_keys() {
             let file = tolerate_damage(self.read_json::<IndexFile>(&format!("index/{id}")))?;
@@ -58,7 +59,9 @@ impl Repository {
 
     /// Writes index files for the packs that have none.
     pub(super) fn extend_index(&self, table: &mut BlobTable) -> Result<()> {
-        let (mut file, mut count, mut packs) = (IndexFile::default(), 0, table.list_packs());
+        let mut file = IndexFile::default();
+        let mut count = 0;
+        let mut packs = table.list_packs();
         packs.retain(|(at, _)| !std::mem::replace(&mut table.packs[*at].is_indexed, true));
         while let Some((at, id)) = packs.pop() {
             count += table.packs[at].records.len();

@@ -39,8 +39,8 @@ impl PackedBlob {
 
     /// Returns its entry in the header of a pack.
     pub(super) fn to_entry(self) -> Vec<u8> {
-        let (kind, [length, plain]) =
-            (self.kind as u8, [self.length, self.uncompressed_length].map(u32::to_le_bytes));
+        let kind = self.kind as u8;
+        let [length, plain] = [self.length, self.uncompressed_length].map(u32::to_le_bytes);
         match self.uncompressed_length {
             0 => [&[kind][..], &length, &self.id.0].concat(),
             _ => [&[kind | COMPRESSED][..], &length, &plain, &self.id.0].concat(),
@@ -83,7 +83,9 @@ pub(super) fn read_header(key: &RepositoryKey, pack: &[u8]) -> Option<Vec<Packed
     let (rest, length) = pack.split_last_chunk()?;
     let header =
         key.open(&rest[rest.len().checked_sub(u32::from_le_bytes(*length) as usize)?..])?;
-    let (mut entries, mut offset, mut blobs) = (&header[..], 0, Vec::new());
+    let mut entries = &header[..];
+    let mut offset = 0;
+    let mut blobs = Vec::new();
     while !entries.is_empty() {
         let blob = PackedBlob::from_entry(&mut entries, offset)?;
         offset = offset.checked_add(blob.length)?;

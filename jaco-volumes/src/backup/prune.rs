@@ -61,10 +61,8 @@ impl RepositoryWriter {
 
     /// Returns for each record of the table whether one of the trees needs it. Blobs that are lost already are ignored.
     fn mark_used(&mut self, mut trees: Vec<ContentId>) -> Result<Vec<bool>> {
-        let (mut used, mut blobs) = (
-            vec![false; self.table.next_record() as usize],
-            BlobReader::new(&self.repository, &self.table),
-        );
+        let mut used = vec![false; self.table.next_record() as usize];
+        let mut blobs = BlobReader::new(&self.repository, &self.table);
         let mut mark = |kind, id| {
             self.table.find(kind, id).map(|found| {
                 found.is_some_and(|(record, ..)| {

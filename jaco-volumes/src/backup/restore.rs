@@ -77,10 +77,11 @@ impl Repository {
         mirror: &mut Mirror,
         on_bytes: impl Fn(u64),
     ) -> Result<DamagedFiles> {
-        let (table, (steps, queue)) =
-            (&self.load_all_blobs()?, mpsc::sync_channel(MAX_QUEUED_STEPS));
+        let table = &self.load_all_blobs()?;
+        let (steps, queue) = mpsc::sync_channel(MAX_QUEUED_STEPS);
         let extract = move || {
-            let (blobs, links) = (BlobReader::new(self, table), HardLinks::new(&self.scratch)?);
+            let blobs = BlobReader::new(self, table);
+            let links = HardLinks::new(&self.scratch)?;
             let mut extraction =
                 Extraction { blobs, links, steps, damaged: DamagedFiles::default() };
             let top = extraction.blobs.read_tree(snapshot.tree)?.collect::<Result<Vec<_>, _>>()?;

@@ -92,8 +92,8 @@ impl BackupStore for DirectoryStore {
 
     fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
         self.at(path, |path| {
-            let (mut file, Range { start, end }) =
-                (File::open(path)?, range.unwrap_or(0..u64::MAX));
+            let mut file = File::open(path)?;
+            let Range { start, end } = range.unwrap_or(0..u64::MAX);
             let length = end.min(file.metadata()?.len()).saturating_sub(start);
             let mut bytes = Vec::new();
             bytes.try_reserve_exact(length as usize)?;

@@ -122,8 +122,8 @@ impl TreeNode {
             }
         };
         let set = MODE_BITS.iter().filter(|(unix, _)| entry.mode & unix != 0);
-        (node.kind, node.mode) =
-            (kind.to_owned(), set.fold(entry.mode & 0o777 | kind_bits, |mode, (_, go)| mode | go));
+        node.kind = kind.to_owned();
+        node.mode = set.fold(entry.mode & 0o777 | kind_bits, |mode, (_, go)| mode | go);
         for (name, value) in &entry.attributes {
             let name = String::from_utf8(name.clone())
                 .map_err(|_| io::Error::other("the name of an extended attribute is not UTF-8"))?;

@@ -65,8 +65,8 @@ impl RepositoryWriter {
     /// [`CopyError::Locked`], or the error of the store.
     pub fn lock(repository: Repository, owner: &str, round: u64) -> Result<Self> {
         repository.create()?;
-        let (lock, (table, survey)) =
-            (RepositoryLock::acquire(&repository, owner)?, repository.load_index()?);
+        let lock = RepositoryLock::acquire(&repository, owner)?;
+        let (table, survey) = repository.load_index()?;
         let mut writer = Self {
             repository,
             lock,
@@ -99,9 +99,11 @@ impl RepositoryWriter {
     /// # Errors
     /// Fails if a file cannot be read, or the store fails.
     pub fn store_trees(&mut self, roots: Roots, on_bytes: impl Fn(u64)) -> Result<Vec<u64>> {
-        let (scratch, names) =
-            (self.repository.scratch.clone(), Vec::from_iter(roots.keys().cloned()));
-        let (mut top, mut open, mut sizes) = (TreeBuilder::new(&scratch)?, Vec::new(), Vec::new());
+        let scratch = self.repository.scratch.clone();
+        let names = Vec::from_iter(roots.keys().cloned());
+        let mut top = TreeBuilder::new(&scratch)?;
+        let mut open = Vec::new();
+        let mut sizes = Vec::new();
         for found in TreeWalk::new(roots, &scratch).with_repeated_links() {
             let found = found?;
             let path = &found.entry.path;
@@ -142,8 +144,8 @@ impl RepositoryWriter {
             modified,
             ..TreeEntry::default()
         };
-        let (mut node, mut top) =
-            (TreeNode::from_entry(&entry)?, TreeBuilder::new(&self.repository.scratch)?);
+        let mut node = TreeNode::from_entry(&entry)?;
+        let mut top = TreeBuilder::new(&self.repository.scratch)?;
         self.store_content(&mut node, stream, CopyError::from, &on_bytes)?;
         top.add(&node)?;
         self.stage(vec![name.to_owned()], top).map(|()| node.size)
@@ -195,8 +197,9 @@ impl RepositoryWriter {
         explain: impl Fn(io::Error) -> CopyError,
         on_bytes: &impl Fn(u64),
     ) -> Result<()> {
-        let (mut buffer, chunks, (min, average, max)) =
-            (std::mem::take(&mut self.buffer), node.content.insert(Vec::new()), CHUNK_BYTES);
+        let mut buffer = std::mem::take(&mut self.buffer);
+        let chunks = node.content.insert(Vec::new());
+        let (min, average, max) = CHUNK_BYTES;
         buffer.reserve(BUFFER_BYTES);
         loop {
             self.lock.keep()?;
@@ -204,7 +207,8 @@ impl RepositoryWriter {
                 .take((BUFFER_BYTES - buffer.len()) as u64)
                 .read_to_end(&mut buffer)
                 .map_err(&explain)?;
-            let (is_last, mut end) = (buffer.len() < BUFFER_BYTES, 0);
+            let is_last = buffer.len() < BUFFER_BYTES;
+            let mut end = 0;
             let cuts = FastCDC::with_level_and_seed(
                 &buffer,
                 min,
@@ -229,7 +233,8 @@ impl RepositoryWriter {
     }
 
     fn store_chunk(&mut self, chunk: &[u8]) -> Result<ContentId> {
-        let (kind, id) = (BlobKind::Data, ContentId::of(chunk));
+        let kind = BlobKind::Data;
+        let id = ContentId::of(chunk);
         if !self.contains(kind, id)? {
             let packed = self.compressor.compress(chunk)?;
             self.add_blob(
@@ -247,7 +252,8 @@ impl RepositoryWriter {
     }
 
     fn store_tree(&mut self, tree: TreeBuilder) -> Result<ContentId> {
-        let (kind, (id, uncompressed_length, json)) = (BlobKind::Tree, tree.finish()?);
+        let kind = BlobKind::Tree;
+        let (id, uncompressed_length, json) = tree.finish()?;
         if !self.contains(kind, id)? {
             self.add_blob(
                 PackedBlob { id, kind, offset: 0, length: 0, uncompressed_length },
@@ -268,11 +274,9 @@ impl RepositoryWriter {
 
     fn begin_upload(&mut self, kind: BlobKind) -> Result<()> {
         self.finish_upload()?;
-        let (pack, repository, at) = (
-            std::mem::take(&mut self.packs[kind as usize]),
-            self.repository.clone(),
-            self.table.packs.len(),
-        );
+        let pack = std::mem::take(&mut self.packs[kind as usize]);
+        let repository = self.repository.clone();
+        let at = self.table.packs.len();
         if !pack.blobs.is_empty() {
             self.table.add(None, &pack.blobs, false)?;
             let upload = move || {

@@ -4,7 +4,8 @@ use super::*;
 
 #[test]
 fn an_archive_keeps_every_kind_of_file() {
-    let (fixture, mut tar) = (CopyFixture::new(), Vec::new());
+    let fixture = CopyFixture::new();
+    let mut tar = Vec::new();
     fixture.fill_with_every_kind();
     jaco_volumes::write_tar(&fixture.path("volume"), fixture.0.path(), &mut tar).unwrap();
     fixture.open_mirror().unpack("v", &tar[..], None).unwrap();

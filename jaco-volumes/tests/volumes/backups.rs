@@ -222,12 +222,11 @@ fn an_unreadable_file_or_stream_leaves_no_snapshot() {
 #[test]
 fn a_stream_is_returned_as_it_was_stored() {
     let fixture = CopyFixture::in_memory();
-    let ((mut writer, _), dump) = (
-        fixture.try_backup(fixture.repository()).unwrap(),
-        fixture.run("seq 1000000 | tee ../dump"),
-    );
+    let (mut writer, _) = fixture.try_backup(fixture.repository()).unwrap();
+    let dump = fixture.run("seq 1000000 | tee ../dump");
     assert_eq!(writer.store_stream("dump", &dump[..], drop).unwrap(), dump.len() as u64);
-    let (snapshot, mut read) = (writer.commit(SystemTime::now(), "".into()).unwrap(), Vec::new());
+    let snapshot = writer.commit(SystemTime::now(), "".into()).unwrap();
+    let mut read = Vec::new();
     fixture.repository().read_stream(&snapshot, &mut read).unwrap();
     assert!(read == dump);
     fixture.run_restic("dump latest /dump | cmp - ../dump");

@@ -110,7 +110,8 @@ fn a_damaged_message_fails_the_comparison() {
 
 #[test]
 fn work_ends_at_its_deadline_and_when_it_is_cancelled() {
-    let (fixture, cancellation) = (CopyFixture::in_memory(), jaco_volumes::Cancellation::default());
+    let fixture = CopyFixture::in_memory();
+    let cancellation = jaco_volumes::Cancellation::default();
     let (source, mirror) = fixture.open();
     let mut ends = (source.with_cancellation(cancellation.clone()), mirror);
     pass(&mut ends, PassKind::Preliminary).unwrap();

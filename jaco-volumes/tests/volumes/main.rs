@@ -149,7 +149,8 @@ fn exchange((source, mirror): &mut (CopySource, Mirror)) -> Result<usize, CopyEr
 
 /// Describes a tree without the help of the crate.
 fn describe(root: &Path) -> BTreeMap<PathBuf, String> {
-    let (mut all, mut open) = (BTreeMap::new(), vec![root.to_owned()]);
+    let mut all = BTreeMap::new();
+    let mut open = vec![root.to_owned()];
     while let Some(path) = open.pop() {
         let s = fs::symlink_metadata(&path).unwrap();
         if s.is_dir() {

@@ -43,7 +43,8 @@ proptest! {
     #[test]
     fn a_mirror_shows_the_last_captured_instant(rounds in prop::collection::vec(([generate_changes(), generate_changes(), generate_changes()], 0..4), 1..5)) {
         let fixture = CopyFixture::in_memory();
-        let (volume, mut expected) = (fixture.path("volume"), None);
+        let volume = fixture.path("volume");
+        let mut expected = None;
         for ([before, during, after], fate) in rounds {
             change(&volume, &before);
             let mut ends = fixture.open();
