@@ -153,11 +153,13 @@ impl DockerConfig {
         }
         let stored = auths.get(key).ok_or("there is none")?;
         if !stored.identitytoken.is_empty() {
-            let (username, password) = (IDENTITY_TOKEN_USER.to_owned(), &stored.identitytoken);
+            let username = IDENTITY_TOKEN_USER.to_owned();
+            let password = &stored.identitytoken;
             return Ok(DockerLogin { username, password: Zeroizing::new(password.clone()) });
         }
         if stored.auth.is_empty() && !stored.username.is_empty() {
-            let (username, password) = (stored.username.clone(), stored.password.clone());
+            let username = stored.username.clone();
+            let password = stored.password.clone();
             return Ok(DockerLogin { username, password: Zeroizing::new(password) });
         }
         let decoded = STANDARD.decode(&stored.auth).ok().map(Zeroizing::new);

@@ -54,7 +54,8 @@ const ALTERNATIVES: [(&[&str], &str); 17] = [
 /// Returns the parser of the command line, with grouped help.
 pub(crate) fn build_parser() -> Command {
     let root = Cli::command();
-    let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let header = root.get_styles().get_header();
+    let literal = root.get_styles().get_literal();
     let position = |command: &Command| {
         let mut groups = GROUPS.iter().enumerate();
         let found = groups.find_map(|(group, (_, names))| {
@@ -68,7 +69,8 @@ pub(crate) fn build_parser() -> Command {
     for group in commands.chunk_by(|a, b| position(a).0 == position(b).0) {
         let _ = writeln!(template, "\n{header}{}:{header:#}", GROUPS[position(group[0]).0].0);
         for command in group {
-            let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+            let name = command.get_name();
+            let about = command.get_about().unwrap_or_default();
             let _ = writeln!(template, "  {literal}{name:<14}{literal:#}{about}");
         }
     }

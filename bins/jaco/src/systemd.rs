@@ -235,7 +235,8 @@ mod tests {
     /// Returns an output for root, and what is written to its standard error.
     fn output() -> (Output, Buffer) {
         let messages = Buffer::default();
-        let (out, err) = (Box::new(io::sink()), Box::new(messages.clone()));
+        let out = Box::new(io::sink());
+        let err = Box::new(messages.clone());
         let mut out = Output::to_writers(out, err, Format::Table, || Timestamp(0));
         out.is_root = true;
         (out, messages)

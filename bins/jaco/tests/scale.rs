@@ -88,7 +88,8 @@ async fn a_thousand_replicas_are_shown_at_once() {
     }
     all_run(&client).await;
     measure_status(&client).await;
-    let (index, at_rest) = (node.status().await.unwrap().applied_index, Instant::now());
+    let index = node.status().await.unwrap().applied_index;
+    let at_rest = Instant::now();
     for arguments in [&["status"][..], &["get", "replicas"]] {
         let mut times = Vec::new();
         for _ in 0..9 {

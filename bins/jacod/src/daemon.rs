@@ -99,8 +99,10 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         .with_log_limit(config.container_log_limit);
     let dns_settings = dns_settings(&config);
     let ingress = ingress::options(&config);
-    let (acme, cache) = (ingress::acme(&config)?, ingress::cache(&config)?);
-    let (mesh, repair) = (mesh(&config).await?, config.repair);
+    let acme = ingress::acme(&config)?;
+    let cache = ingress::cache(&config)?;
+    let mesh = mesh(&config).await?;
+    let repair = config.repair;
     let detects_address = detects_address(&config);
     let dashboard = match config.dashboard_addr {
         Some(address) => Some((
@@ -133,10 +135,9 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     }
     let mut node = builder.start().await?;
     if let Some((listener, domain)) = dashboard {
-        let (web, names) = (
-            node.web_access(),
-            domain.iter().map(ToString::to_string).chain([node.name().to_string()]).collect(),
-        );
+        let web = node.web_access();
+        let names =
+            domain.iter().map(ToString::to_string).chain([node.name().to_string()]).collect();
         let incoming = web.accept_tls(listener).map_err(DaemonError::Dashboard)?;
         tokio::spawn(
             Dashboard::with_login(names, move |token, visitor| web.connect(token, visitor))
@@ -146,7 +147,8 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     let mut readiness = node.readiness();
     let mut address_checks = tokio::time::interval(ADDRESS_CHECK_INTERVAL);
     address_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut has_started, boot_deadline) = (false, tokio::time::Instant::now() + BOOT_TIMEOUT);
+    let mut has_started = false;
+    let boot_deadline = tokio::time::Instant::now() + BOOT_TIMEOUT;
     loop {
         has_started |= report_readiness(&readiness.borrow_and_update());
         tokio::select! {
@@ -251,8 +253,9 @@ fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
         None => config.listen_addr.ip(),
     };
     if is_public_address(advertise) {
-        let (api, raft, mesh) =
-            (config.listen_addr.port(), config.cluster_addr.port(), config.wg_port);
+        let api = config.listen_addr.port();
+        let raft = config.cluster_addr.port();
+        let mesh = config.wg_port;
         tracing::warn!(address = %advertise, api, raft, mesh, "the address is public, so these ports are exposed: the API needs TLS and a token, Raft a node's certificate, the mesh a WireGuard key");
     }
     let mut node = NodeConfig::new(config.data_dir);

@@ -74,7 +74,8 @@ mod tests {
     #[test]
     fn other_private_paths_are_reported_and_the_daemon_starts() {
         let text = "{files_dir: /tmp/f, unix_socket: /tmp/s, engine_socket: 'unix:///tmp/d', acme_dns: {exec: /tmp/x}}";
-        let (config, mounts) = (parse("jacod.yaml", text).unwrap(), build_private_tmp());
+        let config = parse("jacod.yaml", text).unwrap();
+        let mounts = build_private_tmp();
         let keys: Vec<_> = find_private_paths(&config, &mounts).iter().map(|e| e.key).collect();
         assert_eq!(keys, ["files_dir", "unix_socket", "engine_socket", "acme_dns"]);
         check_paths(&config, &mounts).unwrap();

@@ -87,10 +87,11 @@ impl ComposeArguments {
                 .map_err(file_error("write", &path))?;
         }
         let count = |verdict| compared.iter().filter(|row| row.verdict() == verdict).count();
-        let (same, decided) = (count(ComparisonResult::Same), count(ComparisonResult::Decided));
+        let same = count(ComparisonResult::Same);
+        let decided = count(ComparisonResult::Decided);
         say::note(&format!("{same} are the same, {decided} differ by decision"));
-        let (differing, failed) =
-            (count(ComparisonResult::Differs), count(ComparisonResult::NotCompared));
+        let differing = count(ComparisonResult::Differs);
+        let failed = count(ComparisonResult::NotCompared);
         if differing == 0 && failed == 0 {
             return Ok(());
         }

@@ -25,7 +25,8 @@ pub(crate) fn unpack_packages(suite: &str, packages: &[&str], root: &Path) -> Re
     let work = root.with_extension("download");
     remove_directory(&work)?;
     remove_directory(root)?;
-    let (archives, unpacked) = (work.join("cache/archives"), work.join("root"));
+    let archives = work.join("cache/archives");
+    let unpacked = work.join("root");
     for path in [&work.join("lists/partial"), &archives.join("partial"), &unpacked] {
         fs::create_dir_all(path).map_err(file_error("create", path))?;
     }

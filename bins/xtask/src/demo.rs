@@ -190,7 +190,8 @@ fn show_https(cluster: &Cluster, authority: Option<&Authority>) -> Result<()> {
 
 /// Requests the page of `hello` from its replicas on a host.
 fn show_greeting(cluster: &Cluster, n: usize) -> Result<()> {
-    let (host, node) = (cluster.rig().host(n), cluster.node(n));
+    let host = cluster.rig().host(n);
+    let node = cluster.node(n);
     let ours = addresses(cluster, n, "web")?.into_iter();
     // The shop also has a service `web`, but its page has another greeting.
     let page = until(Timeout::NORMAL, "hello to answer", || {
@@ -297,8 +298,8 @@ fn print_next_steps(cluster: &Cluster) {
 
 /// Serves the dashboard and visits the shop for as long as the hosts exist, and prints the link.
 fn start_dashboard(cluster: &Cluster) -> Result<Process> {
-    let (jaco, directory) =
-        (cluster.cli(0).command(&["dashboard", "--no-open"]), cluster.rig().directory());
+    let jaco = cluster.cli(0).command(&["dashboard", "--no-open"]);
+    let directory = cluster.rig().directory();
     let visit = format!(
         "busybox wget -q -Y off -O /dev/null --header 'Host: shop.localhost' http://{}/",
         cluster.rig().host(0).address()

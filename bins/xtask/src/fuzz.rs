@@ -149,8 +149,10 @@ fn copy(from: &Path, to: &Path) -> Result<()> {
 fn summary(runs: &[FuzzRun]) -> Result<()> {
     say::step("Summary");
     for run in runs {
-        let (crashes, name) = (u8::from(run.crash.is_some()), &run.target);
-        let (units, seconds) = (run.units, run.seconds);
+        let crashes = u8::from(run.crash.is_some());
+        let name = &run.target;
+        let units = run.units;
+        let seconds = run.seconds;
         say::data(&format!("{name:<14} {units:>10} runs  {seconds:>5} s  {crashes} crashes"));
     }
     let broken: Vec<&str> =

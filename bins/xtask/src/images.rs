@@ -20,7 +20,9 @@ pub(crate) fn build_and_list() -> Result<()> {
     for image in ApplicationImage::ALL {
         let archive = image.ensure_archive()?;
         let bytes = fs::metadata(&archive).map_err(file_error("read", &archive))?.len();
-        let (name, version, megabytes) = (image.name(), image.read_version()?, bytes / 1_000_000);
+        let name = image.name();
+        let version = image.read_version()?;
+        let megabytes = bytes / 1_000_000;
         say::data(&format!("{name:<14} {version:<20} {megabytes:>3} MB  {}", archive.display()));
     }
     say::note(&format!("images: ready after {:.1} s", started.elapsed().as_secs_f64()));

@@ -25,7 +25,8 @@ pub(crate) fn check() -> Result<()> {
     let list = workspace().join(ITEMS);
     let list = fs::read_to_string(&list).map_err(file_error("read", &list))?;
     let items = parse(&list)?;
-    let (built, directory) = (target().join("debug"), target().join("released-items"));
+    let built = target().join("debug");
+    let directory = target().join("released-items");
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
     let source = directory.join("items.rs");
     let links: String = items.iter().map(Item::to_doc_line).collect();

@@ -107,7 +107,9 @@ fn up(hosts: u8, form: bool) -> Result<()> {
         say::data(cluster.cli(0).run(&["node", "list"])?.stdout.trim_end());
     }
     for (host, node) in cluster.rig().hosts().iter().zip(cluster.nodes()) {
-        let (address, socket, engine) = (host.address(), node.socket(), host.engine().version()?);
+        let address = host.address();
+        let socket = node.socket();
+        let engine = host.engine().version()?;
         let place = format!("{}\t{address}\t--socket {}", node.name(), socket.display());
         say::data(&format!("{place}\tDocker Engine {engine}"));
     }
@@ -175,7 +177,8 @@ fn start(cluster: &mut Cluster, n: usize) -> jaco_harness::Result<()> {
 
 fn exec(host: usize, command: &[String]) -> Result<()> {
     let (cluster, n) = open_host(host)?;
-    let (host, node) = (cluster.rig().host(n), cluster.node(n));
+    let host = cluster.rig().host(n);
+    let node = cluster.node(n);
     let path = std::env::var("PATH").unwrap_or_default();
     let mut inside = host.command(&command[0]);
     inside.args(&command[1..]);

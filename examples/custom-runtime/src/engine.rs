@@ -91,7 +91,8 @@ impl World {
 
     fn send_event(&self, id: &str, action: EventAction) {
         if let Some(entry) = self.containers.get(id) {
-            let (container, labels) = (id.to_owned(), entry.seen.labels.clone());
+            let container = id.to_owned();
+            let labels = entry.seen.labels.clone();
             // Sending fails if there is no subscriber.
             let _ = self.events.send(EngineEvent { container, labels, action });
         }
@@ -116,7 +117,8 @@ impl ProcessRuntime {
         mut child: tokio::process::Child,
         stop: oneshot::Receiver<Duration>,
     ) {
-        let (out, err) = (child.stdout.take(), child.stderr.take());
+        let out = child.stdout.take();
+        let err = child.stderr.take();
         let ((), (), code) = tokio::join!(
             process::read_lines(out, |line| self.write(&id, false, line)),
             process::read_lines(err, |line| self.write(&id, true, line)),
@@ -195,7 +197,8 @@ impl ContainerRuntime for ProcessRuntime {
         if world.networks.contains_key(&request.name) {
             return Err(in_use(&request.name));
         }
-        let (id, name) = (request.name.clone(), request.name.clone());
+        let id = request.name.clone();
+        let name = request.name.clone();
         let network = Network { id, name, labels: request.labels.clone() };
         world.networks.insert(request.name.clone(), network);
         Ok(())
@@ -277,7 +280,9 @@ impl ContainerRuntime for ProcessRuntime {
             finished_at: None,
             addresses: BTreeMap::new(),
         };
-        let (request, logs, stopped) = (request.clone(), Vec::new(), watch::Sender::new(true));
+        let request = request.clone();
+        let logs = Vec::new();
+        let stopped = watch::Sender::new(true);
         world.containers.insert(id.clone(), Entry { request, seen, logs, stop: None, stopped });
         world.send_event(&id, EventAction::Created);
         Ok(id)
@@ -302,7 +307,8 @@ impl ContainerRuntime for ProcessRuntime {
         entry.stopped.send_replace(false);
         entry.seen.status = ContainerStatus::Running;
         entry.seen.started_at = Some(now());
-        (entry.seen.finished_at, entry.seen.exit_code) = (None, None);
+        entry.seen.finished_at = None;
+        entry.seen.exit_code = None;
         let id = entry.seen.id.clone();
         world.send_event(&id, EventAction::Started);
         tokio::spawn(self.clone().watch_process(id, child, stop_request));
@@ -335,7 +341,8 @@ impl ContainerRuntime for ProcessRuntime {
     }
 
     async fn events(&self, labels: &Labels) -> Result<EventStream, RuntimeError> {
-        let (events, labels) = (self.world().events.subscribe(), labels.clone());
+        let events = self.world().events.subscribe();
+        let labels = labels.clone();
         // A slow subscriber may miss events. That is harmless: after each event, the node reads the whole state again.
         let events = BroadcastStream::new(events).filter_map(move |event| {
             let event = event.ok().filter(|event| has_labels(&event.labels, &labels));

@@ -79,7 +79,8 @@ async fn count_jobs(command: &str) -> io::Result<u64> {
     let mut shell = Command::new("sh");
     shell.args(["-c", command]).stdout(Stdio::piped()).kill_on_drop(true);
     let output = timeout(QUEUE_TIMEOUT, shell.spawn()?.wait_with_output()).await??;
-    let (text, status) = (String::from_utf8_lossy(&output.stdout), output.status);
+    let text = String::from_utf8_lossy(&output.stdout);
+    let status = output.status;
     match text.trim().parse() {
         Ok(jobs) if status.success() => Ok(jobs),
         _ => Err(io::Error::other(format!("`{command}` printed {text:?} and ended with {status}"))),

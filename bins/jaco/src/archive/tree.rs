@@ -74,7 +74,8 @@ fn add(
             .map_err(local("read", path))?;
         names.sort_by_key(fs::DirEntry::file_name);
         for entry in names {
-            let (path, name) = (entry.path(), name.join(entry.file_name()));
+            let path = entry.path();
+            let name = name.join(entry.file_name());
             let meta = fs::symlink_metadata(&path).map_err(local("read", &path))?;
             add(tar, &path, &name, &meta, outcome)?;
         }
@@ -311,7 +312,8 @@ mod tests {
     fn a_hostile_archive_writes_nothing_elsewhere() {
         use tar::EntryType::{Link, Regular, Symlink};
         let dir = tempfile::tempdir().unwrap();
-        let (to, outside) = (dir.path().join("to"), dir.path().join("outside"));
+        let to = dir.path().join("to");
+        let outside = dir.path().join("outside");
         fs::create_dir(&outside).unwrap();
         fs::write(outside.join("secret"), "mine").unwrap();
         let elsewhere = outside.display().to_string();

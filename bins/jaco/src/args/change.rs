@@ -69,7 +69,8 @@ pub async fn wait_for_replicas(
     out: &Output,
 ) -> Result<(), Error> {
     let progress = Mutex::new(Progress::of(&goal.deployment, out));
-    let (mut defect, mut noteworthy) = (None, Vec::new());
+    let mut defect = None;
+    let mut noteworthy = Vec::new();
     let result = {
         let waiting = client.wait_for_replicas(goal, replicas, |view| {
             progress.lock_anyway().show(view);

@@ -255,7 +255,8 @@ secrets:
             "--file=/src/web.Dockerfile",
             "/src",
         ];
-        let (mut found, mut expected) = (web.arguments.clone(), expected.map(str::to_owned));
+        let mut found = web.arguments.clone();
+        let mut expected = expected.map(str::to_owned);
         assert_eq!(found.last(), expected.last());
         // Mappings may be sorted.
         found.sort();

@@ -84,7 +84,8 @@ pub(crate) async fn provide_images(
     }
     client.resolve(manifest).await?;
     // Podman does not report its platform in the same way, so it always gets `--platform`.
-    let (platforms, own) = (platforms(client).await?, docker::platform().await.ok());
+    let platforms = platforms(client).await?;
+    let own = docker::platform().await.ok();
     let prepare = |build| Ok((choose_platform(build, &platforms)?, read_secrets(build, manifest)?));
     let prepared = builds.iter().map(prepare).collect::<Result<Vec<_>, Error>>()?;
     for (build, (platform, secrets)) in builds.iter().zip(prepared) {

@@ -90,8 +90,8 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let (mut manifest, options) =
-        (args.options.preview.convert(args.manifest.read(project, out)?)?, &args.options);
+    let mut manifest = args.options.preview.convert(args.manifest.read(project, out)?)?;
+    let options = &args.options;
     provide_images(&mut manifest, &options.images.to_options(options.dry_run), client, out).await?;
     apply(manifest, options, options.wait.limit(), client, out).await
 }
@@ -113,8 +113,8 @@ pub(super) async fn apply(
     }
     let resolved = client.resolve(&manifest).await?;
     Box::pin(args.preview.clone_data(&resolved, client, out)).await?;
-    let (urls, has_services) =
-        (manifest.preview().map(|_| resolved.urls().to_vec()), resolved.has_services());
+    let urls = manifest.preview().map(|_| resolved.urls().to_vec());
+    let has_services = resolved.has_services();
     let applied = deploy(resolved, client, out).await?;
     out.result(&ApplyResult { applied: &applied, urls: urls.as_deref() }, |out| {
         out.line(&format!("Applied revision: {}", applied.revision))?;
@@ -160,7 +160,8 @@ async fn deploy(
     client: &Client,
     out: &mut Output,
 ) -> Result<Applied, Error> {
-    let (deployment, local) = (manifest.deployment().clone(), manifest.warnings().len());
+    let deployment = manifest.deployment().clone();
+    let local = manifest.warnings().len();
     let (about_data, mut warnings): (Vec<_>, Vec<_>) =
         manifest.warnings().iter().cloned().partition(Diagnostic::is_about_data);
     out.warnings(&about_data);

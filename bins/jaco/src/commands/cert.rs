@@ -84,7 +84,8 @@ async fn import(args: ImportArgs, client: &Client, out: &mut Output) -> Result<(
     if args.cert == input && args.key == input {
         return Err(Error::StdinUsedTwice);
     }
-    let (chain, key) = (text(&args.cert)?, text(&args.key)?);
+    let chain = text(&args.cert)?;
+    let key = text(&args.key)?;
     let imported = client.import_cert(&ImportCert { domain: args.domain, chain, key }).await?;
     out.result(&imported, |out| {
         let CertChanged { certificate: row, changed } = &imported;

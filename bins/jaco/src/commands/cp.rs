@@ -384,7 +384,8 @@ mod tests {
     #[test]
     fn what_is_in_a_container_decides_where_a_copy_goes() {
         let info = |kind| PathInfo { name: String::new(), kind, size: 0, mode: 0, modified: None };
-        let (file, dir) = (info(PathKind::File), info(PathKind::Directory));
+        let file = info(PathKind::File);
+        let dir = info(PathKind::Directory);
         let place = |there: Option<&PathInfo>, path: &str, directory, contents| {
             choose_container_path(there, path, "src", directory, contents)
                 .map(|(into, top)| format!("{into} + {top}"))

@@ -31,10 +31,8 @@ pub async fn run(args: &DashboardArgs, client: &Client, out: &mut Output) -> Res
         message: format!("cannot listen on 127.0.0.1:{port}: {error}"),
         hint: "choose another port with `--port`".to_owned(),
     };
-    let (listener, (dashboard, path)) = (
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refuse)?,
-        Dashboard::with_link(client.clone()),
-    );
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refuse)?;
+    let (dashboard, path) = Dashboard::with_link(client.clone());
     let url = format!("http://{}{path}", listener.local_addr().map_err(refuse)?);
     out.result(&serde_json::json!({"url": url}), |out| out.line(&url))?;
     out.flush()?;

@@ -53,7 +53,8 @@ pub async fn run(
         return Err(Error::usage("`jaco down` takes no names", hint));
     }
     let deployment = project.merge(&args.project).deployment(None, client).await?;
-    let (location, wait) = (out.locate(&deployment), WaitFlag { wait: Some(DEFAULT_WAIT) });
+    let location = out.locate(&deployment);
+    let wait = WaitFlag { wait: Some(DEFAULT_WAIT) };
     let result = if args.volumes {
         confirm_deletion(&deployment, client, out).await?;
         delete::run(&DeleteArgs { deployment, volumes: true, wait }, client, out).await

@@ -59,7 +59,8 @@ pub async fn run(
     }
     while let Some(event) = events.try_next().await? {
         out.item(&event, |out| {
-            let (id, state) = (event.replica.to_string(), upper(&event.state));
+            let id = event.replica.to_string();
+            let state = upper(&event.state);
             out.line(&format!(
                 "{}  {id:<28} {:<12} {state:<10} {}",
                 event.at,

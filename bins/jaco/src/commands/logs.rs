@@ -56,7 +56,8 @@ pub async fn run(
 ) -> Result<(), Error> {
     let grep = args.grep.as_deref().map(Regex::new).transpose()?;
     let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
-    let (since, until) = (time(&args.since)?, time(&args.until)?);
+    let since = time(&args.since)?;
+    let until = time(&args.until)?;
     let (query, services) = select(&args.sources, project, client).await?;
     let is_selected = |service: &ServiceName| services.is_empty() || services.contains(service);
     let tail = args.tail.filter(|lines| *lines != ALL_LINES);

@@ -37,7 +37,8 @@ pub enum MaintenanceSwitch {
 /// # Errors
 /// `deployment_not_found`.
 pub async fn run(args: &MaintenanceArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let (name, is_on) = (&args.deployment, args.state == MaintenanceSwitch::On);
+    let name = &args.deployment;
+    let is_on = args.state == MaintenanceSwitch::On;
     if is_on {
         client.begin_maintenance(name, &args.allow).await?;
         out.say(&format!(

@@ -98,22 +98,19 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
         (Kind::Heartbeat, args.heartbeat),
         (Kind::Email, args.smtp),
     ];
-    let (name, mut channel) = (
-        args.name,
-        urls.into_iter()
-            .find_map(|(kind, url)| Some(NotificationChannel::new(kind, url?)))
-            .unwrap_or_default(),
-    );
+    let name = args.name;
+    let mut channel = urls
+        .into_iter()
+        .find_map(|(kind, url)| Some(NotificationChannel::new(kind, url?)))
+        .unwrap_or_default();
     if channel.url == "-" {
         channel.url = read_secret("URL", out)?.to_string();
     }
     let secret = (channel.kind == Kind::Webhook)
         .then(|| format!("whsec_{}", BASE64_STANDARD.encode(rand::random::<[u8; 32]>())));
-    (channel.secret, channel.sender, channel.recipients) = (
-        secret.clone().unwrap_or_default(),
-        args.from.or(args.email.first().cloned()).unwrap_or_default(),
-        args.email,
-    );
+    channel.secret = secret.clone().unwrap_or_default();
+    channel.sender = args.from.or(args.email.first().cloned()).unwrap_or_default();
+    channel.recipients = args.email;
     client.add_notification_target(&name, channel).await?;
     out.result(&json!({"name": name, "secret": secret}), |out| {
         out.line(&format!("Added {name}; `jaco notify test {name}` tries it"))?;

@@ -89,7 +89,8 @@ async fn log_in(args: LoginArgs, client: &Client, out: &mut Output) -> Result<()
 /// Stores all logins of Docker's configuration. If one is refused, the others are still stored.
 async fn copy_all(skip_check: bool, client: &Client, out: &mut Output) -> Result<(), Error> {
     let config = DockerConfig::load()?;
-    let (mut stored, mut failed) = (Vec::new(), Vec::new());
+    let mut stored = Vec::new();
+    let mut failed = Vec::new();
     for registry in config.registries()? {
         let copied = match config.login(&registry) {
             Ok(login) => store(registry.clone(), login, skip_check, client, out).await,
@@ -159,7 +160,8 @@ async fn store(
 }
 
 fn print(stored: &RegistryLoginSet, out: &mut Output) -> Result<(), Error> {
-    let (registry, username) = (&stored.login.registry, stored.login.username.as_deref());
+    let registry = &stored.login.registry;
+    let username = stored.login.username.as_deref();
     let login = match username {
         Some(IDENTITY_TOKEN_USER) => "with the new token".to_owned(),
         Some(username) => format!("as {username}"),

@@ -129,7 +129,8 @@ async fn restore(
         None => ask_for_secret(backup, out)?,
     };
     let keys = backup.open_keys(&secret)?;
-    let (meta, summary) = (backup.meta(), BackupSummary::of(backup)?);
+    let meta = backup.meta();
+    let summary = BackupSummary::of(backup)?;
     // The clock of a new host may be wrong. A restoration is never older than its backup.
     let order = RestoreOrder { name: name.clone(), at: out.now().max(meta.taken_at) };
     StagedRestore::create(&data_dir, &args.input, &keys, &order)?;

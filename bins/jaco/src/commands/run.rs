@@ -82,7 +82,8 @@ pub async fn run(
         return Err(Error::usage(format!("{container} is a replica, not a service"), hint));
     };
     let mut options = args.to_options()?;
-    let (has_terminal, mut builds) = (options.command.terminal.is_some(), args.build);
+    let has_terminal = options.command.terminal.is_some();
+    let mut builds = args.build;
     let task = loop {
         if builds {
             options.manifest = Some(build(project, (&deployment, &service), client, out).await?);
@@ -139,7 +140,8 @@ impl RunArgs {
             ..self.process.to_command(&self.command)
         };
         options.entrypoint = self.entrypoint.as_ref().map(split).transpose()?;
-        (options.detach, options.allow) = (self.detach, self.allow.clone());
+        options.detach = self.detach;
+        options.allow = self.allow.clone();
         Ok(options)
     }
 }
@@ -159,7 +161,8 @@ async fn build(
         return Err(Error::refused(format!("this project is {own}, not {deployment}"), hint));
     }
     manifest.enable_for_task(service.clone());
-    let (document, name) = (manifest.normalize()?, service.to_string());
+    let document = manifest.normalize()?;
+    let name = service.to_string();
     let all = document["services"].as_object().into_iter().flat_map(|all| all.keys().cloned());
     let builders = all.filter(|builder| list_image_users(&document, builder).contains(&name));
     let services = builders.chain([name.clone()]).collect();

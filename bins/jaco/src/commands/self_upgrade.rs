@@ -99,7 +99,8 @@ pub async fn run(
     let state = UpgradeState::new(local.data_dir());
     let source = args.url.as_deref().map(str::parse::<ReleaseSource>).transpose();
     let source = source.map_err(|error| not_begun(&error))?;
-    let (prefix, restart_command) = (args.prefix.clone(), args.restart_command.clone());
+    let prefix = args.prefix.clone();
+    let restart_command = args.restart_command.clone();
     let host = local.host(prefix, restart_command, source.as_ref(), out.stderr()).await;
     let (host, options) = match host {
         Err(cause) if args.requested => {
@@ -188,13 +189,16 @@ fn print(
     // In the text output, the error message already tells about a failure.
     if cause.is_none() || out.format != Format::Table {
         let outcome = (!is_check).then_some(outcome);
-        let (from, to, url) = (&from, &to, url.as_deref());
+        let from = &from;
+        let to = &to;
+        let url = url.as_deref();
         let shown = Shown { from, to, url, outcome, message: &message };
         out.result(&shown, |out| out.line(&message))?;
     }
     match cause {
         Some(cause) => {
-            let (code, hint) = (cause.code(), cause.hint());
+            let code = cause.code();
+            let hint = cause.hint();
             Err(Error::SelfUpgrade { message, code, hint })
         }
         None => Ok(()),

@@ -75,8 +75,8 @@ pub async fn run(
     let filter =
         project.resolve_filter(args.what.as_deref().filter(|_| section.is_none()), client).await?;
     let what = section.or(filter.is_some().then_some(TopSection::Replicas));
-    let (view, now) =
-        (TopView { what, filter, watch: args.watch, interval: args.interval }, out.now());
+    let view = TopView { what, filter, watch: args.watch, interval: args.interval };
+    let now = out.now();
     let Some(since) = &args.since else { return show(&view, client, out).await };
     check_filter(&view, client).await?;
     let history = read_history(&view, now.since(point(since, now)?), client).await?;
@@ -102,10 +102,8 @@ async fn read_history(
 ) -> Result<UsageHistory, jaco_client::Error> {
     let mut query = UsageQuery::new(period, usage::POINTS);
     query.deployment = view.filter.as_ref().map(|target| target.deployment.clone());
-    let (mut history, only) = (
-        client.usage_history(&query).await?,
-        view.filter.as_ref().and_then(|target| target.service.as_ref()),
-    );
+    let mut history = client.usage_history(&query).await?;
+    let only = view.filter.as_ref().and_then(|target| target.service.as_ref());
     history.services.retain(|name, _| {
         view.what != Some(TopSection::Nodes)
             && only.is_none_or(|only| name.ends_with(&format!("/{only}")))

@@ -73,7 +73,8 @@ pub async fn run(
     if !services.is_empty() {
         refuse_other_changes(&manifest, &builds.services, client).await?;
     }
-    let (began, limit) = (out.now(), options.wait.limit());
+    let began = out.now();
+    let limit = options.wait.limit();
     apply::apply(manifest, options, limit.or(Some(DEFAULT_WAIT)), client, out).await?;
     if args.detach || options.dry_run || limit.is_some() {
         return Ok(());

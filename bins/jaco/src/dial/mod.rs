@@ -139,7 +139,8 @@ mod tests {
         let missing = "Error: token_invalid: --server needs an operator token\n\
                        hint: pass --token or set JACO_TOKEN\n";
         assert_eq!(report(&flags), missing);
-        (flags.token, flags.ca_cert) = (Some("ab".repeat(32)), Some("/nonexistent/ca.crt".into()));
+        flags.token = Some("ab".repeat(32));
+        flags.ca_cert = Some("/nonexistent/ca.crt".into());
         let unreadable =
             "Error: ca_mismatch: the CA certificate /nonexistent/ca.crt cannot be read";
         assert!(report(&flags).starts_with(unreadable));

@@ -66,9 +66,11 @@ impl LoopbackRegistry {
     pub(super) async fn start(progress: ProgressBar) -> io::Result<Self> {
         let addresses = [USUAL_PORT, 0].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         let listener = TcpListener::bind(&addresses[..]).await?;
-        let (address, password) = (listener.local_addr()?, uuid::Uuid::new_v4());
+        let address = listener.local_addr()?;
+        let password = uuid::Uuid::new_v4();
         let header = format!("Basic {}", BASE64_STANDARD.encode(format!("{USER}:{password}")));
-        let (contents, mut server) = (Arc::default(), JoinSet::new());
+        let contents = Arc::default();
+        let mut server = JoinSet::new();
         let shared = Shared {
             login: Digest::of(header.as_bytes()),
             contents: Arc::clone(&contents),
@@ -197,8 +199,8 @@ mod tests {
     async fn only_the_engine_can_upload_and_nobody_can_download() {
         let registry = LoopbackRegistry::start(ProgressBar::hidden()).await.unwrap();
         let status = async |request: &str, password: &str| {
-            let (mut stream, mut response) =
-                (TcpStream::connect(registry.address).await.unwrap(), [0; 12]);
+            let mut stream = TcpStream::connect(registry.address).await.unwrap();
+            let mut response = [0; 12];
             let login = BASE64_STANDARD.encode(format!("{USER}:{password}"));
             let request = format!("{request} HTTP/1.1\r\nAuthorization: Basic {login}\r\n\r\n");
             stream.write_all(request.as_bytes()).await.unwrap();

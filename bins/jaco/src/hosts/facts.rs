@@ -44,7 +44,8 @@ impl HostFacts {
 
     /// Returns the first problem and its remedy. `now` is in Unix seconds.
     pub(super) fn find_obstacle(&self, now: u64) -> Option<(String, String)> {
-        let (system, kernel) = (self.get("system"), self.get("kernel"));
+        let system = self.get("system");
+        let kernel = self.get("kernel");
         let (engine, directory) = self.get("engine").split_once(' ').unwrap_or_default();
         let skew = self.get("time").parse().map_or(0, |time| now.abs_diff(time));
         let install = match self.get("native") {

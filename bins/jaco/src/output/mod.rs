@@ -113,7 +113,8 @@ impl Output {
     /// Writes to standard output and standard error of the process.
     #[must_use]
     pub fn of_process(global: &GlobalArgs, env: &Environment) -> Self {
-        let (out, err) = (io::stdout(), io::stderr());
+        let out = io::stdout();
+        let err = io::stderr();
         let colors = |terminal| match global.color {
             ColorChoice::Always => true,
             ColorChoice::Never => false,

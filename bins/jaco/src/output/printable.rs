@@ -25,8 +25,8 @@ impl Printable {
     #[must_use]
     pub fn from_colored(text: &str) -> Self {
         let mut parts = text.split('\u{1b}');
-        let (mut result, mut is_colored) =
-            (Self::from_lines(parts.next().unwrap_or_default()), false);
+        let mut result = Self::from_lines(parts.next().unwrap_or_default());
+        let mut is_colored = false;
         for part in parts {
             let numbers = part.strip_prefix('[').and_then(|rest| Some(rest.split_once('m')?.0));
             let color = numbers

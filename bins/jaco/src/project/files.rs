@@ -114,7 +114,8 @@ impl ProjectArgs {
         };
         // Using this jaco.yaml could replace its deployment with another project, and ignoring it would drop its routes.
         if Path::new(JACO_FILE).exists() && !directory.join(JACO_FILE).exists() {
-            let (file, directory) = (self.file[0].display(), directory.display());
+            let file = self.file[0].display();
+            let directory = directory.display();
             return Err(Error::usage(
                 format!(
                     "{file} is not in the same directory as ./jaco.yaml, so it may be another project"

@@ -119,7 +119,8 @@ impl ProjectArgs {
         names: &[String],
         client: &Client,
     ) -> Result<(DeploymentName, Vec<ServiceName>), Error> {
-        let (mut deployment, mut services) = (None, Vec::new());
+        let mut deployment = None;
+        let mut services = Vec::new();
         for name in names {
             let target: Target = self.resolve(name, client).await?;
             let first = deployment.get_or_insert_with(|| target.deployment.clone());

@@ -34,10 +34,8 @@ pub(crate) async fn run(
                 CopyConsistency::Live => "files (not consistent)",
                 _ => "files",
             };
-            let ([size, added], id) = (
-                [backup.bytes(), backup.added_bytes].map(style::bytes),
-                backup.id.chars().take(ID_CHARS).collect(),
-            );
+            let [size, added] = [backup.bytes(), backup.added_bytes].map(style::bytes);
+            let id = backup.id.chars().take(ID_CHARS).collect();
             table.row(
                 [
                     id,

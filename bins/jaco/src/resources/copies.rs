@@ -23,7 +23,8 @@ pub(crate) fn build_table(copies: &[VolumeCopy], now: Timestamp) -> Table {
     for copy in copies {
         let expires =
             copy.expires_at.map(|at| format!("in {}", style::age(at, now))).unwrap_or_default();
-        let (volumes, age) = (VolumeRef::join(&copy.volumes), format_age(copy, now));
+        let volumes = VolumeRef::join(&copy.volumes);
+        let age = format_age(copy, now);
         table.row(
             [
                 &copy.id,

@@ -8,7 +8,8 @@ use jaco_api::model::{
 /// `basic_auth`, shows only the user names.
 #[must_use]
 pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
-    let (mut parts, mut options) = (Vec::new(), options.clone());
+    let mut parts = Vec::new();
+    let mut options = options.clone();
     let extras = options.replace_extras(&RouteExtras::default());
     let mut add = |given: bool, text: &dyn Fn() -> String| {
         if given {
@@ -22,7 +23,8 @@ pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
         let permanent = if to.permanent { " permanent" } else { "" };
         add(true, &|| format!("redirect_to {}{path}{permanent}", to.url));
     }
-    let (request, response) = (&options.headers.request, &options.headers.response);
+    let request = &options.headers.request;
+    let response = &options.headers.response;
     let changed = request.set.len() + request.remove.len() + response.set.len();
     let changed = changed + response.remove.len();
     add(changed > 0, &|| format!("headers {changed}"));

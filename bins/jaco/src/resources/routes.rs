@@ -120,7 +120,8 @@ pub(crate) async fn one(domain: &str, client: &Client, out: &mut Output) -> Resu
 }
 
 fn print(detail: &RouteDetail, out: &mut Output) -> Result<(), Error> {
-    let (stored, now) = (&detail.stored, out.now());
+    let stored = &detail.stored;
+    let now = out.now();
     let mut pair = |name: &str, value: &str| match value {
         "" => Ok(()),
         _ => out.line(&format!("{:<14}{value}", format!("{name}:"))),

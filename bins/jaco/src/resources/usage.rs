@@ -48,13 +48,11 @@ pub(crate) fn build_table(heading: &str, rows: &BTreeMap<String, UsageSeries>) -
         "MEMORY TREND",
     ]);
     for (name, series) in rows {
-        let (mean, limits) = (
-            series.mean(),
-            [
-                series.cpu_limit_millis.map(|millis| format!("{}%", millis / 10)),
-                series.memory_limit_bytes.map(bytes),
-            ],
-        );
+        let mean = series.mean();
+        let limits = [
+            series.cpu_limit_millis.map(|millis| format!("{}%", millis / 10)),
+            series.memory_limit_bytes.map(bytes),
+        ];
         let if_recorded = |text| if series.points.is_empty() { String::new() } else { text };
         table.row(
             [

@@ -79,10 +79,11 @@ pub(super) fn judge(
 /// Returns the line about an upgrade: what runs now, and why. The record of one that still runs belongs to a check, or to one
 /// that could not be ended.
 pub(super) fn describe(record: &UpgradeRecord, error: Option<&UpgradeError>) -> String {
-    let (from, to) =
-        (NodeVersion::from(record.from.as_str()), NodeVersion::from(record.to.as_str()));
+    let from = NodeVersion::from(record.from.as_str());
+    let to = NodeVersion::from(record.to.as_str());
     let is_other = !record.to.is_empty() && !is_same_build(&from, &to);
-    let (from, to) = (from.describe(), to.describe());
+    let from = from.describe();
+    let to = to.describe();
     match (record.outcome, error) {
         (_, Some(error)) if from.is_empty() => format!("jaco was not upgraded: {error}"),
         (UpgradeOutcome::Succeeded, None) if is_other => {
@@ -148,7 +149,8 @@ mod tests {
     fn a_restart_has_worked_when_another_process_with_the_version_is_ready() {
         let expected = NodeVersion::from("0.1.1+ab12cd34ef56");
         let judged = |pid, version: &str, not_ready: Option<&str>| {
-            let (version, not_ready) = (NodeVersion::from(version), not_ready.map(str::to_owned));
+            let version = NodeVersion::from(version);
+            let not_ready = not_ready.map(str::to_owned);
             let daemon = RunningDaemon { pid, version, is_member: false, not_ready };
             judge(&Ok(daemon), Some(1), &expected, false)
         };

@@ -74,11 +74,13 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
 
 /// Tells if two files are equal.
 pub(super) fn has_same_content(one: &Path, other: &Path) -> io::Result<bool> {
-    let (mut one, mut other) = (File::open(one)?, File::open(other)?);
+    let mut one = File::open(one)?;
+    let mut other = File::open(other)?;
     if one.metadata()?.len() != other.metadata()?.len() {
         return Ok(false);
     }
-    let (mut left, mut right) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+    let mut left = vec![0; 1 << 16];
+    let mut right = vec![0; 1 << 16];
     loop {
         let count = one.read(&mut left)?;
         if count == 0 {

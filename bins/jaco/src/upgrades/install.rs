@@ -139,7 +139,8 @@ impl Installation {
     }
 
     fn create_staged(&self, name: &str) -> Result<StagedVersion, UpgradeError> {
-        let (library, versions) = (self.library(), self.versions());
+        let library = self.library();
+        let versions = self.versions();
         let directory = versions.join(name);
         match fs::remove_dir_all(&directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -216,7 +217,8 @@ impl Installation {
     fn copy_programs(&self, version: &str) -> Result<(), UpgradeError> {
         let staged = self.create_staged(COPIED_VERSION)?;
         for program in PROGRAMS {
-            let (from, to) = (self.programs().join(program), staged.directory.join(program));
+            let from = self.programs().join(program);
+            let to = staged.directory.join(program);
             let mut content = File::open(&from).map_err(UpgradeError::file("read", &from))?;
             let size = content.metadata().map_err(UpgradeError::file("read", &from))?.len();
             check_space(&staged.directory, size)?;

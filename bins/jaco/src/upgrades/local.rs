@@ -103,7 +103,8 @@ impl LocalDaemon {
         let jacod = installation.programs().join("jacod");
         match PackageManager::owning(&jacod).await {
             Some(owner) => {
-                let (owner, command) = (owner.name(), owner.command(source));
+                let command = owner.command(source);
+                let owner = owner.name();
                 Err(UpgradeError::Package { owner, command })
             }
             None => Ok(installation),
@@ -232,7 +233,8 @@ mod tests {
     async fn a_daemon_whose_configuration_moves_its_socket_is_found() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
-        let (socket, data_dir) = (path("moved.sock"), path("data"));
+        let socket = path("moved.sock");
+        let data_dir = path("data");
         let places =
             format!("unix_socket: {}\ndata_dir: {}\n", socket.display(), data_dir.display());
         fs::write(path("jacod.yaml"), places).unwrap();

@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn only_the_two_programs_are_unpacked() {
-        let (jaco, jacod) = (("j/bin/jaco", Some("one")), ("./j/bin/jacod", Some("two")));
+        let jaco = ("j/bin/jaco", Some("one"));
+        let jacod = ("./j/bin/jacod", Some("two"));
         let others = [("../evil", Some("x")), ("j/bin/x", None), ("j/install.sh", Some("x"))];
         let all = [&[jaco, jacod][..], &others].concat();
         assert_eq!(unpacked(&all).unwrap(), ["one", "two"]);
@@ -145,7 +146,8 @@ mod tests {
 
     #[test]
     fn checksums_are_found_by_the_whole_name() {
-        let (first, second) = ("11".repeat(32), "22".repeat(32));
+        let first = "11".repeat(32);
+        let second = "22".repeat(32);
         let sums = format!("{first}  jaco.tar.gz.old\n{second} *jaco.tar.gz\nnonsense\n");
         assert_eq!(listed_digest(&sums, "jaco.tar.gz").unwrap().to_string(), second);
         assert_eq!(listed_digest(&sums, "tar.gz"), None);

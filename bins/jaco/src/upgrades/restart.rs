@@ -45,7 +45,8 @@ pub(super) async fn start_again<H: UpgradedHost>(
     limits: TimeLimits,
     daemon: &RunningDaemon,
 ) -> Result<(), String> {
-    let (present, was_member) = (host.daemon().await, daemon.is_member);
+    let present = host.daemon().await;
+    let was_member = daemon.is_member;
     // The daemon of a wrong release can report the same version. One that did not answer before may do so now.
     let is_same_process =
         present.as_ref().is_ok_and(|present| [0, present.pid].contains(&daemon.pid));

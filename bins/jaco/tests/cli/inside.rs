@@ -59,7 +59,8 @@ struct RunOutput {
 
 async fn run_with(fake: &FakeCluster, args: &[&str], ran: &mut RunOutput) {
     let cli = Cli::try_parse_from([&["jaco"], args].concat()).unwrap();
-    let (out, err) = (Box::new(ran.out.clone()), Box::new(ran.err.clone()));
+    let out = Box::new(ran.out.clone());
+    let err = Box::new(ran.err.clone());
     let mut out = Output::to_writers(out, err, cli.global.output, || Timestamp(0));
     let done = commands::run(cli.command, &cli.global, &fake.client(), &mut out).await;
     if let Err(error) = done {

@@ -33,7 +33,8 @@ fn least(bucket: usize) -> u64 {
     if bucket < GROUP {
         return bucket as u64;
     }
-    let (shift, offset) = (bucket / GROUP - 1, bucket % GROUP);
+    let shift = bucket / GROUP - 1;
+    let offset = bucket % GROUP;
     ((GROUP + offset) as u64) << shift
 }
 

@@ -106,7 +106,8 @@ impl<S: Subscriber> Layer<S> for AccessLog {
 
 impl Queue {
     fn write_batches(&self, mut write: impl FnMut(&Batch)) {
-        let (mut taken, mut warned_at) = (Batch::default(), None::<Instant>);
+        let mut taken = Batch::default();
+        let mut warned_at = None::<Instant>;
         loop {
             if !self.is_closed.load(Relaxed) {
                 thread::park();
@@ -158,7 +159,8 @@ mod tests {
     fn requests_do_not_wait_for_the_log_and_only_an_overflow_is_dropped() {
         for (requests, expected) in [(100, 100..=100), (10_000, 4096..=8192)] {
             let written = Arc::new(Mutex::new(0));
-            let (counter, blocked) = (Arc::clone(&written), written.lock().unwrap());
+            let counter = Arc::clone(&written);
+            let blocked = written.lock().unwrap();
             let count = move |batch: &Batch| {
                 *counter.lock().unwrap() += batch.lines().filter(|line| line.len() == 1024).count()
             };

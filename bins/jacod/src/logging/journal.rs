@@ -45,7 +45,8 @@ impl<S: Subscriber> Layer<S> for Journal {
 
 /// Appends the fields of a log line.
 pub(super) fn encode(event: &Event<'_>, bytes: &mut Vec<u8>) {
-    let (metadata, mut entry) = (event.metadata(), JournalEntry(bytes));
+    let metadata = event.metadata();
+    let mut entry = JournalEntry(bytes);
     entry.add("MESSAGE", &format_fields(event));
     entry.add("PRIORITY", priority(*metadata.level()));
     entry.add("SYSLOG_IDENTIFIER", "jacod");

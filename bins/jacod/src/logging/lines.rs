@@ -144,7 +144,8 @@ mod tests {
     #[test]
     fn times_have_microseconds() {
         for micros in [7, 999_999, 1_800_000_000_000_450] {
-            let (time, mut line) = (UNIX_EPOCH + Duration::from_micros(micros), Vec::new());
+            let time = UNIX_EPOCH + Duration::from_micros(micros);
+            let mut line = Vec::new();
             append_time(time, &mut line);
             assert_eq!(line, humantime::format_rfc3339_micros(time).to_string().as_bytes());
         }

@@ -67,8 +67,8 @@ fn start_daemons(hosts: u8) -> Result<(Cluster, String)> {
 }
 
 pub(super) fn images(rounds: u8) -> Result<Results> {
-    let (mut peers, compose) =
-        (install(&[("docker-registry", "docker-registry")])?, ComposeProgram::find()?);
+    let mut peers = install(&[("docker-registry", "docker-registry")])?;
+    let compose = ComposeProgram::find()?;
     let (cluster, engine) = start_daemons(4)?;
     peers.extend([format!("Compose {}", compose.version), engine]);
     Ok(Results { samples: compare_images(&cluster, || compose.command(), rounds)?, peers })
@@ -76,8 +76,10 @@ pub(super) fn images(rounds: u8) -> Result<Results> {
 
 pub(super) fn replicas(rounds: u8) -> Result<Results> {
     setup::install_all(&[("curl", "curl")])?;
-    let (compose, (cluster, engine)) = (ComposeProgram::find()?, start_hosts(3)?);
-    let (rig, mut samples) = (cluster.rig(), Samples::default());
+    let compose = ComposeProgram::find()?;
+    let (cluster, engine) = start_hosts(3)?;
+    let rig = cluster.rig();
+    let mut samples = Samples::default();
     let mut peers = vec![format!("Compose {}", compose.version), engine];
     let mut contenders: Vec<Box<dyn Contender>> =
         vec![Box::new(Jaco::new(cluster.binaries().clone())), Box::new(Swarm::default())];
@@ -90,7 +92,8 @@ pub(super) fn replicas(rounds: u8) -> Result<Results> {
     let start = Cost("30 replicas start (s)");
     for _ in 0..rounds {
         for contender in &mut contenders {
-            let (name, times) = (contender.name(), race(contender.as_mut(), rig, REPLICAS)?);
+            let name = contender.name();
+            let times = race(contender.as_mut(), rig, REPLICAS)?;
             say::note(&format!("{name}: {times:.1?}"));
             samples.add(start, name, times.start.as_secs_f64());
             samples.add(
@@ -115,7 +118,8 @@ pub(super) fn replicas(rounds: u8) -> Result<Results> {
 }
 
 pub(super) fn failover(rounds: u8) -> Result<Results> {
-    let ((cluster, engine), mut samples) = (start_daemons(3)?, Samples::default());
+    let (cluster, engine) = start_daemons(3)?;
+    let mut samples = Samples::default();
     cluster.form()?;
     let ways = [
         ["By route: failed requests", "By route: slowest request (s)"],
@@ -132,7 +136,8 @@ pub(super) fn failover(rounds: u8) -> Result<Results> {
 }
 
 pub(super) fn volumes(rounds: u8) -> Result<Results> {
-    let (mut peers, (mut cluster, engine)) = (install(&[("rsync", "rsync")])?, start_daemons(2)?);
+    let mut peers = install(&[("rsync", "rsync")])?;
+    let (mut cluster, engine) = start_daemons(2)?;
     cluster.form()?;
     peers.push(engine);
     Ok(Results { samples: compare_volumes(&mut cluster, rounds)?, peers })
@@ -142,13 +147,15 @@ pub(super) fn backups(
     compare: fn(&mut Cluster, u8) -> jaco_harness::Result<Samples>,
     rounds: u8,
 ) -> Result<Results> {
-    let (peers, (mut cluster, _)) = (install(&[("restic", "restic")])?, start_daemons(1)?);
+    let peers = install(&[("restic", "restic")])?;
+    let (mut cluster, _) = start_daemons(1)?;
     cluster.form()?;
     Ok(Results { samples: compare(&mut cluster, rounds)?, peers })
 }
 
 pub(super) fn monitoring(rounds: u8) -> Result<Results> {
-    let (_, (mut cluster, engine)) = (install(&[("curl", "curl")])?, start_daemons(1)?);
+    let _ = install(&[("curl", "curl")])?;
+    let (mut cluster, engine) = start_daemons(1)?;
     cluster.form()?;
     Ok(Results { samples: measure_monitoring(&mut cluster, rounds)?, peers: vec![engine] })
 }
@@ -167,7 +174,8 @@ pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {
 pub(super) fn names(rounds: u8) -> Result<Results> {
     let peers = install(&[("dnsmasq", "dnsmasq-base"), ("dnsperf", "dnsperf")])?;
     build_parts()?;
-    let (directory, mut samples) = (target().join("bench-names"), Samples::default());
+    let directory = target().join("bench-names");
+    let mut samples = Samples::default();
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
     let servers = [
         NameServer::jaco(&target().join("dist/responder"), &directory)?,
@@ -188,7 +196,8 @@ pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
     ])?;
     let peers = install(&[("wireguard-go", "wireguard-go")])?;
     build_parts()?;
-    let (cable, mut samples) = (Cable::create()?, Samples::default());
+    let cable = Cable::create()?;
+    let mut samples = Samples::default();
     let traffic = [1, 4].map(|streams| Traffic { streams, seconds });
     let mut tunnels: [Box<dyn Tunnel>; 2] = [
         Box::new(JacoMesh::new(target().join("dist/mesh-node"))),

@@ -32,8 +32,9 @@ pub(super) fn update(name: &str, command: &str, results: &Results) -> Result<Str
         results.peers.join(", ")
     );
     let page = replace_section(&page, name, &section)?;
-    let (advantages, chart, mut losses) =
-        (read_advantages(&page), path.with_extension("svg"), String::new());
+    let advantages = read_advantages(&page);
+    let chart = path.with_extension("svg");
+    let mut losses = String::new();
     for Advantage { measure, peer, factor } in
         advantages.iter().filter(|a| a.factor < LOSS_THRESHOLD)
     {
@@ -46,7 +47,8 @@ pub(super) fn update(name: &str, command: &str, results: &Results) -> Result<Str
 }
 
 fn replace_section(page: &str, name: &str, text: &str) -> Result<String> {
-    let (start, end) = (format!("<!-- {name} -->"), format!("<!-- /{name} -->"));
+    let start = format!("<!-- {name} -->");
+    let end = format!("<!-- /{name} -->");
     let around = page.split_once(&start).zip(page.split_once(&end));
     let replaced =
         around.map(|((before, _), (_, after))| format!("{before}{start}\n\n{text}\n{end}{after}"));
@@ -82,8 +84,8 @@ fn render_table(samples: &Samples) -> String {
     let mut table =
         "| Measure | Program | Median (range) | JACO's advantage |\n|---|---|--:|--:|\n".to_owned();
     for measure in samples.measures() {
-        let (programs, Measure::Rate(title) | Measure::Cost(title)) =
-            (samples.programs(measure), measure);
+        let programs = samples.programs(measure);
+        let (Measure::Rate(title) | Measure::Cost(title)) = measure;
         let _ = writeln!(table, "| {title} | JACO | {} | |", summarize(programs[0].1));
         for (name, values) in &programs[1..] {
             let divide = |(own, other): (&f64, &f64)| {
@@ -109,7 +111,8 @@ fn read_advantages(page: &str) -> Vec<Advantage<'_>> {
                 if let Some((last, factor)) =
                     all.last_mut().zip(factor).filter(|(last, factor)| *factor < last.factor)
                 {
-                    (last.peer, last.factor) = (peer, factor);
+                    last.peer = peer;
+                    last.factor = factor;
                 }
             }
             _ => {}
@@ -121,7 +124,8 @@ fn read_advantages(page: &str) -> Vec<Advantage<'_>> {
 
 /// Draws each advantage as a bar on a logarithmic axis.
 fn render_chart(advantages: &[Advantage<'_>]) -> String {
-    let (height, axis) = (advantages.len() * 24 + 40, 560.0);
+    let height = advantages.len() * 24 + 40;
+    let axis = 560.0;
     let mut svg = format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 880 {height}" font-family="sans-serif" font-size="13">
 <rect width="880" height="{height}" fill="#fff"/><path d="M{axis} 4V{height}" stroke="#555"/>
@@ -129,10 +133,8 @@ fn render_chart(advantages: &[Advantage<'_>]) -> String {
 "##
     );
     for (y, Advantage { measure, peer, factor }) in (44..).step_by(24).zip(advantages) {
-        let (length, colour) = (
-            factor.log2().clamp(-3.0, 3.0) * 50.0,
-            if *factor < 1.0 { "#d95f02" } else { "#1f78b4" },
-        );
+        let length = factor.log2().clamp(-3.0, 3.0) * 50.0;
+        let colour = if *factor < 1.0 { "#d95f02" } else { "#1f78b4" };
         let _ = writeln!(
             svg,
             r#"<text x="8" y="{y}">{measure}</text><path d="M{axis} {}h{length:.0}" stroke="{colour}" stroke-width="16"/><text x="720" y="{y}">{factor:.2} × {peer}</text>"#,

@@ -65,7 +65,8 @@ impl Case {
 fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     fs::create_dir_all(to).map_err(file_error("create", to))?;
     for entry in fs::read_dir(from).map_err(file_error("list", from))?.flatten() {
-        let (path, target) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let target = to.join(entry.file_name());
         if path.is_dir() {
             copy_directory(&path, &target)?;
         } else {

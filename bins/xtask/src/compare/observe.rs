@@ -246,7 +246,8 @@ mod unit_tests {
 
     fn event(service: &str, kind: EventKind, code: &str) -> (String, ContainerEvent) {
         let attributes = BTreeMap::from([("exitCode".to_owned(), code.to_owned())]);
-        let (container, name) = (String::new(), String::new());
+        let container = String::new();
+        let name = String::new();
         (service.to_owned(), ContainerEvent { at: 0, engine: 0, container, name, kind, attributes })
     }
 

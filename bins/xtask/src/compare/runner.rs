@@ -42,7 +42,8 @@ pub(super) fn run_cases(
     let mut queue: Vec<&Case> = cases.iter().collect();
     // The queue is emptied from its end, so the case with the longest waits starts first.
     queue.sort_by_key(|case| case.waiting_time());
-    let (queue, seen) = (Mutex::new(queue), Mutex::new(Observations::new()));
+    let queue = Mutex::new(queue);
+    let seen = Mutex::new(Observations::new());
     let work = || -> Result<()> {
         loop {
             let next = queue.lock().unwrap_or_else(PoisonError::into_inner).pop();
@@ -82,7 +83,8 @@ struct CaseRun<'a> {
 
 impl<'a> CaseRun<'a> {
     fn new(observer: Observer<'a>, directory: PathBuf) -> Self {
-        let (shell, outcome) = (BTreeMap::new(), String::new());
+        let shell = BTreeMap::new();
+        let outcome = String::new();
         Self { observer, directory, shell, step_began: 0, outcome, failure: None }
     }
 

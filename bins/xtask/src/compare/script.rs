@@ -98,7 +98,8 @@ pub(super) fn parse_script(name: &str, text: &str) -> Result<Vec<Instruction>> {
         if let Some(step) = line.strip_prefix("> ") {
             instructions.push(Instruction::Step(parse_step(step).ok_or_else(error)?));
         } else if let Some(title) = line.strip_prefix("= ") {
-            let (title, probes) = (title.to_owned(), Vec::new());
+            let title = title.to_owned();
+            let probes = Vec::new();
             instructions.push(Instruction::Observe(Behaviour { title, reason: None, probes }));
         } else {
             let Some(Instruction::Observe(behaviour)) = instructions.last_mut() else {

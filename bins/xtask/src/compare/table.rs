@@ -205,7 +205,8 @@ mod unit_tests {
 
     #[test]
     fn a_probe_that_fails_under_both_tools_is_an_error() {
-        let (stopped, missing) = (mark_failed("not running"), mark_failed("no container"));
+        let stopped = mark_failed("not running");
+        let missing = mark_failed("no container");
         assert_eq!(row("a", &stopped, &stopped, None).verdict(), ComparisonResult::NotCompared);
         let explained = row("a", &stopped, &missing, Some("why"));
         assert_eq!(explained.verdict(), ComparisonResult::NotCompared);

@@ -98,7 +98,8 @@ mod unit_tests {
             &Release { version: "0.2.0-rc.1".to_owned(), commit: None, time: 1 },
         )
         .unwrap();
-        let (mut rest, mut control) = (&package[..], String::new());
+        let mut rest = &package[..];
+        let mut control = String::new();
         GzDecoder::new(&mut rest).read_to_string(&mut control).unwrap();
         assert!(control.starts_with(".PKGINFO") && control.contains("pkgver = 0.2.0_rc1-r0\n"));
         assert!(control.contains(&hex::encode(<sha2::Sha256 as sha2::Digest>::digest(rest))));

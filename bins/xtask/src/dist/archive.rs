@@ -99,7 +99,8 @@ mod unit_tests {
         let mut archive = tar::Archive::new(written.as_slice());
         let entries = archive.entries().unwrap().map(|entry| {
             let entry = entry.unwrap();
-            let (path, header) = (entry.path().unwrap().display().to_string(), entry.header());
+            let path = entry.path().unwrap().display().to_string();
+            let header = entry.header();
             (path, header.mode().unwrap(), header.mtime().unwrap())
         });
         let expected = [

@@ -105,7 +105,8 @@ fn check_deb(deb: &Path, control: &Path) -> Result<()> {
 
 fn check_rpm(rpm: &Path) -> Result<()> {
     let package = rpm::Package::open(rpm)?;
-    let (name, version) = (package.metadata.get_name()?, package.metadata.get_version()?);
+    let name = package.metadata.get_name()?;
+    let version = package.metadata.get_version()?;
     expect((name, version) == ("jaco", "1.2.3~rc.4"), || format!("{name} {version}"))?;
     let paths = package.metadata.get_file_paths()?;
     expect_files(rpm, &paths.iter().map(|path| path.display().to_string()).collect())
@@ -163,7 +164,8 @@ fn check_installation(archive: &Path, release: &Release, directory: &Path) -> Re
         expect(found == Path::new(expected), || format!("{link} leads to {}", found.display()))?;
     }
     // The next version has one file less. It is installed twice.
-    let (next, licence) = (directory.join("VERSION"), "share/doc/jaco/LICENSE");
+    let next = directory.join("VERSION");
+    let licence = "share/doc/jaco/LICENSE";
     fs::write(&next, "1.2.4\n").map_err(file_error("write", &next))?;
     let removed = directory.join(licence);
     fs::remove_file(&removed).map_err(file_error("remove", &removed))?;

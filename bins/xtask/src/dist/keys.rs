@@ -44,7 +44,8 @@ impl Keys {
         for name in NAMES {
             say::step(&format!("Creating the {name} key"));
             let file = |extension: &str| directory.join(format!("jaco-{name}.{extension}"));
-            let (secret, public) = (file("key"), file("pub"));
+            let secret = file("key");
+            let public = file("pub");
             let [generate, with_secret, with_public] = ["-G", "-s", "-p"].map(OsStr::new);
             minisign(&[
                 generate,

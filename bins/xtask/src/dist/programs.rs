@@ -28,7 +28,8 @@ impl Programs {
             })?;
             Ok::<_, TaskError>((program, architecture))
         };
-        let ((jaco, architecture), (jacod, other)) = (read("jaco")?, read("jacod")?);
+        let (jaco, architecture) = read("jaco")?;
+        let (jacod, other) = read("jacod")?;
         if architecture != other {
             let directory = directory.display();
             return Err(TaskError::Release(format!(

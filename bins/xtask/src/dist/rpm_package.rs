@@ -30,7 +30,8 @@ pub(super) fn build(
     scripts: &Scripts,
     release: &Release,
 ) -> Result<Vec<u8>> {
-    let (version, architecture) = (release.package_version(), programs.architecture.name());
+    let version = release.package_version();
+    let architecture = programs.architecture.name();
     let mut package = PackageBuilder::new(NAME, &version, LICENCE, architecture, SUMMARY);
     // This comes first: files get the time that is configured when they are added.
     package.using_config(BuildConfig::default().compression(COMPRESSION).source_date(release.time));

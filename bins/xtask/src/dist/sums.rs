@@ -27,7 +27,8 @@ pub(super) fn write(directory: &Path, release: &Release, key: Option<&Path>) -> 
         let sum = Sha256::digest(fs::read(&path).map_err(file_error("read", &path))?);
         text.push_str(&format!("{}  {name}\n", hex::encode(sum)));
     }
-    let (path, signature) = (directory.join(SUMS), directory.join(SIGNATURE));
+    let path = directory.join(SUMS);
+    let signature = directory.join(SIGNATURE);
     fs::write(&path, text).map_err(file_error("write", &path))?;
     // The former signature is not one of these checksums.
     match fs::remove_file(&signature) {

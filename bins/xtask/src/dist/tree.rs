@@ -106,7 +106,8 @@ pub(super) fn add_compressed(tree: &mut FileTree, path: String, text: &[u8]) {
 fn add_directory(tree: &mut FileTree, directory: &Path, path: &str) -> Result<()> {
     let list = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     for entry in list.map_err(file_error("list", directory))? {
-        let (source, path) = (entry.path(), format!("{path}/{}", entry.file_name().display()));
+        let source = entry.path();
+        let path = format!("{path}/{}", entry.file_name().display());
         match source.is_dir() {
             true => add_directory(tree, &source, &path)?,
             false => drop(tree.insert(path, InstalledFile::new(FileKind::Data, read(&source)?))),

@@ -84,7 +84,8 @@ impl Test {
     }
 
     pub(crate) fn run(&self) -> Result<()> {
-        let (mut steps, mut left_out) = (Vec::new(), self.tier().list_left_out());
+        let mut steps = Vec::new();
+        let mut left_out = self.tier().list_left_out();
         let seed = self.seed.unwrap_or_else(programs::seed_of_checkout);
         if !self.only_rig {
             say::note(&format!("random cases: repeat them with --seed {seed}"));
@@ -219,7 +220,8 @@ impl Test {
 }
 
 fn simulate(minutes: Option<f64>, seed: u32) -> Result<()> {
-    let (mut simulator, first) = (program("jaco-sim"), u64::from(seed));
+    let mut simulator = program("jaco-sim");
+    let first = u64::from(seed);
     match minutes {
         Some(minutes) => {
             simulator.args([format!("--minutes={minutes}"), format!("--base={first}")])

@@ -88,7 +88,8 @@ impl RigPrograms {
 
     /// Runs the tests of the runtime, and the example that embeds a node, on real engines of a release.
     pub(super) fn test_runtime(&self, engine: &EngineRelease) -> Result<()> {
-        let (images, engine) = (Some(image_store(engine)?), Some(engine.clone()));
+        let images = Some(image_store(engine)?);
+        let engine = Some(engine.clone());
         let options = RigOptions { hosts: RUNTIME_HOSTS, engine, images, ..RigOptions::default() };
         let rig = Rig::up(&options)?;
         load_images(&rig, &self.binaries)?;

@@ -73,7 +73,8 @@ impl Install {
         say::step("Writing the disks of the machine");
         let files = directory.join("files");
         write_files(&release, &files, processor, self.only_ssh)?;
-        let (own, shared) = (directory.join("test.qcow2"), directory.join("test.img"));
+        let own = directory.join("test.qcow2");
+        let shared = directory.join("test.img");
         system::write_disk(&files, &shared, "4G")?;
         remove_directory(&files)?;
         // Keeps the changes of this run apart from the system.
@@ -123,11 +124,13 @@ fn write_files(
     only_ssh: bool,
 ) -> Result<()> {
     remove_directory(files)?;
-    let (test, docs) = (workspace().join("bins/xtask/src/vm/test"), workspace().join("docs"));
+    let test = workspace().join("bins/xtask/src/vm/test");
+    let docs = workspace().join("docs");
     run(Command::new("cp").arg("-r").arg(test).arg(files))?;
     run(Command::new("cp").arg("-r").arg(docs).arg(files))?;
     release.copy_to(&files.join("release"))?;
-    let (later, broken) = (files.join("later"), files.join("broken"));
+    let later = files.join("later");
+    let broken = files.join("broken");
     if only_ssh {
         // This part needs no signed archives, so it also works for programs that name no commit.
         fs::create_dir(&later)

@@ -42,7 +42,8 @@ pub(crate) async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     name.map(context::check_name).transpose()?;
-    let (packages, saved) = (Packages::find(&args.setup.package)?, Contexts::load(env)?.contexts);
+    let packages = Packages::find(&args.setup.package)?;
+    let saved = Contexts::load(env)?.contexts;
     let host = CheckedHost::check(
         RootShell::open(destination, None, out).await?,
         &args.setup,

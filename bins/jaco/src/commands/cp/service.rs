@@ -19,7 +19,8 @@ pub(super) async fn list_copies(
     client: &Client,
     out: &Output,
 ) -> Result<Vec<(Side, Side)>, Error> {
-    let (from, to) = (Side::parse(&args.source), Side::parse(&args.destination));
+    let from = Side::parse(&args.source);
+    let to = Side::parse(&args.destination);
     // Opposite a replica, a name with a colon is a local file.
     if matches!(from, Side::Container(..)) || matches!(to, Side::Container(..)) {
         return Ok(vec![(from, to)]);

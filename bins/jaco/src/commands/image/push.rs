@@ -51,9 +51,12 @@ pub(crate) async fn send(
     out: &Output,
 ) -> Result<PushedImage, Error> {
     let progress = CopyProgress::new(out);
-    let (bar, id, platform) = (progress.counter(), image.id.clone(), platform.map(str::to_owned));
+    let bar = progress.counter();
+    let id = image.id.clone();
+    let platform = platform.map(str::to_owned);
     let open = move || docker::save(&id, platform.as_deref());
-    let (source, shown) = (docker::LayerExport::new(image.clone(), bar.clone()), bar.clone());
+    let source = docker::LayerExport::new(image.clone(), bar.clone());
+    let shown = bar.clone();
     // Dropping the sender ends the export, for which the end of the process would wait.
     let (_running, ended) = watch::channel(());
     let export = move |layers: &_| {

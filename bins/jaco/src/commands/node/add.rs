@@ -53,7 +53,8 @@ pub async fn run(
     // This also checks the permission before a host is changed.
     let cluster = client.issue_join_token(Some(Duration::from_secs(1))).await?;
     let peer = cluster.peer.parse().ok().map(|peer: SocketAddr| peer.ip());
-    let (mut hosts, mut nodes) = (Vec::<CheckedHost>::new(), Vec::new());
+    let mut hosts = Vec::<CheckedHost>::new();
+    let mut nodes = Vec::new();
     for destination in &args.host {
         let shell = RootShell::open(destination, hosts.last().map(|host| &host.shell), out).await?;
         let host = CheckedHost::check(shell, &args.setup, &packages, peer, out).await?;

@@ -35,7 +35,8 @@ pub async fn run(args: &InspectArgs, client: &Client, out: &mut Output) -> Resul
 }
 
 fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
-    let (summary, node) = (&detail.summary, &detail.summary.node);
+    let summary = &detail.summary;
+    let node = &detail.summary.node;
     let now = out.now();
     let mut pair = |name: &str, value: &str| match value {
         "" => Ok(()),

@@ -31,7 +31,8 @@ pub async fn run(args: &LabelArgs, client: &Client, out: &mut Output) -> Result<
 }
 
 fn parse(args: &[String]) -> Result<(BTreeMap<String, String>, Vec<String>), Error> {
-    let (mut set, mut remove) = (BTreeMap::new(), Vec::new());
+    let mut set = BTreeMap::new();
+    let mut remove = Vec::new();
     for arg in args {
         match (arg.split_once('='), arg.strip_suffix('-')) {
             (Some((key, value)), _) => {

@@ -115,10 +115,12 @@ pub(super) async fn export(
         path: args.file.clone().unwrap_or_default(),
         source,
     };
-    let (mut file, mut options) =
-        (path.map(create).transpose().map_err(fail)?, TransferOptions::default());
-    (options.from, options.copy) = (args.node, args.copy);
-    let (mut show, mut is_live) = (show_progress(out), false);
+    let mut file = path.map(create).transpose().map_err(fail)?;
+    let mut options = TransferOptions::default();
+    options.from = args.node;
+    options.copy = args.copy;
+    let mut show = show_progress(out);
+    let mut is_live = false;
     let mut archive = if args.dump {
         client
             .read_dump(&args.volume, args.at.map(|at| time::point(&at, out.now())).transpose()?)
@@ -134,7 +136,8 @@ pub(super) async fn export(
     if is_live {
         out.warn("the archive is not of one instant, because the volume has `consistency: live`");
     }
-    let (progress, mut bytes) = (CopyProgress::new(out), 0);
+    let progress = CopyProgress::new(out);
+    let mut bytes = 0;
     while let Some(chunk) = archive.try_next().await? {
         match &mut file {
             Some((file, _)) => file.write_all(&chunk).map_err(fail)?,
@@ -171,8 +174,8 @@ pub(super) async fn import(
             .boxed(),
             None => read_chunks(tokio::io::stdin()).boxed(),
         };
-    let (options, progress) =
-        (args.node.map(TransferOptions::with_target).unwrap_or_default(), CopyProgress::new(out));
+    let options = args.node.map(TransferOptions::with_target).unwrap_or_default();
+    let progress = CopyProgress::new(out);
     let transfer = client
         .import_volume(
             &args.volume,

@@ -75,7 +75,9 @@ pub(super) async fn restore(
     out: &mut Output,
 ) -> Result<(), Error> {
     let mut options = TransferOptions::default();
-    (options.to, options.partial, options.dry_run) = (args.node, args.partial, args.dry_run);
+    options.to = args.node;
+    options.partial = args.partial;
+    options.dry_run = args.dry_run;
     options.at = args.at.map(|at| time::point(&at, out.now())).transpose()?;
     let transfer =
         client.restore_volume(&args.subject.volume, args.destination.as_deref(), &options).await?;
@@ -83,7 +85,8 @@ pub(super) async fn restore(
     if transfer.consistency == CopyConsistency::Live {
         out.warn("the backup is not of one instant, because it was taken with `consistency: live`");
     }
-    let (volumes, size) = (VolumeRef::join(&transfer.volumes), style::bytes(transfer.total_bytes));
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let size = style::bytes(transfer.total_bytes);
     let plan = format!(
         "{volumes} ({size}) on {} from the backup of {}",
         transfer.to,

@@ -26,7 +26,9 @@ pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<>
         ProgressStyle::with_template("{msg} {wide_bar} {bytes}/{total_bytes} {eta}")
             .expect("the template is valid"),
     );
-    let (stderr, mut logged, mut reason) = (out.stderr(), Instant::now(), None);
+    let stderr = out.stderr();
+    let mut logged = Instant::now();
+    let mut reason = None;
     move |transfer| {
         bar.set_length(transfer.total_bytes.max(transfer.sent_bytes));
         bar.set_position(transfer.sent_bytes);
@@ -82,7 +84,8 @@ pub(super) async fn follow(
 }
 
 async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
-    let (query, mut waiting) = (StatusQuery::default(), Vec::new());
+    let query = StatusQuery::default();
+    let mut waiting = Vec::new();
     let settled = client.follow(&query, |view| {
         let own = view.replicas().filter(|r| {
             r.node == transfer.to

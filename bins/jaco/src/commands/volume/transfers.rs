@@ -58,8 +58,9 @@ pub struct CloneArgs {
 impl MoveArgs {
     fn to_options(&self) -> TransferOptions {
         let mut options = TransferOptions::default();
-        (options.from, options.to, options.dry_run) =
-            (self.node.clone(), self.to.clone(), self.dry_run);
+        options.from = self.node.clone();
+        options.to = self.to.clone();
+        options.dry_run = self.dry_run;
         options
     }
 }
@@ -84,8 +85,9 @@ fn describe_plan(transfer: &VolumeTransfer) -> String {
 }
 
 fn describe_result(transfer: &VolumeTransfer) -> String {
-    let (volumes, sent, to) =
-        (VolumeRef::join(&transfer.volumes), style::bytes(transfer.sent_bytes), &transfer.to);
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let sent = style::bytes(transfer.sent_bytes);
+    let to = &transfer.to;
     if let Some(backup) = transfer.backup.as_ref().filter(|_| transfer.kind.is_backup()) {
         let [size, added] = [backup.bytes(), backup.added_bytes].map(style::bytes);
         return format!(
@@ -229,11 +231,9 @@ pub(super) async fn list(
             Table::new(&["ID", "KIND", "VOLUMES", "FROM", "TO", "PHASE", "SENT", "AGE", "REASON"])
                 .with_optional(&["FROM", "AGE", "SENT"]);
         for t in &transfers {
-            let (volumes, sent, age) = (
-                VolumeRef::join(&t.volumes),
-                style::bytes(t.sent_bytes),
-                style::age(out.now(), t.started_at),
-            );
+            let volumes = VolumeRef::join(&t.volumes);
+            let sent = style::bytes(t.sent_bytes);
+            let age = style::age(out.now(), t.started_at);
             table.row(
                 [
                     &t.id,

@@ -317,7 +317,8 @@ impl TestHost {
 
     /// Lists all installed files with their content.
     pub(super) fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        let (mut open, mut found) = (vec![self.path("usr")], Vec::new());
+        let mut open = vec![self.path("usr")];
+        let mut found = Vec::new();
         while let Some(path) = open.pop() {
             if path.is_dir() {
                 open.extend(fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path()));

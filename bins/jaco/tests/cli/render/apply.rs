@@ -38,7 +38,8 @@ impl Stack {
 
 #[tokio::test]
 async fn apply_prints_its_revision_at_commit() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let text = jaco(&fake, &["apply", &stack.manifest()]).await;
     assert_eq!(text, "Applied revision: 4\n[stderr]\nChanged deployment shop.\n");
     let text = jaco(&fake, &["apply", &stack.manifest(), "-o", "json"]).await;
@@ -49,7 +50,8 @@ async fn apply_prints_its_revision_at_commit() {
 
 #[tokio::test]
 async fn a_preview_prints_its_urls_and_its_lifetime() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let routes = "deployment: shop\nroutes: [{domain: shop.example, service: web, port: 80}]";
     std::fs::write(stack.manifest(), routes).unwrap();
     let apply = ["apply", &stack.manifest(), "--preview", "pr-42", "--ttl", "2h", "-o", "json"];
@@ -75,7 +77,8 @@ async fn maintenance_says_how_to_end_it() {
 
 #[tokio::test]
 async fn apply_says_which_services_it_replaces() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let difference = |subject: &str, effect: Option<&str>| pb::Difference {
         change: pb::ChangeKind::Changed.into(),
         subject: subject.into(),
@@ -109,7 +112,8 @@ async fn scale_waits_until_the_replicas_that_are_too_many_are_gone() {
 
 #[tokio::test]
 async fn apply_wait_fails_with_the_reasons() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let text = jaco(&fake, &["apply", &stack.manifest(), "--wait"]).await;
     insta::assert_snapshot!("wait_failed", text);
     fake.edit(|t| t.replicas.clear());
@@ -119,7 +123,8 @@ async fn apply_wait_fails_with_the_reasons() {
 
 #[tokio::test(start_paused = true)]
 async fn apply_wait_tells_every_ten_seconds_what_it_waits_for() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     fake.edit(|t| t.replicas.clear());
     let text = jaco(&fake, &["apply", &stack.manifest(), "--wait=25s"]).await;
     assert_eq!(text.matches("db: 0/1 failed: shop.db.1 has failed\n").count(), 2, "{text}");
@@ -128,9 +133,11 @@ async fn apply_wait_tells_every_ten_seconds_what_it_waits_for() {
 
 #[tokio::test]
 async fn apply_wait_shows_the_output_of_a_replica_that_is_removed_before_it_is_seen_to_fail() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let mut hung = replica("shop.web.3", "node-a", ReplicaState::Stopping);
-    (hung.revision, hung.log_tail) = (4, vec!["starting".into(), "waits for a lock".into()]);
+    hung.revision = 4;
+    hung.log_tail = vec!["starting".into(), "waits for a lock".into()];
     fake.insert_replica(hung);
     let text = jaco(&fake, &["apply", &stack.manifest(), "--wait"]).await;
     let expected = "last output of shop.web.3:\n    starting\n    waits for a lock\n";
@@ -139,7 +146,8 @@ async fn apply_wait_shows_the_output_of_a_replica_that_is_removed_before_it_is_s
 
 #[tokio::test]
 async fn apply_wait_warns_of_a_port_that_a_node_cannot_open() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     fake.edit(|t| {
         let shop = t.deployments.get_mut(&"shop".parse::<DeploymentName>().unwrap()).unwrap();
         shop.services = vec![service("web", DeploymentState::Active, 2, 2)];
@@ -155,7 +163,8 @@ async fn apply_wait_warns_of_a_port_that_a_node_cannot_open() {
 
 #[tokio::test]
 async fn apply_shows_what_the_server_refuses() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let mut refusal = ApiError::new(ErrorCode::RouteConflict, "1 problem in the manifest")
         .with("owner", "blog")
         .with("hint", "give it another path");
@@ -178,7 +187,8 @@ async fn apply_shows_what_the_server_refuses() {
 /// Problems found by the command line and by the server are printed in the same form for programs.
 #[tokio::test]
 async fn refusals_are_one_list_for_programs() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let broken = stack.with("services:\n  web: {imagee: a, restart: always}\n");
     let here = jaco(&fake, &["apply", &broken, "-o", "json"]).await;
     insta::assert_snapshot!(stack.strip(&here));
@@ -206,7 +216,8 @@ async fn refusals_are_one_list_for_programs() {
 
 #[tokio::test]
 async fn files_that_are_mounted_are_sent_once_and_rights_are_for_the_cluster_to_judge() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let text =
         "services:\n  web: {image: a, volumes: ['./web.conf:/etc/web.conf:ro', '/srv:/srv']}\n";
     let mounting = stack.with(text);
@@ -228,7 +239,8 @@ async fn files_that_are_mounted_are_sent_once_and_rights_are_for_the_cluster_to_
 
 #[tokio::test]
 async fn differences_and_their_exit_code() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let manifest = stack.manifest();
     let text = jaco(&fake, &["diff", &manifest, "--detailed-exitcode"]).await;
     assert_eq!(text, "shop: no changes\n");
@@ -275,7 +287,8 @@ async fn differences_and_their_exit_code() {
 async fn apply_wait_names_the_first_failure_even_if_the_rollback_fails_too() {
     const CAUSE: &str = "shop.web.1: container_exited: bad setting; db stays at the new version because it writes to shop/data";
     for (last_reason, lines) in [(CAUSE, 1), ("shop.cache.1: container_exited", 2)] {
-        let (fake, stack) = (shop(), Stack::new());
+        let fake = shop();
+        let stack = Stack::new();
         let set_rollout = |revision, phase, reason: Option<&str>| {
             fake.edit(|t| {
                 let shop = t.deployments.values_mut().find(|d| d.name == "shop").unwrap();
@@ -306,14 +319,16 @@ async fn apply_wait_names_the_first_failure_even_if_the_rollback_fails_too() {
 
 #[tokio::test]
 async fn a_replica_that_began_empty_is_shown_by_apply_wait_and_status() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let mut db = replica("shop.db.1", "node-a", ReplicaState::Running);
     db.reason = Some(Reason { code: None, message: "began empty: shop/data\u{1b}[2J".into() });
     fake.insert_replica(db);
     fake.edit(|t| {
         let shop = t.deployments.values_mut().find(|d| d.name == "shop").unwrap();
         shop.services = vec![service("db", DeploymentState::Active, 1, 1)];
-        (shop.state, shop.reason) = (DeploymentState::Active, None);
+        shop.state = DeploymentState::Active;
+        shop.reason = None;
     });
     let text = jaco(&fake, &["apply", &stack.manifest(), "--wait"]).await;
     assert!(text.ends_with("warning: shop.db.1: began empty: shop/data [2J\n"), "{text}");
@@ -323,7 +338,8 @@ async fn a_replica_that_began_empty_is_shown_by_apply_wait_and_status() {
 
 #[tokio::test]
 async fn a_replica_that_waits_for_its_volume_has_a_hint() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let mut db = replica("shop.db.1", "node-a", ReplicaState::Pending);
     let code = ErrorCode::VolumeMissing;
     db.reason = Some(Reason { code: Some(code), message: "node-a has lost shop/data".into() });
@@ -339,7 +355,8 @@ async fn a_replica_that_waits_for_its_volume_has_a_hint() {
 
 #[tokio::test]
 async fn apply_build_asks_the_cluster_before_it_refuses_a_missing_path() {
-    let (fake, stack) = (shop(), Stack::new());
+    let fake = shop();
+    let stack = Stack::new();
     let manifest = stack.with("services: {web: {build: ., volumes: ['./app.conf:/app.conf']}}\n");
     let text = jaco(&fake, &["apply", &manifest, "--build"]).await;
     assert!(text.contains("`./app.conf` does not exist"), "{text}");

@@ -39,11 +39,13 @@ fn entries(directory: &Path) -> usize {
 
 #[tokio::test]
 async fn a_complete_backup_gets_its_name() {
-    let (fake, archive) = (FakeCluster::default(), backup());
+    let fake = FakeCluster::default();
+    let archive = backup();
     fake.edit(|t| t.backup = archive.clone());
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("cluster.tar.gz");
-    let (file, bytes) = (path.to_str().unwrap(), archive.len());
+    let file = path.to_str().unwrap();
+    let bytes = archive.len();
     let written = format!("Wrote {bytes} bytes to {file}\n");
     let hint = "The data of volumes is not in this file; `jaco volume backup` saves it.";
     assert_eq!(
@@ -68,7 +70,8 @@ async fn a_complete_backup_gets_its_name() {
 
 #[tokio::test]
 async fn what_is_incomplete_or_refused_leaves_the_older_backup() {
-    let (fake, mut archive) = (FakeCluster::default(), backup());
+    let fake = FakeCluster::default();
+    let mut archive = backup();
     archive.pop();
     fake.edit(|t| t.backup = archive);
     let dir = tempfile::tempdir().unwrap();

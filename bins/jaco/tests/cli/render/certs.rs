@@ -102,7 +102,8 @@ async fn a_certificate_is_imported_renewed_and_removed() {
         fs::write(&path, content).unwrap();
         path.to_str().unwrap().to_owned()
     };
-    let (cert, key) = (file("cert.pem", "CERTIFICATE"), file("key.pem", "KEY"));
+    let cert = file("cert.pem", "CERTIFICATE");
+    let key = file("key.pem", "KEY");
     let import = ["cert", "import", "shop.example", "--cert", &cert, "--key", &key];
     insta::assert_snapshot!("cert_import", jaco(&fake, &import).await);
     assert_eq!(fake.calls(), ["import shop.example 11 3"]);

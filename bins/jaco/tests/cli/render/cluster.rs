@@ -19,7 +19,9 @@ async fn a_cluster_from_init_to_members() {
     fake.edit(|t| {
         t.cluster.cluster_id = "0f0e0d0c-0b0a-4009-8807-060504030201".parse().ok();
         t.cluster.leader = "node-a".parse().ok();
-        (t.cluster.term, t.cluster.commit_index, t.cluster.applied_index) = (2, 40, 40);
+        t.cluster.term = 2;
+        t.cluster.commit_index = 40;
+        t.cluster.applied_index = 40;
         t.cluster.members = vec![
             member("node-a", RaftRole::Leader, NodeStatus::Ready),
             member("node-b", RaftRole::Voter, NodeStatus::Degraded),

@@ -12,8 +12,9 @@ use super::{laptop::Laptop, member};
 /// Writes `ca.crt`, and returns the TLS configuration of a node.
 fn issue_certificates(laptop: &Laptop) -> Arc<rustls::ServerConfig> {
     let generate = || KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
-    let (mut ca, mut node, key) =
-        (CertificateParams::default(), CertificateParams::default(), generate());
+    let mut ca = CertificateParams::default();
+    let mut node = CertificateParams::default();
+    let key = generate();
     ca.distinguished_name.push(DnType::CommonName, "cluster");
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     let ca = CertifiedIssuer::self_signed(ca, generate()).unwrap();
@@ -30,7 +31,8 @@ fn issue_certificates(laptop: &Laptop) -> Arc<rustls::ServerConfig> {
 
 /// Serves two nodes, and saves the first as the context `prod`.
 async fn start_cluster(laptop: &Laptop, trust: &str) -> Vec<(SocketAddr, JoinHandle<()>)> {
-    let (config, mut nodes) = (issue_certificates(laptop), Vec::new());
+    let config = issue_certificates(laptop);
+    let mut nodes = Vec::new();
     for name in ["node-a", "node-b"] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

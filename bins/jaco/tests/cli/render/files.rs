@@ -35,7 +35,8 @@ async fn secrets_are_set_listed_and_deleted() {
 
 #[tokio::test]
 async fn a_dash_stands_for_standard_input() {
-    let (fake, directory) = (FakeCluster::default(), tempfile::tempdir().unwrap());
+    let fake = FakeCluster::default();
+    let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("jaco.sock");
     let server = fake.serve_unix(&socket).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_jaco"));

@@ -58,7 +58,8 @@ async fn deploy() -> Laptop {
     laptop.check("jaco apply", 0, "Created").await;
     let mut lines = Vec::new();
     for (at, service) in [(1000, "web"), (2000, "db"), (3000, "worker")] {
-        let (id, text) = (format!("shop.{service}.1"), format!("from {service}").into());
+        let id = format!("shop.{service}.1");
+        let text = format!("from {service}").into();
         laptop.fake.insert_replica(replica(&id, "node-b", ReplicaState::Running));
         lines.push(pb::LogLine {
             replica: id,
@@ -68,7 +69,8 @@ async fn deploy() -> Laptop {
             ..Default::default()
         });
     }
-    let (mut tar, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    let mut tar = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_gnu();
     header.set_size(0);
     header.set_mode(0o644);
     tar.append_data(&mut header, "app.py", std::io::empty()).unwrap();
@@ -110,7 +112,8 @@ async fn every_habit_works_or_names_its_replacement() {
 #[tokio::test]
 async fn logs_and_replicas_are_filtered() {
     let laptop = deploy().await;
-    let (web, worker) = ("[shop.web.1@node-b] from web\n", "[shop.worker.1@node-b] from worker\n");
+    let web = "[shop.web.1@node-b] from web\n";
+    let worker = "[shop.worker.1@node-b] from worker\n";
     assert_eq!(laptop.jaco(&["logs", "web", "worker"]).await, [web, worker].concat());
     assert_eq!(laptop.jaco(&["logs", "--until", "1970-01-01T00:00:02Z"]).await, web);
     laptop.check("jaco logs web shop/nope", 1, "service_not_found").await;

@@ -39,7 +39,8 @@ fn count_applies(fake: &FakeCluster) -> usize {
 
 #[tokio::test]
 async fn an_apply_needs_every_hazard_allowed() {
-    let (fake, stack) = (shop_with_hazards(), Stack::new());
+    let fake = shop_with_hazards();
+    let stack = Stack::new();
     let manifest = stack.manifest();
     insta::assert_snapshot!("refused", jaco(&fake, &["apply", &manifest]).await);
     let partly = jaco(&fake, &["apply", &manifest, "--allow", "volume-shared"]).await;
@@ -57,8 +58,8 @@ async fn an_apply_needs_every_hazard_allowed() {
 #[test]
 fn the_help_explains_every_hazard_and_a_wrong_name_lists_them() {
     let error = |arguments: &[&str]| Cli::try_parse_from(arguments).unwrap_err().to_string();
-    let (help, wrong) =
-        (error(&["jaco", "apply", "--help"]), error(&["jaco", "apply", "--allow=all"]));
+    let help = error(&["jaco", "apply", "--help"]);
+    let wrong = error(&["jaco", "apply", "--allow=all"]);
     for hazard in Hazard::ALL {
         assert!(help.contains(&format!("- {hazard}: ")), "{help}");
         assert!(wrong.contains(hazard.as_str()), "{wrong}");
@@ -67,7 +68,8 @@ fn the_help_explains_every_hazard_and_a_wrong_name_lists_them() {
 
 #[tokio::test]
 async fn a_terminal_asks_and_applies_with_exactly_those_hazards() {
-    let (fake, stack) = (shop_with_hazards(), Stack::new());
+    let fake = shop_with_hazards();
+    let stack = Stack::new();
     let text = jaco_with(&fake, &["apply", &stack.manifest()], answering("Yes\n")).await;
     insta::assert_snapshot!("confirmed", text);
     assert_eq!(allowed(&fake), ["volume-shared", "volume-in-use"]);
@@ -77,7 +79,8 @@ async fn a_terminal_asks_and_applies_with_exactly_those_hazards() {
 #[tokio::test]
 async fn every_answer_but_yes_declines() {
     for answer in ["\n", "n\n", "maybe\n", "", "y"] {
-        let (fake, stack) = (shop_with_hazards(), Stack::new());
+        let fake = shop_with_hazards();
+        let stack = Stack::new();
         let text = jaco_with(&fake, &["apply", &stack.manifest()], answering(answer)).await;
         assert!(text.starts_with("[exit 1]"), "{text}");
         assert!(text.contains("confirmation_required: deployment shop was not changed"), "{text}");
@@ -87,7 +90,8 @@ async fn every_answer_but_yes_declines() {
 
 #[tokio::test]
 async fn nobody_is_asked_with_quiet_or_json() {
-    let (fake, stack) = (shop_with_hazards(), Stack::new());
+    let fake = shop_with_hazards();
+    let stack = Stack::new();
     let json =
         jaco_with(&fake, &["apply", &stack.manifest(), "-o", "json"], answering("y\n")).await;
     let quiet = jaco_with(&fake, &["apply", &stack.manifest()], |out| {
@@ -102,7 +106,8 @@ async fn nobody_is_asked_with_quiet_or_json() {
 
 #[tokio::test]
 async fn a_diff_shows_hazards_with_the_option_that_allows_them() {
-    let (fake, stack) = (shop_with_hazards(), Stack::new());
+    let fake = shop_with_hazards();
+    let stack = Stack::new();
     let manifest = stack.manifest();
     let diff = jaco(&fake, &["diff", &manifest]).await;
     insta::assert_snapshot!("diff", diff);

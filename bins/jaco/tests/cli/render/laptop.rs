@@ -17,7 +17,8 @@ pub(super) struct Laptop {
 
 impl Laptop {
     pub(super) fn new() -> Self {
-        let (fake, directory) = (FakeCluster::default(), tempfile::tempdir().unwrap());
+        let fake = FakeCluster::default();
+        let directory = tempfile::tempdir().unwrap();
         fake.edit(|t| t.nodes = vec![super::members::node_b()]);
         fake.serve_unix(&directory.path().join("jaco.sock")).unwrap();
         write_docker(directory.path());
@@ -84,7 +85,8 @@ impl Laptop {
 
 /// Writes the program, and the image of its engine.
 fn write_docker(directory: &Path) {
-    let (layer, id) = (Digest::of(LAYER), Digest::of(b"image"));
+    let layer = Digest::of(LAYER);
+    let id = Digest::of(b"image");
     let config = format!(r#"{{"rootfs": {{"diff_ids": ["sha256:{layer}"]}}}}"#);
     let manifest = format!(r#"[{{"Config": "config.json", "Layers": ["blobs/sha256/{layer}"]}}]"#);
     let mut tar = tar::Builder::new(Vec::new());
@@ -117,7 +119,8 @@ fn write_docker(directory: &Path) {
     );
     fs::write(directory.join("script"), script).unwrap();
     // Another process writes the program, so that no process of this one has it open when it starts.
-    let (script, program) = (directory.join("script"), directory.join("docker"));
+    let script = directory.join("script");
+    let program = directory.join("docker");
     let mut install = std::process::Command::new("install");
     let installed = install.args(["-m", "755"]).args([script, program]).status().unwrap();
     assert!(installed.success(), "{installed}");

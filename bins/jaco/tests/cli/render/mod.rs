@@ -82,8 +82,10 @@ async fn jaco(fake: &FakeCluster, args: &[&str]) -> String {
 
 async fn jaco_with(fake: &FakeCluster, args: &[&str], set: impl FnOnce(&mut Output)) -> String {
     let cli = Cli::try_parse_from([&["jaco"], args].concat()).unwrap();
-    let (stdout, stderr) = (Buffer::default(), Buffer::default());
-    let (out, err) = (Box::new(stdout.clone()), Box::new(stderr.clone()));
+    let stdout = Buffer::default();
+    let stderr = Buffer::default();
+    let out = Box::new(stdout.clone());
+    let err = Box::new(stderr.clone());
     let mut out = Output::to_writers(out, err, cli.global.output, || NOW);
     set(&mut out);
     let result = commands::run(cli.command, &cli.global, &fake.client(), &mut out).await;
@@ -352,7 +354,8 @@ async fn volumes_and_ports_with_their_services() {
     fake.edit(|t| {
         t.volumes =
             vec![volume("jaco_old_db", "old", &[]), volume("jaco_shop_db", "shop", &["db"])];
-        let (deployment, service) = ("shop".to_owned(), "db".to_owned());
+        let deployment = "shop".to_owned();
+        let service = "db".to_owned();
         t.ports =
             vec![pb::PortSummary { port: 5432, udp: false, deployment, service, target: 5432 }];
     });

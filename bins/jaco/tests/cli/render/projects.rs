@@ -120,7 +120,9 @@ async fn down_deletes_only_with_its_own_volumes_option() {
 #[tokio::test]
 async fn down_lists_the_volumes_and_asks_before_it_deletes_them() {
     let fake = shop();
-    let (name, node, deployment) = ("jaco_shop_db".into(), "node-a".into(), "shop".into());
+    let name = "jaco_shop_db".into();
+    let node = "node-a".into();
+    let deployment = "shop".into();
     fake.edit(|t| {
         t.volumes = vec![pb::VolumeSummary { name, node, deployment, ..Default::default() }]
     });

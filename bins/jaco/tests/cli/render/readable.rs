@@ -124,7 +124,8 @@ async fn outdated_health_and_exit_codes_are_not_shown() {
 async fn a_rollback_names_the_revision_that_failed() {
     let laptop = Laptop::new();
     let mut deployment = shop().read(|t| t.deployments.values().last().cloned()).unwrap();
-    let (phase, reason) = (RolloutPhase::Failed, Some("exited".to_owned()));
+    let phase = RolloutPhase::Failed;
+    let reason = Some("exited".to_owned());
     deployment.rollout = Some(RolloutStatus { from: 9, to: 10, phase, reason });
     deployment.state = DeploymentState::Active;
     deployment.reason = Some("revision 9 failed, and 8 was restored: exited".to_owned());

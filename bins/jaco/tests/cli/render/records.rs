@@ -89,10 +89,11 @@ async fn audit_and_events() {
 
 #[tokio::test]
 async fn the_text_of_users_forges_no_line_and_moves_no_cursor() {
-    let (fake, forged) = (shop(), "/x\nFORGED\r\u{1b}[2K\u{9b}1A");
+    let fake = shop();
+    let forged = "/x\nFORGED\r\u{1b}[2K\u{9b}1A";
     fake.edit(|t| {
-        let (actor, payload) =
-            (Actor::system(None), [("path".to_owned(), forged.to_owned())].into());
+        let actor = Actor::system(None);
+        let payload = [("path".to_owned(), forged.to_owned())].into();
         t.audit =
             vec![AuditEvent { sequence: 1, at: ago(1), kind: AuditKind::Exec, actor, payload }];
         t.events = vec![ReplicaEvent {
@@ -105,7 +106,8 @@ async fn the_text_of_users_forges_no_line_and_moves_no_cursor() {
             reason: Some(jaco_api::model::Reason { code: None, message: forged.to_owned() }),
             exit_code: None,
         }];
-        let (replica, node) = ("shop.web.1".into(), "node-a".into());
+        let replica = "shop.web.1".into();
+        let node = "node-a".into();
         let line = pb::LogLine { replica, node, text: forged.into(), ..pb::LogLine::default() };
         t.logs = vec![pb::LogBatch { lines: vec![line], gaps: Vec::new() }];
     });

@@ -38,7 +38,8 @@ fn known(username: &str, password: &str) -> Option<(String, String)> {
 
 #[tokio::test]
 async fn a_password_comes_from_standard_input_and_may_have_several_lines() {
-    let (fake, nowhere) = (FakeCluster::default(), Path::new("/nonexistent"));
+    let fake = FakeCluster::default();
+    let nowhere = Path::new("/nonexistent");
     let args = ["ghcr.io/acme", "-u", "bob", "--password-stdin"];
     let done = log_in(&fake, &args, nowhere, "{\n\"key\": 1\n}\n").await;
     assert_eq!(done, (0, "All nodes now pull from ghcr.io/acme as bob\n".to_owned()));
@@ -53,7 +54,8 @@ async fn a_password_comes_from_standard_input_and_may_have_several_lines() {
 
 #[tokio::test]
 async fn logins_of_docker_are_taken_as_far_as_possible() {
-    let (fake, docker) = (FakeCluster::default(), tempfile::tempdir().unwrap());
+    let fake = FakeCluster::default();
+    let docker = tempfile::tempdir().unwrap();
     let config = r#"{"auths": {
         "azure.example": {"identitytoken": "right"},
         "ghcr.io": {"auth": "Ym9iOnJpZ2h0"},
@@ -77,7 +79,8 @@ async fn logins_of_docker_are_taken_as_far_as_possible() {
 
 #[tokio::test]
 async fn logins_are_listed_without_passwords_and_deleted() {
-    let (fake, nowhere) = (FakeCluster::default(), Path::new("/nonexistent"));
+    let fake = FakeCluster::default();
+    let nowhere = Path::new("/nonexistent");
     let args = ["ghcr.io", "-u", "bob", "--password-stdin", "--skip-check"];
     log_in(&fake, &args, nowhere, "pass-word").await;
     let expected = "REGISTRY  USER  UPDATED\nghcr.io   bob   1970-01-01T00:00:00.000Z\n";

@@ -107,8 +107,10 @@ impl Backup {
         let variables =
             [("JACO_DATA_DIR", self.path("data")), ("JACO_RECOVERY_KEY", key.to_owned())];
         let environment = Environment::new(variables, "/nonexistent");
-        let (stdout, stderr) = (Buffer::default(), Buffer::default());
-        let (out, err) = (Box::new(stdout.clone()), Box::new(stderr.clone()));
+        let stdout = Buffer::default();
+        let stderr = Buffer::default();
+        let out = Box::new(stdout.clone());
+        let err = Box::new(stderr.clone());
         let mut out = Output::to_writers(out, err, cli.global.output, || NOW);
         let result = Box::pin(jaco_cli::run(cli, &environment, &mut out)).await;
         printed(result, &mut out, &stdout, &stderr)
@@ -207,7 +209,8 @@ fn escaping_tar() -> Vec<u8> {
 #[tokio::test]
 async fn what_cannot_be_restored_is_refused_with_a_code_of_its_own() {
     let backup = Backup::new();
-    let (key, good) = (backup.key.to_text(), fs::read(backup.path("cluster.tar.gz")).unwrap());
+    let key = backup.key.to_text();
+    let good = fs::read(backup.path("cluster.tar.gz")).unwrap();
     let mut damaged = good.clone();
     damaged[good.len() / 2] ^= 1;
     for (archive, code) in [

@@ -8,8 +8,10 @@ use super::{Buffer, NOW, apply::Stack, printed, stdout};
 
 async fn validate(manifest: &str, options: &[&str]) -> String {
     let cli = Cli::try_parse_from([&["jaco", "validate", manifest], options].concat()).unwrap();
-    let (stdout, stderr) = (Buffer::default(), Buffer::default());
-    let (out, err) = (Box::new(stdout.clone()), Box::new(stderr.clone()));
+    let stdout = Buffer::default();
+    let stderr = Buffer::default();
+    let out = Box::new(stdout.clone());
+    let err = Box::new(stderr.clone());
     let mut out = Output::to_writers(out, err, cli.global.output, || NOW);
     let result = jaco_cli::run(cli, &Environment::default(), &mut out).await;
     printed(result, &mut out, &stdout, &stderr)

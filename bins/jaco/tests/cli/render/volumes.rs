@@ -177,7 +177,8 @@ async fn delete_does_not_suggest_a_flag_that_leaves_adopted_volumes() {
 
 #[tokio::test]
 async fn transfers_say_what_they_do() {
-    let (fake, mut text) = (shop_with_volumes(), String::new());
+    let fake = shop_with_volumes();
+    let mut text = String::new();
     let data = pb::VolumeRef {
         id: "shop/data".into(),
         name: "jaco_shop_data".into(),
@@ -212,7 +213,8 @@ async fn transfers_say_what_they_do() {
 
 #[tokio::test]
 async fn an_export_replaces_its_file_only_when_it_is_complete() {
-    let (fake, directory) = (shop_with_volumes(), tempfile::tempdir().unwrap());
+    let fake = shop_with_volumes();
+    let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("data.tar").display().to_string();
     std::fs::write(&file, "rows").unwrap();
     jaco(&fake, &["volume", "import", "shop/data", "--input", &file]).await;

@@ -78,7 +78,8 @@ async fn read_request(stream: &mut BufReader<TcpStream>) -> io::Result<Option<Re
     stream.read_line(&mut line).await?;
     let mut words = line.split_whitespace();
     let (Some(method), Some(path)) = (words.next(), words.next()) else { return Ok(None) };
-    let (method, path) = (method.to_owned(), path.to_owned());
+    let method = method.to_owned();
+    let path = path.to_owned();
     let Some(length) = content_length(&mut stream).await? else { return Ok(None) };
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;

@@ -22,14 +22,15 @@ pub(super) async fn find_pending(
     client: &Client,
     out: &Output,
 ) -> Result<PendingHosts, Error> {
-    let (packages, cluster) =
-        (Packages::find(paths)?, client.cluster_status().await?.ca_fingerprint);
+    let packages = Packages::find(paths)?;
+    let cluster = client.cluster_status().await?.ca_fingerprint;
     let mut missing: BTreeMap<_, _> = observe_nodes(client)
         .await?
         .into_iter()
         .map(|node| (node.upgrade.node, node.upgrade.version.version))
         .collect();
-    let (mut found, mut failure) = (Vec::<(NodeName, RootShell, Option<Package>)>::new(), None);
+    let mut found = Vec::<(NodeName, RootShell, Option<Package>)>::new();
+    let mut failure = None;
     for destination in hosts {
         if missing.is_empty() {
             break;

@@ -87,7 +87,8 @@ pub(super) fn next_step(nodes: &[UpgradingNode], goal: &UpgradeGoal) -> UpgradeS
 /// A node whose version does not know upgrades passes no requests on. So the node that answers the command is the first to
 /// get a new version, and the last to return to the one before.
 fn rank<'a>(node: &'a UpgradingNode, goal: &UpgradeGoal) -> (bool, bool, bool, &'a NodeName) {
-    let (leads, answers) = (node.role == RaftRole::Leader, node.answers);
+    let leads = node.role == RaftRole::Leader;
+    let answers = node.answers;
     match goal {
         UpgradeGoal::Release { .. } | UpgradeGoal::Packages(_) => {
             (false, leads, !answers, &node.name)

@@ -78,7 +78,8 @@ impl ReleaseUrl {
 /// Prints the URL without what may be secret: user information and query.
 impl fmt::Display for ReleaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (directory, query) = (without_user(&self.directory), String::new());
+        let directory = without_user(&self.directory);
+        let query = String::new();
         f.write_str(&Self { directory, query, ..self.clone() }.expose())
     }
 }

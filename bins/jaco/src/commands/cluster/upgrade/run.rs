@@ -199,7 +199,8 @@ impl<'a> ClusterUpgrade<'a> {
     /// Has a node upgrade itself.
     async fn upgrade(&mut self, name: NodeName, out: &mut Output) -> Result<(), Error> {
         let Some(node) = self.find(&name) else { return Ok(()) };
-        let (last, platform) = (node.upgrade.last.clone(), node.platform.clone());
+        let last = node.upgrade.last.clone();
+        let platform = node.platform.clone();
         let (started, message) = match &mut self.goal {
             UpgradeGoal::Packages(pending) => {
                 let (shell, package) = &self.hosts[&name];
