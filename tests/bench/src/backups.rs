@@ -113,7 +113,8 @@ impl<'a> BackupBench<'a> {
 
     /// Creates empty repositories, and a volume with some `thousands` of files. Returns the seconds for its standing copy.
     fn prepare(&mut self, script: &str, thousands: u32) -> Result<f64> {
-        let (rig, cli) = (self.cluster.rig(), self.cluster.cli(0));
+        let rig = self.cluster.rig();
+        let cli = self.cluster.cli(0);
         let apply = |copy: &str| {
             let jaco =
                 format!("deployment: shop\nvolumes: {{data: {{copy: {copy}, max_pause: 5m}}}}");
@@ -158,7 +159,8 @@ impl<'a> BackupBench<'a> {
             "sync -f .; find ../.. {} -size +1M -exec dd if={{}} iflag=nocache count=0 ';'",
             self.path("")
         ))?;
-        let (began, mut memory) = (Instant::now(), 0.0);
+        let began = Instant::now();
+        let mut memory = 0.0;
         let mut process =
             Process::start(&mut command, &self.cluster.rig().directory().join("backups.log"))?;
         let (pid, idle) = daemon.unwrap_or((process.pid(), 0.0));

@@ -24,7 +24,8 @@ pub fn start_with_engines(rig: &Rig, replicas: usize) -> Result<Duration> {
     }
     let body = json!({"Image": IMAGE, "Cmd": ["sh", "-c", SCRIPT], "Labels": {"bench": ""}, "HostConfig": {"NetworkMode": "bench"}});
     let start = |(number, host): (usize, &jaco_harness::Host)| {
-        let (url, mut curl) = (host.engine().url(), Command::new("curl"));
+        let url = host.engine().url();
+        let mut curl = Command::new("curl");
         let post = ["-sSf", "-XPOST", "--unix-socket", url.trim_start_matches("unix://")];
         curl.args(post).args(["-HContent-Type: application/json", "-d", &body.to_string()]);
         curl.arg(format!("http://docker/containers/create?name=bench{number}"));
@@ -53,7 +54,8 @@ pub fn start_with_compose(rig: &Rig, mut compose: Command, replicas: usize) -> R
 }
 
 fn time(rig: &Rig, commands: Vec<Command>, replicas: usize) -> Result<Duration> {
-    let (began, hosts) = (Instant::now(), Vec::from_iter(0..rig.hosts().len()));
+    let began = Instant::now();
+    let hosts = Vec::from_iter(0..rig.hosts().len());
     let took = thread::scope(|scope| {
         for mut command in commands {
             scope.spawn(move || command.text());

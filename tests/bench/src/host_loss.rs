@@ -32,11 +32,13 @@ configs:
 /// # Errors
 /// Fails if the service does not start, or the cluster does not recover.
 pub fn lose_host(cluster: &Cluster) -> Result<[Requests; 3]> {
-    let (rig, cli) = (cluster.rig(), cluster.cli(0));
+    let rig = cluster.rig();
+    let cli = cluster.cli(0);
     rig.load_applications(&[ApplicationImage::Nginx])?;
     let stack = Stack::write(rig.directory().join("loss"), "deployment: loss\n", COMPOSE)?;
     cli.run(&["apply", &stack.manifest(), "--wait=90s"])?;
-    let (others, targets) = (&rig.hosts()[..2], PORTS.map(|_| Targets::default()));
+    let others = &rig.hosts()[..2];
+    let targets = PORTS.map(|_| Targets::default());
     for (port, targets) in PORTS.iter().zip(&targets) {
         let url = format!("http://127.0.0.1:{port}/");
         for host in others.iter().cycle().take(16) {

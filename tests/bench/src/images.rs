@@ -126,8 +126,11 @@ pub fn compare_images(
     compose: impl Fn() -> Command,
     rounds: u8,
 ) -> Result<Samples> {
-    let (rig, init, mut samples) = (cluster.rig(), cluster.init()?, Samples::default());
-    let (nodes, developer) = (&rig.hosts()[..3], rig.host(3));
+    let rig = cluster.rig();
+    let init = cluster.init()?;
+    let mut samples = Samples::default();
+    let nodes = &rig.hosts()[..3];
+    let developer = rig.host(3);
     cluster.join(1, 0)?;
     cluster.join(2, 0)?;
     cluster.wait_members_ready(&[0, 1, 2], Timeout::LONG)?;
@@ -136,7 +139,8 @@ pub fn compare_images(
         .cli(0)
         .over_tls(cluster.node(0).server(), &["--token", token, "--ca-fingerprint", ca])
         .on_host(developer);
-    let (directory, address) = (rig.directory().join("registry"), rig.registry_address());
+    let directory = rig.directory().join("registry");
+    let address = rig.registry_address();
     let config = directory.with_extension("yml");
     write(
         &config,
@@ -151,7 +155,8 @@ pub fn compare_images(
     )?;
     for round in 0..rounds {
         let project = ImageProject::create(cluster, developer, IMAGE_MEBIBYTES)?;
-        let (own, shared) = (format!("first.app:{round}"), format!("{address}/app:{round}"));
+        let own = format!("first.app:{round}");
+        let shared = format!("{address}/app:{round}");
         let time_push = |name: &str, mut push: Command, pulls: Vec<Command>| {
             developer.engine().docker(&["tag", "large:1", name])?;
             let began = Instant::now();
@@ -179,8 +184,8 @@ pub fn compare_images(
         // The first version only starts the services.
         for change in 0..=CHANGES_PER_ROUND {
             for program in ["JACO", "Docker Compose"] {
-                let (page, before) =
-                    (format!("{program} {round}.{change}"), count_written_bytes(rig.hosts())?);
+                let page = format!("{program} {round}.{change}");
+                let before = count_written_bytes(rig.hosts())?;
                 let mut up = compose();
                 up.args(["up", "-d", "--build"]);
                 let took = if program == "JACO" {

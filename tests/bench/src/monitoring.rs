@@ -42,10 +42,11 @@ fn read_cpu_at(pid: i32, second: u64) -> Result<f64> {
 /// # Errors
 /// Fails if the deployments do not start.
 pub fn measure_monitoring(cluster: &mut Cluster, rounds: u8) -> Result<Samples> {
-    let (daemon, mut samples) =
-        (cluster.node_mut(0).process().map_or(0, |process| process.pid()), Samples::default());
-    let (cli, directory, address) =
-        (cluster.cli(0), cluster.rig().directory(), cluster.rig().host(0).address());
+    let daemon = cluster.node_mut(0).process().map_or(0, |process| process.pid());
+    let mut samples = Samples::default();
+    let cli = cluster.cli(0);
+    let directory = cluster.rig().directory();
+    let address = cluster.rig().host(0).address();
     let names: Vec<_> = (1..=100).map(|number| format!("application-{number}")).collect();
     let wait_for = |count, state: &str| {
         cluster.wait_everywhere(
@@ -80,7 +81,8 @@ pub fn measure_monitoring(cluster: &mut Cluster, rounds: u8) -> Result<Samples> 
                 "http://application-[1-100].test",
             ],
         )?;
-        let (before, after) = (read_cpu_at(daemon, 14)?, read_cpu_at(daemon, 1)?);
+        let before = read_cpu_at(daemon, 14)?;
+        let after = read_cpu_at(daemon, 1)?;
         if round >= 2 {
             samples.add(
                 Cost("Recording 100 replicas (% of a core)"),
@@ -94,10 +96,9 @@ pub fn measure_monitoring(cluster: &mut Cluster, rounds: u8) -> Result<Samples> 
     })?;
     wait_for(900, "pending")?;
 
-    let (server, jar) = (
-        Process::start(&mut cli.command(&["dashboard", "--no-open"]), &directory.join("link"))?,
-        directory.join("cookies").display().to_string(),
-    );
+    let server =
+        Process::start(&mut cli.command(&["dashboard", "--no-open"]), &directory.join("link"))?;
+    let jar = directory.join("cookies").display().to_string();
     let fetch = |url: &str, format| {
         run(
             "curl",

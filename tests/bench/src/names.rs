@@ -132,7 +132,8 @@ impl NameServer {
     }
 
     fn ask(&self, questions: &Path, how: &[&str]) -> Result<QueryRate> {
-        let (ip, port) = (self.address.ip().to_string(), self.address.port().to_string());
+        let ip = self.address.ip().to_string();
+        let port = self.address.port().to_string();
         let mut dnsperf = Command::new("dnsperf");
         dnsperf.args(["-s", &ip, "-p", &port]).args(how).arg("-d").arg(questions);
         Ok(parse_rate(&dnsperf.text()?).unwrap_or(QueryRate {

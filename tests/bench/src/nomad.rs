@@ -26,9 +26,12 @@ fn nomad(rig: &Rig, arguments: &[&str]) -> Result<String> {
 
 /// Returns a configuration that calls neither Nomad's makers nor the metadata services of clouds.
 fn render_config(rig: &Rig, host: &Host) -> String {
-    let (name, address, engine) = (host.name(), host.address(), host.engine().url());
-    let (directory, hosts, first) =
-        (host.directory().display(), rig.hosts().len(), rig.host(0).address());
+    let name = host.name();
+    let address = host.address();
+    let engine = host.engine().url();
+    let directory = host.directory().display();
+    let hosts = rig.hosts().len();
+    let first = rig.host(0).address();
     format!(
         r#"name = "{name}"
 data_dir = "{directory}/nomad"
@@ -61,7 +64,8 @@ plugin "docker" {{
 
 impl Nomad {
     fn run_job(&self, rig: &Rig, label: &str) -> Result<()> {
-        let (file, replicas) = (rig.directory().join("bench.nomad"), self.replicas);
+        let file = rig.directory().join("bench.nomad");
+        let replicas = self.replicas;
         let job = format!(
             r#"job "bench" {{
   spread {{ attribute = "${{node.unique.id}}" }}

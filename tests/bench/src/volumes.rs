@@ -148,9 +148,10 @@ impl VolumeRound<'_> {
     }
 
     fn time_rsync(&self, volume: &str) -> Result<f64> {
-        let (rig, address) = (self.cluster.rig(), self.cluster.rig().host(1).address());
-        let (config, directory) =
-            (rig.directory().join("rsyncd.conf"), rig.directory().display().to_string());
+        let rig = self.cluster.rig();
+        let address = self.cluster.rig().host(1).address();
+        let config = rig.directory().join("rsyncd.conf");
+        let directory = rig.directory().display().to_string();
         write(
             &config,
             &format!(
@@ -187,9 +188,11 @@ impl VolumeRound<'_> {
             "--format={{.Mountpoint}}",
             "jaco_shop_data",
         ])?;
-        let (volume, cli) = (Path::new(&directory), self.cluster.cli(0));
+        let volume = Path::new(&directory);
+        let cli = self.cluster.cli(0);
         fill(volume, files).map_err(failed("write", volume))?;
-        let (rsync, began) = (self.time_rsync(&directory)?, Instant::now());
+        let rsync = self.time_rsync(&directory)?;
+        let began = Instant::now();
         self.apply("node1", "1h")?;
         let first = self.wait_for("copies", |copy| !copy["taken_at"].is_null())?;
         let first_copy = began.elapsed().as_secs_f64();

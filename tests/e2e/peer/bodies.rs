@@ -20,7 +20,8 @@ use crate::{http::number, state::Peer};
 
 /// Reads the body and responds with the host name, the number of bytes and their digest.
 pub(crate) async fn upload(State(peer): State<Arc<Peer>>, body: Body) -> Response {
-    let (mut body, mut counters) = (body.into_data_stream(), TransferDigest::default());
+    let mut body = body.into_data_stream();
+    let mut counters = TransferDigest::default();
     while let Some(piece) = body.next().await {
         match piece {
             Ok(piece) => counters.add(&piece),

@@ -44,7 +44,8 @@ async fn converse(
         Header::None => (from, "none"),
         Header::Proxy => proxied::read(&mut reader, from).await?,
     };
-    let (mut line, mut read) = (Vec::new(), 0);
+    let mut line = Vec::new();
+    let mut read = 0;
     loop {
         line.clear();
         let length = reader.read_until(b'\n', &mut line).await?;

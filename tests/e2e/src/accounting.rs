@@ -59,7 +59,8 @@ pub fn explain_failures<'r>(
     incidents: &[Incident],
     requests: &'r [RecordedRequest],
 ) -> (Vec<usize>, Vec<&'r RecordedRequest>) {
-    let (mut counts, mut unexplained) = (vec![0; incidents.len()], Vec::new());
+    let mut counts = vec![0; incidents.len()];
+    let mut unexplained = Vec::new();
     for request in requests.iter().filter(|request| request.answer.is_err()) {
         match incidents.iter().position(|incident| incident.explains(request)) {
             Some(index) => counts[index] += 1,

@@ -75,7 +75,8 @@ impl AskingContainers {
         container: &Container,
         ask: impl FnOnce(&AtomicBool) -> io::Result<Questions> + Send + 'static,
     ) {
-        let (probe, over) = (NetworkProbe::of(container), Arc::clone(&self.over));
+        let probe = NetworkProbe::of(container);
+        let over = Arc::clone(&self.over);
         self.threads.push((name, thread::spawn(move || probe.enter(move || ask(&over)))));
     }
 
@@ -110,7 +111,8 @@ fn exchange_lines(to: SocketAddr, over: &AtomicBool) -> io::Result<Questions> {
     let stream = TcpStream::connect_timeout(&to, ANSWER_TIMEOUT)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(ANSWER_TIMEOUT))?;
-    let (mut stream, mut questions) = (BufReader::new(stream), Questions::default());
+    let mut stream = BufReader::new(stream);
+    let mut questions = Questions::default();
     while !over.load(Relaxed) {
         let asked = Instant::now();
         stream.get_mut().write_all(b"PING\r\n")?;
@@ -130,8 +132,10 @@ fn query_names(server: Ipv4Addr, over: &AtomicBool) -> io::Result<Questions> {
     let socket = UdpSocket::bind("0.0.0.0:0")?;
     socket.connect((server, 53))?;
     socket.set_read_timeout(Some(QUESTION_INTERVAL / 5))?;
-    let (mut open, mut questions) = (HashMap::new(), Questions::default());
-    let (began, mut sent) = (Instant::now(), 0_u16);
+    let mut open = HashMap::new();
+    let mut questions = Questions::default();
+    let began = Instant::now();
+    let mut sent = 0_u16;
     while !over.load(Relaxed) {
         socket.send(&query(sent))?;
         open.insert(sent, Instant::now());

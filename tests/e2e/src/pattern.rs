@@ -22,7 +22,8 @@ static BYTES: LazyLock<Bytes> = LazyLock::new(|| {
 /// Returns `bytes` bytes in pieces that share their memory.
 pub fn pattern(bytes: u64) -> impl Iterator<Item = Bytes> + Send {
     let whole = BYTES.clone();
-    let (blocks, rest) = (bytes / BLOCK as u64, bytes % BLOCK as u64);
+    let blocks = bytes / BLOCK as u64;
+    let rest = bytes % BLOCK as u64;
     let last = whole.slice(..usize::try_from(rest).unwrap_or(0));
     (0..blocks).map(move |_| whole.clone()).chain(std::iter::once(last).filter(|b| !b.is_empty()))
 }

@@ -36,7 +36,8 @@ pub(crate) fn resolve(data: &[u8]) {
     let Some(text) = super::text(data) else { return };
     let parts: Vec<&str> = text.split(PART_SEPARATOR).collect();
     let [jaco, compose, files @ ..] = parts.as_slice() else { return };
-    let (jaco, compose) = (source("jaco.yaml", jaco), source("compose.yaml", compose));
+    let jaco = source("jaco.yaml", jaco);
+    let compose = source("compose.yaml", compose);
     match manifest::resolve(&jaco, &compose, &InputFiles(files)) {
         Ok(resolved) => {
             problems(&resolved.warnings, &[&jaco, &compose], true);
@@ -55,7 +56,8 @@ pub(crate) fn resolve(data: &[u8]) {
 pub(crate) fn check(data: &[u8]) {
     let Some(text) = super::text(data) else { return };
     let (jaco, compose) = text.split_once(PART_SEPARATOR).unwrap_or(("deployment: shop\n", text));
-    let (jaco, compose) = (source("jaco.yaml", jaco), source("compose.yaml", compose));
+    let jaco = source("jaco.yaml", jaco);
+    let compose = source("compose.yaml", compose);
     let unknown = manifest::unknown_hosts(&jaco, &BTreeSet::from([NodeName::new("a").unwrap()]));
     problems(&unknown, &[&jaco], unknown.is_empty());
     match manifest::check(&jaco, &compose) {

@@ -90,12 +90,14 @@ impl Authority {
             Balancer::start(SocketAddr::new(at.into(), listen), hosts.clone(), port)
                 .map_err(HarnessError::file("listen for", directory))
         };
-        let (http, https) = (balancer(HTTP, 80)?, balancer(HTTPS, 443)?);
+        let http = balancer(HTTP, 80)?;
+        let https = balancer(HTTPS, 443)?;
         let named = names(directory, at)?;
         listening(SocketAddr::new(at.into(), DNS))?;
         let identity = ServerIdentity::make(directory, at)?;
         let pebble = pebble(&directory.join("pebble"), at, PORTS, &identity, options)?;
-        let (directory, options) = (directory.to_owned(), options.clone());
+        let directory = directory.to_owned();
+        let options = options.clone();
         Ok(Self { directory, at, options, identity, pebble, _named: named, http, https })
     }
 
@@ -162,7 +164,8 @@ impl Authority {
     /// Returns the number of connections that the balancer has sent to each host, on both ports.
     #[must_use]
     pub fn validation_connections(&self) -> Vec<usize> {
-        let (http, https) = (self.http.served(), self.https.served());
+        let http = self.http.served();
+        let https = self.https.served();
         http.iter().zip(https).map(|(a, b)| a + b).collect()
     }
 

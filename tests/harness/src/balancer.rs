@@ -62,7 +62,8 @@ impl Balancer {
         let listener = TcpListener::bind(at)?;
         let hosts = hosts.into_iter().map(|host| BalancedHost::new((host, port).into())).collect();
         let balancer = Self { at: listener.local_addr()?, stop: Arc::default(), hosts };
-        let (stop, hosts) = (Arc::clone(&balancer.stop), Arc::clone(&balancer.hosts));
+        let stop = Arc::clone(&balancer.stop);
+        let hosts = Arc::clone(&balancer.hosts);
         thread::spawn(move || {
             for (turn, client) in listener.incoming().enumerate() {
                 if stop.load(SeqCst) {

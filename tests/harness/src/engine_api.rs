@@ -118,7 +118,8 @@ mod tests {
     fn answer_once(listener: &UnixListener, answer: &str) -> (String, String) {
         let (stream, _) = listener.accept().unwrap();
         let mut reader = BufReader::new(&stream);
-        let (mut lines, mut length) = (Vec::new(), 0);
+        let mut lines = Vec::new();
+        let mut length = 0;
         loop {
             let mut line = String::new();
             reader.read_line(&mut line).unwrap();

@@ -72,7 +72,8 @@ pub(crate) fn fetch_within(
 
 /// Reads a whole request. Returns its method with the path, and its body.
 pub(crate) fn read_request(stream: &mut impl BufRead) -> io::Result<(String, String)> {
-    let (mut first, mut length) = (None, 0);
+    let mut first = None;
+    let mut length = 0;
     loop {
         let mut line = String::new();
         if stream.read_line(&mut line)? == 0 {

@@ -30,7 +30,8 @@ impl Target {
     /// Creates a target for a page that is requested from inside the network of `host`.
     #[must_use]
     pub fn on(host: &Host, name: &str, url: &str) -> Self {
-        let (namespace, url) = (host.namespace(), url.to_owned());
+        let namespace = host.namespace();
+        let url = url.to_owned();
         Self { name: name.to_owned(), namespace, url, timeout: REQUEST_TIMEOUT }
     }
 
@@ -88,7 +89,8 @@ impl Load {
     #[must_use]
     pub fn start(per_second: u32, targets: &Targets) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
-        let (stopped, targets) = (Arc::clone(&stop), targets.clone());
+        let stopped = Arc::clone(&stop);
+        let targets = targets.clone();
         let sender = std::thread::spawn(move || send(per_second, &targets, &stopped));
         Self { stop, sender: Some(sender) }
     }
@@ -116,7 +118,9 @@ type Answer = Result<Duration, String>;
 
 fn send(per_second: u32, targets: &Targets, stopped: &AtomicBool) -> Requests {
     let started = Instant::now();
-    let (mut number, mut open, mut requests) = (0u32, Vec::new(), Requests::default());
+    let mut number = 0u32;
+    let mut open = Vec::new();
+    let mut requests = Requests::default();
     while !stopped.load(Ordering::Relaxed) {
         let due = Duration::from_secs(1) * number / per_second;
         pause(due.saturating_sub(started.elapsed()));

@@ -88,7 +88,8 @@ impl PrivateRegistry {
     fn receive_images(&self, engine: &Engine) -> Result<()> {
         let busybox = busybox_image(&self.directory)?;
         for version in VERSIONS {
-            let (name, label) = (self.image(version), format!("LABEL version={version}"));
+            let name = self.image(version);
+            let label = format!("LABEL version={version}");
             engine.import(&busybox, &name, &["ENV PATH=/bin", "CMD [\"sh\"]", &label])?;
             let sent = engine.docker(&["push", &name]);
             engine.docker(&["rmi", &name])?;
@@ -163,7 +164,8 @@ fn trusted_by_engines(at: SocketAddr) -> PathBuf {
 
 /// Starts the program and waits until it listens. `auth` is the part of its configuration about logins.
 fn run(directory: &Path, identity: &ServerIdentity, at: SocketAddr, auth: &str) -> Result<Process> {
-    let (certificate, key) = (identity.chain.display(), identity.key.display());
+    let certificate = identity.chain.display();
+    let key = identity.key.display();
     let place = directory.display();
     let config = format!(
         "version: 0.1\n\

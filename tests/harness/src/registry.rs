@@ -188,7 +188,8 @@ impl Image {
         }
         pause(response_delay);
         let mut words = request.split(' ');
-        let (method, path) = (words.next(), words.next().unwrap_or_default());
+        let method = words.next();
+        let path = words.next().unwrap_or_default();
         let (head, body) = self.answer(path);
         let length = body.len();
         write!(

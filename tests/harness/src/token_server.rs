@@ -33,7 +33,8 @@ struct Shared {
 impl TokenServer {
     pub(crate) fn start(at: SocketAddr, valid: &str) -> io::Result<Self> {
         let listener = TcpListener::bind(at)?;
-        let (valid, stop) = (Mutex::new(valid.to_owned()), AtomicBool::new(false));
+        let valid = Mutex::new(valid.to_owned());
+        let stop = AtomicBool::new(false);
         let shared = Arc::new(Shared { valid, stop });
         let served = Arc::clone(&shared);
         thread::spawn(move || {

@@ -30,7 +30,8 @@ impl Traffic {
         if word(&bytes, 0)? != 0xa1b2_c3d4 || word(&bytes, 20)? != 1 {
             return None;
         }
-        let (mut frames, mut at) = (Vec::new(), HEADER);
+        let mut frames = Vec::new();
+        let mut at = HEADER;
         while let Some(length) = word(&bytes, at + 8) {
             let end = at + RECORD + length as usize;
             let Some(frame) = bytes.get(at + RECORD..end) else { break };
@@ -88,7 +89,8 @@ fn segment(frame: &[u8]) -> Option<Segment<'_>> {
         return None;
     }
     let packet = frame.get(14..)?;
-    let (version, length) = (packet.first()? >> 4, usize::from(packet[0] & 0xf) * 4);
+    let version = packet.first()? >> 4;
+    let length = usize::from(packet[0] & 0xf) * 4;
     let total = usize::from(u16::from_be_bytes(packet.get(2..4)?.try_into().ok()?));
     if version != 4 || *packet.get(9)? != 6 {
         return None;
@@ -140,7 +142,8 @@ fn streams(frames: &[Vec<u8>]) -> Vec<(Flow, Vec<u8>)> {
 }
 
 fn join(pieces: &BTreeMap<u32, &[u8]>) -> Vec<u8> {
-    let (mut stream, mut end) = (Vec::new(), 0);
+    let mut stream = Vec::new();
+    let mut end = 0;
     for (offset, piece) in pieces {
         let offset = *offset as usize;
         let known = usize::saturating_sub(end, offset).min(piece.len());

@@ -42,7 +42,8 @@ impl DatagramStream {
     /// The port of `at` is in use in `to`.
     pub fn begin(from: &NetworkProbe, to: &NetworkProbe, at: SocketAddr) -> Result<Self> {
         let stop = Arc::new(AtomicBool::new(false));
-        let (sends, receives) = (from.udp(0)?, to.udp(at.port())?);
+        let sends = from.udp(0)?;
+        let receives = to.udp(at.port())?;
         let stopped = Arc::clone(&stop);
         let sender = thread::spawn(move || {
             let mut sent = 0;

@@ -56,7 +56,9 @@ impl RefusingAcmeServer {
         let config = Arc::new(tls(&identity).map_err(failed("serve with the certificate in"))?);
         let at = SocketAddr::new(rig.gateway().into(), PORT);
         let listener = TcpListener::bind(at).map_err(failed("listen for"))?;
-        let (refusal, orders, stop) = (refusal.into(), AtomicUsize::new(0), false.into());
+        let refusal = refusal.into();
+        let orders = AtomicUsize::new(0);
+        let stop = false.into();
         let shared = Arc::new(Shared { refusal, orders, stop });
         let served = Arc::clone(&shared);
         thread::spawn(move || {
@@ -65,7 +67,8 @@ impl RefusingAcmeServer {
                     return;
                 }
                 let Ok(client) = client else { continue };
-                let (config, shared) = (Arc::clone(&config), Arc::clone(&served));
+                let config = Arc::clone(&config);
+                let shared = Arc::clone(&served);
                 // Clients may close the connection at any time.
                 thread::spawn(move || drop(shared.serve(client, config, at)));
             }

@@ -78,10 +78,11 @@ impl NetworkProbe {
             .iter()
             .copied()
             .map(|target| {
-                let (probe, ask) = (self.clone(), move || {
+                let probe = self.clone();
+                let ask = move || {
                     let connected = TcpStream::connect_timeout(&target, CONNECT_TIMEOUT);
                     Ok(connected.is_ok().then_some(target))
-                });
+                };
                 thread::spawn(move || probe.enter(ask))
             })
             .collect();

@@ -78,8 +78,10 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let (hash, lines) = (report.trace.hash(), report.trace.lines());
-    let (ended, took) = (report.ended.as_secs_f64(), report.converged.as_secs_f64());
+    let hash = report.trace.hash();
+    let lines = report.trace.lines();
+    let ended = report.ended.as_secs_f64();
+    let took = report.converged.as_secs_f64();
     match report.violation {
         None => {
             say(&format!(
@@ -134,7 +136,8 @@ fn many(arguments: &Arguments) -> ExitCode {
     let on_result = |ran: &SeedResult| say(ran.output.trim_end());
     match run_all(&plan, on_result) {
         Ok(summary) => {
-            let (ran, failed) = (summary.ran, summary.failed.len());
+            let ran = summary.ran;
+            let failed = summary.failed.len();
             let took = began.elapsed().as_secs_f64();
             say(&format!("{ran} seeds in {took:.1} s, {failed} failed"));
             for ran in &summary.failed {

@@ -234,7 +234,9 @@ impl Run {
         let healed = self.world.now();
         // Running operations may still take some time.
         self.pass(REPAIR_INTERVAL).await?;
-        let (mut round, mut next, mut repaired) = (0, self.world.now(), None);
+        let mut round = 0;
+        let mut next = self.world.now();
+        let mut repaired = None;
         let mut settled_since = None;
         loop {
             self.pass(CHECK_INTERVAL).await?;

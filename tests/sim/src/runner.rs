@@ -69,7 +69,8 @@ pub struct Summary {
 /// # Errors
 /// When a process cannot be started.
 pub fn run_all(plan: &SeedPlan, on_result: impl Fn(&SeedResult) + Sync) -> io::Result<Summary> {
-    let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
+    let next = AtomicU64::new(0);
+    let stop = AtomicBool::new(false);
     let summary = Mutex::new(Summary::default());
     let failure = Mutex::new(None);
     let began = Instant::now();
@@ -153,7 +154,8 @@ fn read(
     from: Option<impl io::Read + Send + 'static>,
     to: &Arc<Mutex<Vec<u8>>>,
 ) -> Option<std::thread::JoinHandle<()>> {
-    let (mut from, to) = (from?, Arc::clone(to));
+    let mut from = from?;
+    let to = Arc::clone(to);
     Some(std::thread::spawn(move || {
         let mut buffer = [0; 8 << 10];
         while let Ok(count @ 1..) = from.read(&mut buffer) {

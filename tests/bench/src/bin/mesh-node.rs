@@ -22,7 +22,8 @@ fn address(number: u8) -> Result<ipnet::IpNet, ipnet::AddrParseError> {
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let [own, other, mtu, rest @ ..] = &arguments[..] else { return Err("see the source".into()) };
-    let (own, other): (u8, u8) = (own.parse()?, other.parse()?);
+    let own: u8 = own.parse()?;
+    let other: u8 = other.parse()?;
     let peer = MeshPeer {
         endpoint: rest.first().map(|endpoint| endpoint.parse()).transpose()?,
         allowed: [address(other)?].into(),

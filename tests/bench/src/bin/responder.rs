@@ -16,7 +16,9 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 async fn main() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
     let mut next = || arguments.next().ok_or("responder <address> <services> <replicas of each>");
-    let (at, services, replicas) = (next()?.parse()?, next()?.parse()?, next()?.parse()?);
+    let at = next()?.parse()?;
+    let services = next()?.parse()?;
+    let replicas = next()?.parse()?;
     let resolver =
         Resolver::new(Zone::new(&names(at, services, replicas)?), Forwarders::Given(vec![]));
     let responders = Responders::start(resolver);

@@ -49,7 +49,9 @@ impl Gateway {
             false => ("HAProxy", 8020, ""),
         };
         write(&testbed.directory.join("haproxy.map"), &(list_hosts().join(" web\n") + " web\n"))?;
-        let (tls, layer4, upstream) = (port + 1, port + 2, &testbed.upstream);
+        let tls = port + 1;
+        let layer4 = port + 2;
+        let upstream = &testbed.upstream;
         let config = format!(
             "global
   maxconn 9000
@@ -84,7 +86,9 @@ listen layer4
     pub(super) fn nginx(testbed: &ProxyTestbed, logs: bool) -> Result<Self> {
         let (name, port, log) =
             if logs { ("nginx with log", 8030, "nginx.access") } else { ("nginx", 8040, "off") };
-        let (tls, hosts, upstream) = (port + 1, list_hosts().join(" "), &testbed.upstream);
+        let tls = port + 1;
+        let hosts = list_hosts().join(" ");
+        let upstream = &testbed.upstream;
         let config = format!(
             "daemon off;
 user root;
@@ -118,7 +122,8 @@ http {{
     }
 
     pub(super) fn caddy(testbed: &ProxyTestbed) -> Result<Self> {
-        let (hosts, upstream) = (list_hosts().join(":8050, http://"), &testbed.upstream);
+        let hosts = list_hosts().join(":8050, http://");
+        let upstream = &testbed.upstream;
         let config = format!(
             "{{
   admin off
@@ -148,7 +153,8 @@ https://{SECURE}:8051 {{
         testbed: &ProxyTestbed,
     ) -> Result<Self> {
         let directory = testbed.directory.clone();
-        let (file, mut command) = (directory.join(format!("{port}.conf")), Command::new(words[0]));
+        let file = directory.join(format!("{port}.conf"));
+        let mut command = Command::new(words[0]);
         write(&file, config)?;
         command.args(&words[1..]).arg(&file).current_dir(&directory);
         command.envs(["HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME"].map(|name| (name, &directory)));

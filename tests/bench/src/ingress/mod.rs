@@ -137,8 +137,8 @@ fn deploy_upstream(cluster: &mut Cluster) -> Result<ProxyTestbed> {
     cluster.prepare(&NodeOptions { config, ..NodeOptions::default() })?;
     cluster.start()?;
     cluster.form()?;
-    let (engine, directory) =
-        (cluster.rig().host(0).engine(), cluster.rig().directory().join("proxies"));
+    let engine = cluster.rig().host(0).engine();
+    let directory = cluster.rig().directory().join("proxies");
     engine.load_applications(&[ApplicationImage::Nginx])?;
     let routes = (0..ROUTES).map(|number| format!("domain: site-{number}.{DOMAIN}, tls: off"));
     let routes = routes.chain([format!("domain: {SECURE}, tls: {SECURE}")]);
@@ -185,7 +185,8 @@ configs:
 
 /// Creates the certificate: one file with chain and key, and one file for each, because the proxies differ.
 fn certificate(directory: &Path) -> Result<()> {
-    let (chain, key) = (directory.join("chain.pem"), directory.join("key.pem"));
+    let chain = directory.join("chain.pem");
+    let key = directory.join("key.pem");
     let mut openssl = Command::new("openssl");
     openssl.args(["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]);
     openssl.args(["-nodes", "-days", "30", "-subj", "/CN=bench"]);

@@ -65,7 +65,8 @@ impl Cable {
 
     pub(super) fn send(&self, address: &str, traffic: Traffic) -> Result<f64> {
         let mut server = start(&mut inside(&self.far, &["iperf3", "-s", "-1", "-B", address]))?;
-        let (streams, seconds) = (traffic.streams.to_string(), traffic.seconds.to_string());
+        let streams = traffic.streams.to_string();
+        let seconds = traffic.seconds.to_string();
         let client = ["iperf3", "-c", address, "-P", &streams, "-t", &seconds, "-J"];
         // The server may not listen yet. Then the client still exits with 0 and reports the error in its output.
         let rate = until(Timeout::SHORT, "a report of iperf3", || {

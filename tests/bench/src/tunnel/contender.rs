@@ -91,7 +91,8 @@ impl Tunnel for WireguardGo {
             })?;
             let other = 1 - end;
             let allowed = format!("10.243.0.{}/32", other + 1);
-            let (public, endpoint) = (public[other].trim(), format!("{FAR_ON_CABLE}:51820"));
+            let public = public[other].trim();
+            let endpoint = format!("{FAR_ON_CABLE}:51820");
             let own = ["wg", "set", &name, "private-key", "/dev/stdin", "listen-port", "51820"];
             let peer = ["peer", public, "persistent-keepalive", "25", "allowed-ips", &allowed];
             let known = if end == 0 { &["endpoint", &endpoint][..] } else { &[] };

@@ -122,7 +122,8 @@ impl ClientLoad {
     #[must_use]
     pub fn start(options: &ClientLoadOptions) -> Self {
         let over = Arc::new(AtomicBool::new(false));
-        let (domain, path) = (options.domain.clone(), options.path.clone());
+        let domain = options.domain.clone();
+        let path = options.path.clone();
         let shared =
             SharedState { domain, path, timeout: options.timeout, began: Instant::now(), over };
         let clients_in_total =
@@ -131,11 +132,13 @@ impl ClientLoad {
         let mut clients = Vec::new();
         for node in &options.nodes {
             for _ in 0..options.connections {
-                let (shared, node) = (shared.clone(), *node);
+                let shared = shared.clone();
+                let node = *node;
                 clients.push(std::thread::spawn(move || requests::run_client(&shared, node, each)));
             }
             for _ in 0..options.sockets {
-                let (shared, node) = (shared.clone(), *node);
+                let shared = shared.clone();
+                let node = *node;
                 clients.push(std::thread::spawn(move || websockets::run_client(&shared, node)));
             }
         }

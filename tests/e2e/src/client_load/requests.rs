@@ -10,7 +10,8 @@ use super::{ClientResults, SharedState};
 
 /// Sends requests until the load ends. Every second request has a body, so the proxy must not retry it.
 pub(super) fn run_client(shared: &SharedState, node: SocketAddr, each: Duration) -> ClientResults {
-    let (mut seen, mut connection) = (ClientResults::default(), None);
+    let mut seen = ClientResults::default();
+    let mut connection = None;
     for number in 0.. {
         shared.pace(number, each);
         if shared.is_over() {
@@ -64,7 +65,9 @@ fn ask(
         format!("GET {path} HTTP/1.1\r\nHost: {domain}\r\n\r\n")
     };
     connection.get_mut().write_all(request.as_bytes())?;
-    let (mut head, mut length, mut kept) = (String::new(), 0, true);
+    let mut head = String::new();
+    let mut length = 0;
+    let mut kept = true;
     loop {
         let start = head.len();
         if connection.read_line(&mut head)? == 0 {

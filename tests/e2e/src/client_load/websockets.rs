@@ -13,7 +13,9 @@ const MESSAGE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Sends messages until the load ends. Opens a new WebSocket when the server has closed one.
 pub(super) fn run_client(shared: &SharedState, node: SocketAddr) -> ClientResults {
-    let (mut seen, mut sent, mut open) = (ClientResults::default(), 0, None);
+    let mut seen = ClientResults::default();
+    let mut sent = 0;
+    let mut open = None;
     while !shared.is_over() {
         shared.pace(sent, MESSAGE_INTERVAL);
         sent += 1;

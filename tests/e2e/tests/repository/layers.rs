@@ -21,7 +21,8 @@ fn source() -> PathBuf {
 
 /// Returns every source file below a folder of the engine, by its path in `src`, without its inline tests.
 fn sources(folder: &str) -> BTreeMap<String, String> {
-    let (mut folders, mut found) = (vec![source().join(folder)], BTreeMap::new());
+    let mut folders = vec![source().join(folder)];
+    let mut found = BTreeMap::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder).expect("a readable source folder") {
             let path = entry.expect("a readable entry").path();
@@ -71,7 +72,8 @@ impl Imports {
 
     /// Returns the modules that a module reaches through imports.
     fn reached_from(&self, start: &str) -> BTreeSet<&str> {
-        let (mut open, mut reached) = (vec![start], BTreeSet::new());
+        let mut open = vec![start];
+        let mut reached = BTreeSet::new();
         while let Some(module) = open.pop() {
             for next in self.0.get(module).into_iter().flatten() {
                 if reached.insert(next.as_str()) {
@@ -117,7 +119,8 @@ fn expand(prefix: &str, tree: &str, found: &mut Vec<String>) {
         found.push(format!("{prefix}{}", tree.trim()));
         return;
     };
-    let (mut depth, mut part) = (0_usize, String::new());
+    let mut depth = 0_usize;
+    let mut part = String::new();
     let inner = list.trim_end().strip_suffix('}').unwrap_or(list);
     for letter in inner.chars().chain([',']) {
         match letter {

@@ -72,7 +72,8 @@ fn complete_or_absent(bench: &mut Bench, disk: &Path) -> Outcome {
     let file = path.display().to_string();
 
     back_up(&cli, &file, &[])?;
-    let (token, fingerprint) = (text(&init, "token"), text(&init, "ca_fingerprint"));
+    let token = text(&init, "token");
+    let fingerprint = text(&init, "ca_fingerprint");
     let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
     let bytes = back_up(&cli.over_tls(bench.node().server(), &flags), &file, &[])?;
     let audit = cli.json(&["audit", "--type", "backup_taken"])?;
@@ -99,7 +100,8 @@ fn complete_or_absent(bench: &mut Bench, disk: &Path) -> Outcome {
 
 /// Kills the command at different times. There is no file then, or a complete one.
 fn interrupted(cli: &Cli, path: &Path, took: Duration) -> Outcome {
-    let (file, directory) = (path.display().to_string(), path.parent().ok_or("no directory")?);
+    let file = path.display().to_string();
+    let directory = path.parent().ok_or("no directory")?;
     for n in 0..KILLS {
         let mut command = cli.command(&["backup", "--output", &file]);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
@@ -181,7 +183,8 @@ fn back_up_remotely(fleet: &Fleet, n: usize, token: &str, file: &str) -> Outcome
     };
     fails(&cli(&["--token", &"0".repeat(64)]), file, "token_invalid")?;
     fails(&cli(&["--token", token]), &format!("{file}/below"), "cannot write")?;
-    let (program, directory) = (fleet.cluster().binaries().jaco.clone(), node.directory());
+    let program = fleet.cluster().binaries().jaco.clone();
+    let directory = node.directory();
     let stopped = Cli::over_socket(program, &directory.join("missing.sock"), directory.to_owned());
     fails(&stopped, file, "cannot connect")
 }

@@ -68,8 +68,10 @@ fn prepare(bench: &Bench, folder: &Path) -> Outcome<PreparedManifest> {
     let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let directory = bench.scratch()?.join(&name);
     Stack::copy(folder, &directory)?;
-    let (jaco, compose) = (directory.join("jaco.yaml"), directory.join("compose.yml"));
-    let (jaco_path, compose_path) = (jaco.display().to_string(), compose.display().to_string());
+    let jaco = directory.join("jaco.yaml");
+    let compose = directory.join("compose.yml");
+    let jaco_path = jaco.display().to_string();
+    let compose_path = compose.display().to_string();
     bench.cli().run(&["validate", "--jaco", &jaco_path, "--compose", &compose_path])?;
 
     let text = anywhere(&fs::read_to_string(&jaco)?);

@@ -48,7 +48,9 @@ pub(crate) fn nothing_acknowledged_is_lost_when_killed(bench: &mut Bench) -> Out
     bench.cluster()?;
     let stack = bench.stack(&named("crash"), &numbered(0))?;
     let mut random = rand::rng();
-    let (mut acknowledged, mut newest, mut kills) = (BTreeSet::new(), 0, 0);
+    let mut acknowledged = BTreeSet::new();
+    let mut newest = 0;
+    let mut kills = 0;
     for n in 1..=APPLIES {
         stack.put("compose.yml", numbered(n))?;
         let kill = random.random_ratio(1, 5);

@@ -56,8 +56,10 @@ fn deploy_versions(bench: &mut Bench, disk: &Path) -> Outcome {
     let registry = ReleaseRegistry::start(bench.gateway(), &bench.scratch()?.join("registry"))?;
     let stack = bench.stack(&named("app"), "")?;
     let cli = bench.cli();
-    let ((_, _, random_mib), versions) = (sizes(), versions());
-    let (mut images, mut highest) = (Vec::new(), 0_u8);
+    let (_, _, random_mib) = sizes();
+    let versions = versions();
+    let mut images = Vec::new();
+    let mut highest = 0_u8;
     for version in 1..=versions {
         let image = registry.release(version, random_mib)?;
         stack.put("compose.yml", compose(&image))?;

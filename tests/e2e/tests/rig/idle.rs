@@ -52,7 +52,8 @@ pub(crate) fn fifty_replicas_cost_nothing(bench: &mut Bench) -> Outcome {
     };
     let pid = bench.node_mut().process().ok_or("it runs")?.pid();
     let before = commit(bench)?;
-    let (ticks_before, started) = (ticks(pid)?, std::time::Instant::now());
+    let ticks_before = ticks(pid)?;
+    let started = std::time::Instant::now();
     observe(WATCH_TIME, || Ok(()))?;
     let used = ticks(pid)? - ticks_before;
     let share = used as f64 / started.elapsed().as_secs_f64();

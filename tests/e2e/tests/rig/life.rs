@@ -99,7 +99,8 @@ fn logs_have_a_limit(bench: &Bench) -> Outcome {
 
 fn an_update_keeps_data_and_serves(bench: &Bench, timeline: &Timeline, stack: &Stack) -> Outcome {
     inside(bench, "data", "echo kept >/unnamed/mark; echo kept >/own/mark")?;
-    let (site, before) = (bench.container("site")?, timeline.events()?.len());
+    let site = bench.container("site")?;
+    let before = timeline.events()?.len();
     stack.edit("compose.yml", "{V: \"1\"}", "{V: \"2\"}")?;
     bench.cli().run(&["apply", &stack.manifest(), "--wait=90s"])?;
     data_is_kept(bench)?;

@@ -53,7 +53,8 @@ pub(crate) fn a_stack_lives_and_dies_over_the_socket(bench: &mut Bench) -> Outco
 pub(crate) fn a_stack_lives_and_dies_over_tls(bench: &mut Bench) -> Outcome {
     let init = bench.cluster()?;
     let text = |key: &str| init[key].as_str().unwrap_or_default().to_owned();
-    let (token, fingerprint) = (text("token"), text("ca_fingerprint"));
+    let token = text("token");
+    let fingerprint = text("ca_fingerprint");
     let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
     let cli = bench.cli().over_tls(bench.node().server(), &flags);
     lifecycle(bench, &cli)
@@ -163,7 +164,8 @@ fn follow_logs(cli: &Cli) -> Outcome {
         let line = text.lines().find(|line| line.contains(replica))?;
         line.split("\u{1b}[").nth(1)?.split('m').next().map(str::to_owned)
     };
-    let (one, two) = (colour("shop.web.1@"), colour("shop.web.2@"));
+    let one = colour("shop.web.1@");
+    let two = colour("shop.web.2@");
     assert!(one.is_some() && one != two, "a colour for each replica: {one:?} {two:?}\n{text}");
     Ok(())
 }

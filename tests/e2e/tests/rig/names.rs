@@ -182,7 +182,8 @@ fn the_world_is_found_through_an_open_network(bench: &Bench) -> Outcome {
     let connect = format!("echo | nc -w 5 {} {}", bench.gateway(), outside.local_addr()?.port());
     thread::spawn(move || outside.incoming().for_each(drop));
     let connects = |service: &str| -> Outcome<(bool, Duration)> {
-        let (id, began) = (bench.container(service)?.id, Instant::now());
+        let id = bench.container(service)?.id;
+        let began = Instant::now();
         let connected = bench.engine().docker(&["exec", &id, "sh", "-c", &connect]).is_ok();
         Ok((connected, began.elapsed()))
     };

@@ -28,7 +28,8 @@ secrets: {password: {external: true}}
 
 pub(crate) fn a_cluster_continues_from_its_backup(bench: &mut Bench) -> Outcome {
     let init = bench.cluster()?;
-    let (cli, scratch) = (bench.cli(), bench.scratch()?);
+    let cli = bench.cli();
+    let scratch = bench.scratch()?;
     let password = scratch.join("password").display().to_string();
     fs::write(&password, PASSWORD)?;
     cli.run(&["secret", "set", "password", "--from-file", &password])?;
@@ -50,8 +51,8 @@ pub(crate) fn a_cluster_continues_from_its_backup(bench: &mut Bench) -> Outcome 
     bench.node_mut().kill()?;
     fs::remove_dir_all(bench.node().data_dir())?;
 
-    let (recovery_key, check) =
-        (text(&init, "recovery_key"), ["restore", "--input", &backup, "--check"]);
+    let recovery_key = text(&init, "recovery_key");
+    let check = ["restore", "--input", &backup, "--check"];
     assert!(!cli.run(&check)?.stdout.contains("shop"), "nothing is readable without the key");
     let shown = cli.command(&check).env("JACO_RECOVERY_KEY", &recovery_key).text()?;
     assert!(shown.contains("shop") && !shown.contains(PASSWORD), "{shown}");
@@ -114,7 +115,8 @@ fn a_full_disk_stays_empty(bench: &Bench, restore: &mut Command) -> Outcome {
     let output = restore.env("JACO_DATA_DIR", disk.join("data")).everything();
     let left = fs::read_dir(&disk).map(Iterator::count);
     run("umount", &[&target])?;
-    let (output, left) = (output?, left?);
+    let output = output?;
+    let left = left?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!((output.status.code(), left), (Some(1), 0), "{stderr}");
     assert!(stderr.contains("No space left"), "{stderr}");

@@ -37,7 +37,8 @@ pub(crate) fn an_edit_rolls_one_by_one(bench: &mut Bench) -> Outcome {
         "      replicas: 2\n      update_config:\n        order: stop-first\n        monitor: 2s",
     )?;
     cli.run(&["apply", &shop.manifest(), "--wait=90s"])?;
-    let (web, db) = (ids(bench, "web")?, ids(bench, "db")?);
+    let web = ids(bench, "web")?;
+    let db = ids(bench, "db")?;
 
     let dry = cli.run(&["apply", &shop.manifest(), "--dry-run"])?.stdout;
     let same = cli.json(&["apply", &shop.manifest()])?;
@@ -119,7 +120,8 @@ pub(crate) fn revisions_can_be_restored(bench: &mut Bench) -> Outcome {
     };
     assert_eq!(early.error_code(), Some("no_previous_revision"), "{early:?}");
     for n in 2..=4 {
-        let (old, new) = (greeting(n - 1), greeting(n));
+        let old = greeting(n - 1);
+        let new = greeting(n);
         stack.edit("compose.yml", &old, &new)?;
         cli.run(&["apply", &stack.manifest(), "--wait=60s"])?;
     }

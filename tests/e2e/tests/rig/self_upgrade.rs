@@ -54,7 +54,8 @@ impl LaterVersion {
 
     /// Publishes a release whose daemon passes all checks, and then ends instead of serving. Returns its path.
     fn publish_broken(&self) -> Outcome<String> {
-        let (good, broken) = (self.directory.join("later/bin"), self.directory.join("broken/bin"));
+        let good = self.directory.join("later/bin");
+        let broken = self.directory.join("broken/bin");
         fs::create_dir_all(&broken)?;
         fs::copy(good.join("jaco"), broken.join("jaco"))?;
         let script = format!(
@@ -138,7 +139,8 @@ fn start_upgrade(node: &Node, directory: &Path, arguments: &[&str]) -> Outcome<(
     node.wait_for(Timeout::NORMAL, "the node to be ready", &status, |nodes| {
         nodes[0]["not_ready"].is_null()
     })?;
-    let (request, log) = (directory.join("restart"), directory.join("upgrade.log"));
+    let request = directory.join("restart");
+    let log = directory.join("upgrade.log");
     fs::write(&log, "")?;
     let restart = format!("touch {}", request.display());
     let line = [&["self-upgrade", "--restart-command", restart.as_str()][..], arguments].concat();
@@ -178,7 +180,8 @@ fn version(bench: &Bench) -> Outcome<String> {
 
 /// Waits until the audit log contains an event of this type. The next upgrade replaces the record that it comes from.
 fn wait_for_event(bench: &Bench, kind: &str) -> Outcome {
-    let (what, arguments) = (format!("{kind} in the audit log"), ["audit", "--type", kind]);
+    let what = format!("{kind} in the audit log");
+    let arguments = ["audit", "--type", kind];
     bench.node().wait_for(Timeout::NORMAL, &what, &arguments, |events| !events[0].is_null())?;
     Ok(())
 }

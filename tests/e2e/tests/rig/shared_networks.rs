@@ -18,9 +18,10 @@ pub(crate) fn deployments_share_a_network_on_one_host(bench: &mut Bench) -> Outc
     })?;
     assert_eq!(page, "wiki");
 
-    let (inside, outside) =
-        (&wiki.addresses["jaco_wiki_proxy"], &apart.addresses["jaco_apart_default"]);
-    let (inside, outside) = (inside.parse()?, outside.parse()?);
+    let inside = &wiki.addresses["jaco_wiki_proxy"];
+    let outside = &apart.addresses["jaco_apart_default"];
+    let inside = inside.parse()?;
+    let outside = outside.parse()?;
     let answered = NetworkProbe::of(&gateway).pings(&[inside, outside])?;
     assert!(answered.contains(&inside) && !answered.contains(&outside), "{answered:?}");
     assert!(NetworkProbe::of(&apart).pings(&[inside])?.is_empty());

@@ -45,7 +45,8 @@ fn engine_alone(bench: &Bench) -> Outcome<Duration> {
     let script = FOREVER.replace("$$", "$");
     let runs: Vec<_> = (0..10)
         .map(|n| {
-            let (engine, script) = (engine.clone(), script.clone());
+            let engine = engine.clone();
+            let script = script.clone();
             std::thread::spawn(move || {
                 let name = format!("alone-{n}");
                 let run = ["run", "-d", "--network", "alone", "--name", &name, "busybox:rig"];

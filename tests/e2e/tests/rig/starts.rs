@@ -43,8 +43,8 @@ pub(crate) fn jobs_run_once_for_each_version_and_never_two_at_once(bench: &mut B
     stack.edit("compose.yml", "sleep 60", "echo last")?;
     bench.cli().run(&["apply", &stack.manifest(), "--allow=job-interrupted", "--wait=60s"])?;
     let happened = timeline.events()?;
-    let (starts, ends) =
-        (of(&happened, "migrate", EventKind::Started), of(&happened, "migrate", EventKind::Ended));
+    let starts = of(&happened, "migrate", EventKind::Started);
+    let ends = of(&happened, "migrate", EventKind::Ended);
     assert_eq!((starts.len(), ends.len()), (4, 4), "{happened:?}");
     let alone = starts.iter().skip(1).zip(&ends).all(|(start, end)| start > end);
     assert!(alone, "each starts after the end of the former one: {happened:?}");
@@ -99,7 +99,8 @@ pub(crate) fn a_service_comes_back_with_what_it_needs(bench: &mut Bench) -> Outc
     })?;
     let happened = timeline.events()?;
     let first = |service, kind| of(&happened, service, kind).first().copied();
-    let (healthy, started) = (first("web", EventKind::Healthy), first("app", EventKind::Started));
+    let healthy = first("web", EventKind::Healthy);
+    let started = first("app", EventKind::Started);
     assert!(healthy.is_some() && healthy < started, "it has not waited: {happened:?}");
     Ok(())
 }

@@ -37,7 +37,8 @@ pub struct Host {
 
 impl Host {
     pub(crate) fn create(record: HostRecord) -> Result<Self> {
-        let (namespace, link) = (record.namespace(), record.link());
+        let namespace = record.namespace();
+        let link = record.link();
         run("ip", &["netns", "add", &namespace])?;
         let peer = ["type", "veth", "peer", "name", "eth0", "netns", &namespace];
         run("ip", &[&["link", "add", &link][..], &peer[..]].concat())?;
@@ -162,7 +163,8 @@ impl Host {
             command.arg(format!("--mount=/proc/{shim}/ns/mnt"));
             return command;
         }
-        let (resolv, script) = (self.record.resolv.display(), self.record.release.script());
+        let resolv = self.record.resolv.display();
+        let script = self.record.release.script();
         let run_directory = self.record.containerd_run_directory();
         let run_directory = run_directory.display();
         let mut command = self.enter_server("unshare").unwrap_or_else(|| self.command("unshare"));

@@ -41,7 +41,8 @@ fn services(
     let pool = state.settings().service_pool;
     let mut owners = BTreeMap::new();
     for row in state.virtual_addresses() {
-        let (key, address) = (&row.key, row.address);
+        let key = &row.key;
+        let address = row.address;
         if let Some(other) = owners.insert(address, key) {
             return Err(format!("{other:?} and {key:?} both have {address}"));
         }

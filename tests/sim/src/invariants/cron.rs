@@ -34,7 +34,8 @@ impl Invariant for Cron {
                     history.runs.iter().filter(|r| known.is_none_or(|k| k.run(r.tick).is_none()))
                 {
                     if run.tick <= *newest {
-                        let (index, time) = (step.index, run.tick);
+                        let index = step.index;
+                        let time = run.tick;
                         return Err(format!("entry {index} decides {service} of {time} again"));
                     }
                     *newest = run.tick;

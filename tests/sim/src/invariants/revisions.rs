@@ -37,7 +37,8 @@ impl Invariant for Revisions {
             }
             let last = known.last_key_value().map_or(0, |(number, _)| *number);
             if (deployment.revision, deployment.last_revision) != (last, last) {
-                let (now, given) = (deployment.revision, deployment.last_revision);
+                let now = deployment.revision;
+                let given = deployment.last_revision;
                 return Err(format!("{name} is at {now}, given out {given}, known {last}"));
             }
         }

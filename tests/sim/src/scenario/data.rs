@@ -24,7 +24,8 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     let hosts = (members + rng.random_range(0..=1)).min(4);
     let slow = rng.random_range(1..=20);
     let length = Duration::from_secs(rng.random_range(80..=160));
-    let (work, trouble) = (rng.random_range(1_500..=5_000), rng.random_range(4_000..=30_000));
+    let work = rng.random_range(1_500..=5_000);
+    let trouble = rng.random_range(4_000..=30_000);
     let every = rng.random_range(20..=400);
     // The second deployment begins as a copy of the first.
     let layouts = [Layout::draw(&mut rng); 2];
@@ -73,7 +74,8 @@ impl Script {
         let deployment = Deployment::WITH_DATA[which];
         let host = self.rng.random_range(0..self.hosts);
         let source = DataSource::draw(&mut self.rng);
-        let (soon, later) = (span(&mut self.rng, 50, 2_500), span(&mut self.rng, 6_000, 12_000));
+        let soon = span(&mut self.rng, 50, 2_500);
+        let later = span(&mut self.rng, 6_000, 12_000);
         let is_forced = self.rng.random_bool(0.4);
         let kinds = [(44, 0), (9, 1), (3, 2), (3, 3), (3, 4), (6, 5), (4, 6), (4, 7), (4, 8)];
         let rarer = [(2, 9), (2, 10), (2, 11), (2, 12), (2, 13)];

@@ -76,7 +76,8 @@ impl Scenario {
         let slow = rng.random_range(1..=20);
         let length = Duration::from_secs(rng.random_range(40..=120));
         // Seeds differ in the rate of operations and faults.
-        let (work, trouble) = (rng.random_range(500..=4_000), rng.random_range(1_500..=12_000));
+        let work = rng.random_range(500..=4_000);
+        let trouble = rng.random_range(1_500..=12_000);
         let every = rng.random_range(20..=400);
         let mut events = Vec::new();
         let mut at = Duration::ZERO;
@@ -148,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_scenario_follows_from_its_seed_alone() {
-        let (one, other) = (Scenario::of(3), Scenario::of(4));
+        let one = Scenario::of(3);
+        let other = Scenario::of(4);
         assert_eq!(format!("{one:?}"), format!("{:?}", Scenario::of(3)));
         assert_ne!(format!("{:?}", one.events), format!("{:?}", other.events));
         assert!(one.events.is_sorted_by_key(|(at, _)| *at));
@@ -156,8 +158,8 @@ mod tests {
 
     #[test]
     fn every_size_operation_and_fault_is_drawn_by_some_seed() {
-        let (mut sizes, mut kinds) =
-            (std::collections::BTreeSet::new(), std::collections::BTreeSet::new());
+        let mut sizes = std::collections::BTreeSet::new();
+        let mut kinds = std::collections::BTreeSet::new();
         for seed in 0..200 {
             let scenario = Scenario::of(seed);
             sizes.insert(scenario.members);

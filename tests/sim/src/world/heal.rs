@@ -64,7 +64,8 @@ impl World {
     /// Returns true if nothing is left to do.
     pub fn repair_data(&mut self) -> bool {
         let Some(leader) = self.leader() else { return false };
-        let (state, layout) = (self.newest_state(), Layout::with_all_sources());
+        let state = self.newest_state();
+        let layout = Layout::with_all_sources();
         let mut is_repaired = true;
         for deployment in Deployment::WITH_DATA {
             let name = deployment.name().parse().expect("our names are valid");

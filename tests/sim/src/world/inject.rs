@@ -127,7 +127,8 @@ impl World {
                 engine(host).fail_next(op, RuntimeError::Refused { status: 500, message });
             }
             Fault::PullFails(host, time) => {
-                let (image, message) = ("app:1".to_owned(), "the registry says 500".to_owned());
+                let image = "app:1".to_owned();
+                let message = "the registry says 500".to_owned();
                 let error = RuntimeError::PullFailed { image: image.clone(), message };
                 engine(host).drop_image(&image).next_pull(&image, time, Err(error));
             }

@@ -393,7 +393,8 @@ async fn add_foreign_containers(engine: &FakeRuntime) {
 /// Returns a container with nothing but a name, labels and an image.
 fn bare(name: String, labels: Labels, image: &str) -> ContainerRequest {
     let spec = ContainerSpec { image: image.to_owned(), ..ContainerSpec::default() };
-    let (networks, files) = (Vec::new(), Vec::new());
+    let networks = Vec::new();
+    let files = Vec::new();
     ContainerRequest { name, labels, spec: Arc::new(spec), networks, files, lead: None }
 }
 

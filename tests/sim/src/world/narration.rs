@@ -26,7 +26,8 @@ impl World {
         }
         let mut line = format!("log at {}", self.replay.next());
         for host in self.cluster.hosts() {
-            let (name, status) = (host.name(), host.status());
+            let name = host.name();
+            let status = host.status();
             line += &status.map_or_else(
                 || format!(" {name}:-"),
                 |s| {

@@ -149,7 +149,8 @@ impl EngineObserver {
             _ => (None, Vec::new()),
         };
         let at = seen.began.map(|began| began.elapsed()).unwrap_or_default();
-        let (host, act) = (host.to_owned(), act.clone());
+        let host = host.to_owned();
+        let act = act.clone();
         seen.observed_acts.push(ObservedAct {
             at,
             host,

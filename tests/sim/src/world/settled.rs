@@ -45,7 +45,8 @@ impl World {
             if let Some(fault) = &status.fault {
                 left.push(format!("{name} has a fault: {fault}"));
             }
-            let (voters, all) = (status.voters().count(), status.members.len());
+            let voters = status.voters().count();
+            let all = status.members.len();
             if voters != voters_of(self.hosts) || all != self.hosts {
                 left.push(format!("{name} sees {voters} voters of {all} members"));
             }
@@ -53,7 +54,8 @@ impl World {
         }
         let Some(((first, state), others)) = states.split_first() else { return };
         for (name, other) in others.iter().filter(|(_, other)| !other.has_same_snapshot(state)) {
-            let (index, other) = (state.index(), other.index());
+            let index = state.index();
+            let other = other.index();
             left.push(format!("{first} at {index} and {name} at {other} differ"));
         }
     }

@@ -110,7 +110,8 @@ impl Peers for HostStreams {
     fn channel(&self, to: &Node) -> Result<Channel, ApiError> {
         let state = self.streams.0.lock_anyway();
         let (dial, mut incoming) = mpsc::channel(1);
-        let (from, to) = (&self.host, &to.name);
+        let from = &self.host;
+        let to = &to.name;
         if [(from, to), (to, from)]
             .iter()
             .any(|&(a, b)| state.cut.contains(&(a.clone(), b.clone())))

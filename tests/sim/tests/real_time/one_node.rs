@@ -14,7 +14,8 @@ async fn a_restarted_node_knows_everything_and_touches_nothing() -> Outcome {
     wait_running(&node.client(), "shop").await?;
     node.shutdown().await?;
 
-    let (before, creations) = (runtime.containers(), runtime.count(Op::Create));
+    let before = runtime.containers();
+    let creations = runtime.count(Op::Create);
     assert_eq!(before.len(), 3);
     let node = start(&data, &runtime).await?;
     let view = until(&node.client(), "a leader", |view| !view.is_stale()).await?;

@@ -55,7 +55,8 @@ async fn until(what: &str, bound: Duration, holds: impl Fn() -> bool) {
 async fn the_loss_of_one_of_a_hundred_nodes_is_replanned_within_a_second() {
     lower_priority();
     let dir = scratch();
-    let (empty, began) = (resident(), WallClock::now());
+    let empty = resident();
+    let began = WallClock::now();
     let mut cluster = Cluster::of(dir.path(), NODES).await;
     until("every node to be ready", Duration::from_secs(120), || {
         let state = cluster.host(0).state().unwrap();
@@ -90,7 +91,8 @@ async fn the_loss_of_one_of_a_hundred_nodes_is_replanned_within_a_second() {
     })
     .await;
     let before = state();
-    let (known, wall) = (Instant::now(), WallClock::now());
+    let known = Instant::now();
+    let wall = WallClock::now();
     until("all its replicas to be placed elsewhere", Duration::from_secs(10), || {
         let elsewhere = |r: &&std::sync::Arc<jaco_api::model::Replica>| {
             r.intent == Intent::Run && r.node != lost
@@ -98,7 +100,8 @@ async fn the_loss_of_one_of_a_hundred_nodes_is_replanned_within_a_second() {
         state().replicas().filter(elsewhere).count() >= all
     })
     .await;
-    let (simulated, on_this_machine) = (known.elapsed(), wall.elapsed());
+    let simulated = known.elapsed();
+    let on_this_machine = wall.elapsed();
     println!("re-planned and committed after {simulated:?}; {on_this_machine:?} for all nodes");
     assert!(simulated < Duration::from_secs(1), "{simulated:?}");
 

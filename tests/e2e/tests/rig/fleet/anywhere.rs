@@ -41,10 +41,12 @@ fn commands(fleet: &Fleet, n: usize) -> Outcome {
 /// Copies files to containers and back and compares them.
 fn files(fleet: &Fleet, n: usize) -> Outcome {
     let scratch = fleet.scratch()?;
-    let (there, back) = (scratch.join("there"), scratch.join("back"));
+    let there = scratch.join("there");
+    let back = scratch.join("back");
     let content: Vec<u8> = (0..300_000u32).flat_map(u32::to_le_bytes).collect();
     fs::write(&there, &content)?;
-    let (there, back_text) = (there.display().to_string(), back.display().to_string());
+    let there = there.display().to_string();
+    let back_text = back.display().to_string();
     for replica in ["site.app.1", "site.app.2", "site.app.3"] {
         let inside = format!("{replica}:/tmp/there");
         fleet.cli(n).run(&["cp", &there, &inside])?;

@@ -232,7 +232,9 @@ pub(crate) fn a_certificate_is_renewed_while_it_serves(fleet: &mut Fleet) -> Out
     fleet.form_with(&authority.config())?;
     apply(fleet, 0, &["short.example"])?;
     let first = shown(fleet, "short.example")?[0].leaf.clone();
-    let (begun, hosts, mut asked) = (Instant::now(), hosts(fleet), 0);
+    let begun = Instant::now();
+    let hosts = hosts(fleet);
+    let mut asked = 0;
     let mut seen_first = None;
     fleet.cluster().until(ISSUE_TIMEOUT, "the next certificate", || {
         let mut leaves = BTreeSet::new();

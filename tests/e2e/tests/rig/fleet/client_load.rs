@@ -82,7 +82,8 @@ pub(crate) fn clients_are_sent_to_replicas_that_work(fleet: &mut Fleet) -> Outco
     let clients = start_clients(fleet, &[0, 1], "/");
     observe(Duration::from_secs(2), || Ok(()))?;
     let there = fleet.containers("app")?;
-    let (near, far) = (there[0].first().ok_or("none here")?, there[2].first().ok_or("none there")?);
+    let near = there[0].first().ok_or("none here")?;
+    let far = there[2].first().ok_or("none there")?;
     let mut faults = Vec::new();
     let mut now = |what, bound| faults.push((what, clients.elapsed(), Duration::from_secs(bound)));
     let watch = |seconds| observe(Duration::from_secs(seconds), || Ok(()));
@@ -117,8 +118,8 @@ pub(crate) fn clients_are_sent_to_replicas_that_work(fleet: &mut Fleet) -> Outco
     let ends = faults.iter().skip(1).map(|fault| fault.1 - MAX_REQUEST_TIME).chain([end]);
     let ends: Vec<_> = ends.collect();
     for ((what, from, bound), until) in faults.into_iter().zip(ends) {
-        let (failed, late) =
-            (begun_in(&seen.failed, from, until), begun_in(&seen.failed, from + bound, until));
+        let failed = begun_in(&seen.failed, from, until);
+        let late = begun_in(&seen.failed, from + bound, until);
         fleet.record(what, format!("{} requests failed", failed.len()));
         assert!(late.is_empty(), "{what}, later than {bound:?}: {late:#?}");
     }

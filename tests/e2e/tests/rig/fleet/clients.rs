@@ -81,7 +81,9 @@ pub(crate) fn every_node_serves_every_route_and_port(fleet: &mut Fleet) -> Outco
     let there = fleet.containers("app")?;
     let lost = there[2].first().ok_or("none on node3")?;
     fleet.engine(2).docker(&["kill", &lost.name])?;
-    let (began, mut failed, mut asked) = (Instant::now(), Vec::new(), 0);
+    let began = Instant::now();
+    let mut failed = Vec::new();
+    let mut asked = 0;
     while began.elapsed() < Duration::from_secs(4) {
         for host in &hosts {
             asked += 1;

@@ -45,7 +45,8 @@ pub(crate) fn a_restart_cuts_no_request(fleet: &mut Fleet) -> Outcome {
     let places = places(fleet, "site", "app")?;
     let mut containers = AskingContainers::default();
     for (n, place) in places.iter().enumerate() {
-        let (host, other) = (place.host, &places[(n + 1) % places.len()]);
+        let host = place.host;
+        let other = &places[(n + 1) % places.len()];
         assert_ne!(host, other.host, "the connection leads to another host");
         let name = format!("stream from {host} to {}", other.host);
         containers.exchange_lines(name, &place.container, other.address);

@@ -37,7 +37,8 @@ pub(crate) fn a_rollout_survives_deleted_images_and_a_moved_tag(fleet: &mut Flee
     let directory = fleet.scratch()?.join("registry");
     let registry = ReleaseRegistry::start(fleet.cluster().rig().gateway(), &directory)?;
     let stack = fleet.stack(&named("moved"), &compose(&registry.release(1, RANDOM_MIB)?))?;
-    let (cli, manifest) = (fleet.cli(0), stack.manifest());
+    let cli = fleet.cli(0);
+    let manifest = stack.manifest();
     let apply = || cli.run(&["apply", &manifest, "--wait=90s"]);
     apply()?;
 

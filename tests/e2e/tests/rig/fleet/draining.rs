@@ -97,7 +97,8 @@ pub(crate) fn an_interrupted_drain_goes_on(fleet: &mut Fleet) -> Outcome {
     let stack = fleet.stack(&named("site"), &pages("one", replicas, ""))?;
     fleet.cli(0).run(&["apply", &stack.manifest(), "--wait=90s"])?;
     let leader = fleet.cluster().leader(&[0, 1, 2])?;
-    let (drained, witness) = ((leader + 1) % 3, (leader + 2) % 3);
+    let drained = (leader + 1) % 3;
+    let witness = (leader + 2) % 3;
     let name = fleet.cluster().node(drained).name().to_owned();
     let here = |fleet: &Fleet| -> Result<usize, String> {
         let rows = fleet.replicas(witness).map_err(|error| error.to_string())?;

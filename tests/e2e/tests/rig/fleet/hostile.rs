@@ -130,7 +130,8 @@ pub(crate) fn hostile_clients_cost_the_others_nothing(fleet: &mut Fleet) -> Outc
     peers::apply(fleet, 2, "")?;
     let nodes: Vec<_> =
         peers::hosts(fleet).into_iter().map(|host| SocketAddr::new(host.into(), 80)).collect();
-    let (victim, from) = (nodes[0], NetworkProbe::of_host(fleet.cluster().rig().host(2)));
+    let victim = nodes[0];
+    let from = NetworkProbe::of_host(fleet.cluster().rig().host(2));
     let others = ClientLoad::start(&ClientLoadOptions {
         nodes: nodes[..2].to_vec(),
         domain: "peer.test".to_owned(),

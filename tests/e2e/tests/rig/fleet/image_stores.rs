@@ -16,7 +16,8 @@ const MEBIBYTES: u32 = 32;
 
 /// Deploys a project from a host through the first node, changes a line, and returns the bytes that the change makes engines write.
 fn change_a_line(cluster: &Cluster, developer: usize) -> Outcome<u64> {
-    let (hosts, cli) = (cluster.rig().hosts(), cluster.cli(0));
+    let hosts = cluster.rig().hosts();
+    let cli = cluster.cli(0);
     let project = ImageProject::create(cluster, &hosts[developer], MEBIBYTES)?;
     project.deploy(&cli, &format!("first of {developer}"))?;
     let before = count_written_bytes(hosts)?;
@@ -71,13 +72,15 @@ pub(crate) fn containerd_passes_on_indexes_and_runs_incomplete_images(
         images: Some(ImageStore::Containerd),
         ..RigOptions::default()
     })?;
-    let (directory, registry) = (rig.directory(), rig.registry_address());
+    let directory = rig.directory();
+    let registry = rig.registry_address();
     let busybox = busybox_image(&directory)?;
     let mut cluster = Cluster::on(rig, fleet.cluster().binaries().clone());
     cluster.prepare(&NodeOptions::default())?;
     cluster.start()?;
     cluster.form()?;
-    let (hosts, cli) = (cluster.rig().hosts(), cluster.cli(0));
+    let hosts = cluster.rig().hosts();
+    let cli = cluster.cli(0);
     let apply = |image: &str| -> Outcome<_> {
         let service = json!({"image": image, "stop_signal": "SIGKILL", "deploy": {"mode": "global", "update_config": {"monitor": "1s"}}});
         let stack = Stack::write(
@@ -93,7 +96,8 @@ pub(crate) fn containerd_passes_on_indexes_and_runs_incomplete_images(
         Ok(cli.run(&["exec", "app.db.node2", "--", "sh", "-c", script]).map(drop)?)
     };
     let own = hosts[0].engine().docker(&["version", "-f", "{{.Server.Arch}}"])?;
-    let (layout, own) = (Layout(&directory.join("layout"), &busybox), own.trim());
+    let layout = Layout(&directory.join("layout"), &busybox);
+    let own = own.trim();
 
     // Without the host's loopback, the client falls back to the archive.
     for (version, client) in
@@ -123,7 +127,8 @@ pub(crate) fn containerd_passes_on_indexes_and_runs_incomplete_images(
         &directory.join("registry.log"),
     )?;
     for architecture in [own, "s390x"] {
-        let (engine, name) = (hosts[0].engine(), format!("{registry}/db:{architecture}"));
+        let engine = hosts[0].engine();
+        let name = format!("{registry}/db:{architecture}");
         layout.load(engine, &name, &[architecture], true)?;
         until(Timeout::SHORT, "the registry", || {
             engine.docker(&["push", &name]).map_err(|error| error.to_string())
@@ -143,7 +148,8 @@ struct Layout<'a>(&'a Path, &'a Path);
 
 impl Layout<'_> {
     fn add(&self, kind: &str, bytes: impl AsRef<[u8]>) -> Outcome<Value> {
-        let (bytes, blobs) = (bytes.as_ref(), self.0.join("blobs/sha256"));
+        let bytes = bytes.as_ref();
+        let blobs = self.0.join("blobs/sha256");
         let digest = jaco_api::model::Digest::of(bytes);
         fs::create_dir_all(&blobs)?;
         fs::write(blobs.join(digest.to_string()), bytes)?;
@@ -154,8 +160,8 @@ impl Layout<'_> {
 
     fn add_document(&self, kind: &str, mut document: Value) -> Outcome<Value> {
         let kind = format!("oci.image.{kind}.v1+json");
-        (document["schemaVersion"], document["mediaType"]) =
-            (json!(2), json!(format!("application/vnd.{kind}")));
+        document["schemaVersion"] = json!(2);
+        document["mediaType"] = json!(format!("application/vnd.{kind}"));
         self.add(&kind, document.to_string())
     }
 
@@ -187,8 +193,8 @@ impl Layout<'_> {
         let manifests = architectures.iter().map(|architecture| {
             describe(("linux", architecture), &plain, if compresses { &gzip } else { &plain })
         });
-        let (mut manifests, statement) =
-            (manifests.collect::<Outcome<Vec<_>>>()?, self.add("in-toto+json", "{}")?);
+        let mut manifests = manifests.collect::<Outcome<Vec<_>>>()?;
+        let statement = self.add("in-toto+json", "{}")?;
         let mut attestation = describe(("unknown", "unknown"), &statement, &statement)?;
         attestation["annotations"] = json!({"vnd.docker.reference.type": "attestation-manifest", "vnd.docker.reference.digest": manifests[0]["digest"]});
         manifests.push(attestation);

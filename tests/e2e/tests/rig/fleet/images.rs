@@ -125,10 +125,12 @@ fn send_with_interruptions(fleet: &mut Fleet, is_on_host: bool) -> Outcome {
     fleet.cluster().join(1, 0)?;
     fleet.cluster().wait_members_ready(&[0, 1], Timeout::NORMAL)?;
     let text = |key: &str| init[key].as_str().unwrap_or_default().to_owned();
-    let (token, fingerprint) = (text("token"), text("ca_fingerprint"));
+    let token = text("token");
+    let fingerprint = text("ca_fingerprint");
     let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
     let cli = fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags);
-    let (rig, host) = (fleet.cluster().rig(), fleet.cluster().rig().host(2));
+    let rig = fleet.cluster().rig();
+    let host = fleet.cluster().rig().host(2);
     let (cli, from) =
         if is_on_host { (cli.on_host(host), host.address()) } else { (cli, rig.gateway()) };
     let laptop = Laptop { cli, engine: fleet.engine(2) };
@@ -149,7 +151,8 @@ fn send_with_interruptions(fleet: &mut Fleet, is_on_host: bool) -> Outcome {
 
 /// Sends both versions of the image to the first node, and checks that each byte is sent about once. Returns what was sent.
 fn push_versions(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<String> {
-    let (host, size) = (fleet.cluster().rig().host(0), layer_bytes());
+    let host = fleet.cluster().rig().host(0);
+    let size = layer_bytes();
     let before = received(host)?;
     let rest = size - interrupt(fleet, laptop, from)?;
     let pushed = push_through_reset(fleet, laptop, from)?;
@@ -169,7 +172,8 @@ fn push_versions(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<Stri
 
 /// Kills a client when the first node has received a part of the image. Returns the size of this part.
 fn interrupt(fleet: &Fleet, laptop: &Laptop, from: Ipv4Addr) -> Outcome<u64> {
-    let (host, data) = (fleet.cluster().rig().host(0), fleet.cluster().node(0).data_dir());
+    let host = fleet.cluster().rig().host(0);
+    let data = fleet.cluster().node(0).data_dir();
     // However fast the machine is, the image cannot arrive completely.
     host.lose_after(Direction::From, from, layer_bytes() / 2)?;
     let mut push = laptop.command(&["image", "push", VERSIONS[0]]);

@@ -83,7 +83,8 @@ fn both_work(fleet: &Fleet) -> Outcome {
 /// Ends the hosts of the former cluster one by one. Without a majority, it names its successor.
 fn the_former_one_ends(fleet: &mut Fleet) -> Outcome {
     let leader = fleet.cluster().leader(&[0, 1])?;
-    let (last, restored) = (1 - leader, fleet.cluster().node(RESTORED).name().to_owned());
+    let last = 1 - leader;
+    let restored = fleet.cluster().node(RESTORED).name().to_owned();
     fleet.cluster_mut().node_mut(leader).kill()?;
     fleet.cluster().until(Timeout::SHORT, "the former cluster to refuse writes", || {
         let output = fleet.cli(last).try_run(&["token", "issue", "--name", "late"]);

@@ -28,7 +28,8 @@ fn serve(fleet: &Fleet) -> Outcome<Process> {
 fn network(fleet: &Fleet) -> Outcome {
     let capture = Capture::start(fleet.cluster().rig(), "instruments")?;
     let httpd = serve(fleet)?;
-    let (host, peer) = (fleet.cluster().rig().host(0), fleet.cluster().rig().host(1));
+    let host = fleet.cluster().rig().host(0);
+    let peer = fleet.cluster().rig().host(1);
     let url = format!("http://{}:8088/", peer.address());
     let reached = |expected: bool| -> Outcome {
         let what = if expected { "the other host to be reached" } else { "it to be out of reach" };

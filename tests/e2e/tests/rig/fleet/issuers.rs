@@ -16,7 +16,8 @@ pub(crate) fn an_order_survives_its_leaders(fleet: &mut Fleet) -> Outcome {
     // Kills the leader after it has placed the order and, from the second round, while the domain is being validated.
     for (round, domain) in ["second.example", "third.example", "fourth.example"].iter().enumerate()
     {
-        let (orders, made) = (authority.orders(), authority.certificates());
+        let orders = authority.orders();
+        let made = authority.certificates();
         let leader = fleet.cluster().leader(&[0, 1, 2])?;
         let all: Vec<&str> =
             [&["first.example"], &["second.example", "third.example", "fourth.example"][..=round]]
@@ -49,7 +50,8 @@ pub(crate) fn an_order_survives_its_leaders(fleet: &mut Fleet) -> Outcome {
         fleet.cluster_mut().node_mut(leader).start()?;
         shown(fleet, domain)?;
     }
-    let (orders, made) = (authority.orders(), authority.certificates());
+    let orders = authority.orders();
+    let made = authority.certificates();
     fleet.record("orders and certificates of four domains", format!("{orders}, {made}"));
     assert_eq!(made, 4, "exactly one for each domain");
     Ok(())
@@ -63,7 +65,8 @@ fn lose_the_leader(
     (phase, domain, path): (&str, &str, &str),
     begin: impl FnOnce(&mut Fleet) -> Outcome,
 ) -> Outcome {
-    let (asked, made) = (ca.posts(path), ca.certificates());
+    let asked = ca.posts(path);
+    let made = ca.certificates();
     begin(fleet)?;
     fleet.cluster().until(ISSUE_TIMEOUT, path, || match ca.posts(path) {
         now if now > asked => Ok(()),
@@ -100,7 +103,8 @@ pub(crate) fn every_phase_survives_its_leader(fleet: &mut Fleet) -> Outcome {
     };
     fleet.form_with(&format!("{}acme_staging_ca: {}\n", authority.config(), staging.url()))?;
     apply(fleet, 0, &[])?;
-    let (one, two) = ("one.example", "two.example");
+    let one = "one.example";
+    let two = "two.example";
     let run = |node, domains: &'static [&str]| {
         move |fleet: &mut Fleet| {
             let stack = site(fleet, domains)?;

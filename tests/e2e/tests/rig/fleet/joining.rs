@@ -50,7 +50,8 @@ pub(crate) fn a_token_opens_the_door_once(fleet: &mut Fleet) -> Outcome {
     let outputs = [one?, two?];
     let winners: Vec<usize> = (1..=2).filter(|n| outputs[n - 1].code == 0).collect();
     assert_eq!(winners.len(), 1, "one of the two wins: {outputs:#?}");
-    let (winner, loser) = (winners[0], 3 - winners[0]);
+    let winner = winners[0];
+    let loser = 3 - winners[0];
     refused(&outputs[loser - 1], "join_token_consumed");
     uninitialized(fleet, loser)?;
     fleet.cluster().wait_members_ready(&[0, winner], MAX_JOIN_TIME.into())?;
@@ -83,12 +84,13 @@ fn wrong_authority(fleet: &Fleet, peer: &str, secret: &str) -> Outcome {
 /// out the authentication tag and type of each record because they contain no data.
 fn after_hello(traffic: &Traffic, fleet: &Fleet) -> Outcome<usize> {
     const APPLICATION_DATA: u8 = 23;
-    let (from, to) =
-        (fleet.cluster().rig().host(1).address(), fleet.cluster().rig().host(0).address());
+    let from = fleet.cluster().rig().host(1).address();
+    let to = fleet.cluster().rig().host(0).address();
     let ours = |(flow, _): &&(jaco_harness::Flow, Vec<u8>)| {
         (*flow.from.ip(), *flow.to.ip()) == (from, to) && flow.to.port() == 7000
     };
-    let (mut connections, mut sum) = (0, 0);
+    let mut connections = 0;
+    let mut sum = 0;
     for (_, mut stream) in traffic.streams().iter().filter(ours).map(|(f, b)| (f, b.as_slice())) {
         connections += 1;
         while let [kind, _, _, high, low, rest @ ..] = stream {
@@ -119,7 +121,8 @@ fn expired(fleet: &Fleet, peer: &str) -> Outcome {
 /// Starts a daemon on another host with the name of an existing node.
 fn duplicate_name(fleet: &mut Fleet, peer: &str, token: &str) -> Outcome {
     fleet.cluster_mut().node_mut(1).stop()?;
-    let (host, binaries) = (fleet.cluster().rig().host(1), fleet.cluster().binaries());
+    let host = fleet.cluster().rig().host(1);
+    let binaries = fleet.cluster().binaries();
     let mut twin = Node::prepare(host, "node1", binaries, &NodeOptions::default())?;
     twin.start()?;
     let join = ["node", "join", "--peer", peer, "--token", token];

@@ -136,7 +136,8 @@ fn addresses(nodes: &Value) -> Vec<Value> {
 /// Starts a copy of the third host's data on the second host, whose own daemon is stopped meanwhile.
 fn copied(fleet: &mut Fleet) -> Outcome {
     fleet.cluster_mut().node_mut(1).stop()?;
-    let (original, host) = (fleet.cluster().node(2), fleet.cluster().rig().host(1));
+    let original = fleet.cluster().node(2);
+    let host = fleet.cluster().rig().host(1);
     let binaries = fleet.cluster().binaries();
     let mut copy = Node::prepare(host, original.name(), binaries, &NodeOptions::default())?;
     let from = format!("{}/.", original.data_dir().display());

@@ -26,7 +26,8 @@ pub(crate) fn a_network_spans_hosts_and_ends_at_its_deployment(fleet: &mut Fleet
         fleet.cli(0).run(&["apply", &stack.manifest(), "--wait=90s"])?;
     }
     fleet.record("two stacks on three hosts", format!("{:.1?}", began.elapsed()));
-    let (alpha, beta) = (places(fleet, "alpha", "app")?, places(fleet, "beta", "app")?);
+    let alpha = places(fleet, "alpha", "app")?;
+    let beta = places(fleet, "beta", "app")?;
     assert_eq!((alpha.len(), beta.len()), (3, 3));
     each_reaches_its_own(fleet, &[&alpha, &beta])?;
     for from in &alpha {
@@ -74,7 +75,8 @@ pub(crate) fn networks_of_one_deployment_are_apart(fleet: &mut Fleet) -> Outcome
         let all = services.map(|service| places_in(fleet, "shop", service, network));
         Ok(all.into_iter().collect::<Outcome<Vec<_>>>()?.concat())
     };
-    let (front, back) = (group("front", ["web", "api"])?, group("back", ["db", "api"])?);
+    let front = group("front", ["web", "api"])?;
+    let back = group("back", ["db", "api"])?;
     assert_eq!((front.len(), back.len()), (6, 6));
     for place in front.iter().chain(&back) {
         place.run(&["ls", "/tmp/resolved"])?;
@@ -111,7 +113,8 @@ fn large_transfers_arrive(places: &[Place]) -> Outcome {
 
 /// Checks that a container with a forged source address reaches nothing, and that the real owner is still reachable.
 fn forged_sources_are_dropped(alpha: &[Place], beta: &[Place]) -> Outcome {
-    let (forger, neighbour) = (&alpha[0], &alpha[1]);
+    let forger = &alpha[0];
+    let neighbour = &alpha[1];
     let network = format!("--net=/proc/{}/ns/net", forger.container.pid);
     let as_root = |script: &str| {
         let mut inside = Command::new("nsenter");
@@ -119,7 +122,8 @@ fn forged_sources_are_dropped(alpha: &[Place], beta: &[Place]) -> Outcome {
     };
     // The sources are a container of `beta` on the same host, an unused address and an external one.
     let stolen = beta.iter().find(|place| place.host == forger.host).ok_or("no neighbour")?;
-    let (stolen, neighbour_address) = (stolen.address.to_string(), neighbour.address.to_string());
+    let stolen = stolen.address.to_string();
+    let neighbour_address = neighbour.address.to_string();
     for source in [stolen.as_str(), "10.247.255.7", "192.0.2.7"] {
         as_root(&format!("ip addr add {source}/32 dev eth0"))?;
         let targets = [neighbour_address.as_str(), stolen.as_str()];
@@ -210,7 +214,8 @@ const NFT_RUNS_OF_A_REPAIR: u32 = 7;
 
 /// Sends datagrams from one container to another.
 fn trickle(from: &Place, to: &Place) -> Outcome<DatagramStream> {
-    let (from, probe) = (NetworkProbe::of(&from.container), NetworkProbe::of(&to.container));
+    let from = NetworkProbe::of(&from.container);
+    let probe = NetworkProbe::of(&to.container);
     Ok(DatagramStream::begin(&from, &probe, SocketAddr::new(to.address, PORT))?)
 }
 
@@ -220,7 +225,8 @@ pub(crate) fn damaged_rules_are_restored_at_once(fleet: &mut Fleet) -> Outcome {
         let stack = fleet.stack(&named(deployment), &pages(deployment, 3, ""))?;
         fleet.cli(0).run(&["apply", &stack.manifest(), "--wait=90s"])?;
     }
-    let (alpha, beta) = (places(fleet, "alpha", "app")?, places(fleet, "beta", "app")?);
+    let alpha = places(fleet, "alpha", "app")?;
+    let beta = places(fleet, "beta", "app")?;
     // The order of set elements has no meaning, and `-s` leaves out the counters.
     let rules = |fleet: &Fleet| -> Result<Vec<String>, String> {
         let mut list = fleet.cluster().rig().host(0).command("nft");
@@ -236,7 +242,8 @@ pub(crate) fn damaged_rules_are_restored_at_once(fleet: &mut Fleet) -> Outcome {
         Ok(all.filter(|event| event["type"] == "isolation_ruleset_reconciled").count())
     };
     // The rules follow the last changes of replicas a little later.
-    let (mut whole, mut unchanged) = (rules(fleet)?, 0);
+    let mut whole = rules(fleet)?;
+    let mut unchanged = 0;
     fleet.cluster().until(Timeout::NORMAL, "the rules to stay as they are", || {
         let now = rules(fleet)?;
         unchanged = if now == whole { unchanged + 1 } else { 0 };
@@ -260,9 +267,11 @@ pub(crate) fn damaged_rules_are_restored_at_once(fleet: &mut Fleet) -> Outcome {
             }
         })?;
         let took = began.elapsed();
-        let (restored, refused) = (Instant::now(), refused.end()?);
+        let restored = Instant::now();
+        let refused = refused.end()?;
         let late = refused.came.iter().filter(|came| **came > restored).count();
-        let (came, sent) = (refused.came.len(), refused.sent);
+        let came = refused.came.len();
+        let sent = refused.sent;
         fleet.record(
             what,
             format!("{took:.2?} until it was restored, {came} of {sent} forbidden datagrams came"),
@@ -307,7 +316,8 @@ pub(crate) fn a_service_has_one_address_that_leads_to_healthy_replicas(
     let pages = client.run(&["timeout", "60", "sh", "-c", ask])?;
     let mut counts: BTreeMap<&str, f64> = BTreeMap::new();
     pages.lines().for_each(|page| *counts.entry(page).or_default() += 1.0);
-    let (answers, expected) = (counts.values().sum::<f64>(), 100.0);
+    let answers = counts.values().sum::<f64>();
+    let expected = 100.0;
     let chi: f64 = counts.values().map(|n| (n - expected).powi(2) / expected).sum();
     fleet.record("300 requests by three replicas", format!("{counts:?}, chi-square {chi:.2}"));
     assert_eq!((answers as u32, counts.len()), (300, 3), "{counts:?}");
@@ -317,7 +327,8 @@ pub(crate) fn a_service_has_one_address_that_leads_to_healthy_replicas(
     let victim = &replicas[0];
     victim.engine.docker(&["kill", &victim.container.name])?;
     let killed = Instant::now();
-    let (mut last, mut failures) = (None, 0);
+    let mut last = None;
+    let mut failures = 0;
     observe(Duration::from_secs(6), || {
         if client.page("app").is_err() {
             failures += 1;

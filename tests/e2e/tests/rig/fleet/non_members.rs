@@ -103,7 +103,8 @@ impl PortClient {
     }
 
     async fn channel(&self) -> Outcome<Channel> {
-        let (address, config) = (self.address.clone(), Arc::clone(&self.config));
+        let address = self.address.clone();
+        let config = Arc::clone(&self.config);
         let connector = tower::service_fn(move |_| {
             let door = Self { address: address.clone(), config: Arc::clone(&config) };
             async move { door.connect().await.map(TokioIo::new) }
@@ -149,7 +150,8 @@ fn block_on<F: Future>(future: F) -> io::Result<F::Output> {
 pub(crate) fn only_members_reach_the_inner_ports(fleet: &mut Fleet) -> Outcome {
     let init = fleet.form()?;
     let text = |key: &str| init[key].as_str().unwrap_or_default().to_owned();
-    let (operator, cluster) = (text("token"), text("cluster_id"));
+    let operator = text("token");
+    let cluster = text("cluster_id");
     let leader = fleet.cluster().leader(&[0, 1, 2])?;
     let other = fleet.cluster().node((leader + 1) % 3);
     let member = ClientIdentity::of(other.data_dir(), other.name())?;

@@ -16,8 +16,8 @@ const DOMAIN: &str = "own.example";
 pub(crate) fn made(directory: &Path, name: &str, until: i32) -> Outcome<[String; 2]> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::new([name.to_owned()])?;
-    (params.not_before, params.not_after) =
-        (date_time_ymd(2020, 1, 1), date_time_ymd(until, 12, 31));
+    params.not_before = date_time_ymd(2020, 1, 1);
+    params.not_after = date_time_ymd(until, 12, 31);
     let files = [("cert", params.self_signed(&key)?.pem()), ("key", key.serialize_pem())];
     let mut paths = [String::new(), String::new()];
     for (path, (kind, text)) in paths.iter_mut().zip(files) {

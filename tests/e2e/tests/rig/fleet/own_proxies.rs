@@ -65,10 +65,8 @@ pub(crate) fn own_proxies_labels_and_authentication_work_on_every_node(
     fleet.form()?;
     let hosts: Vec<Ipv4Addr> =
         fleet.cluster().rig().hosts().iter().map(|host| host.address()).collect();
-    let ([theirs, their_key], [ours, our_key]) = (
-        made(&fleet.scratch()?, "theirs.test", 2040)?,
-        made(&fleet.scratch()?, "ours.test", 2040)?,
-    );
+    let [theirs, their_key] = made(&fleet.scratch()?, "theirs.test", 2040)?;
+    let [ours, our_key] = made(&fleet.scratch()?, "ours.test", 2040)?;
     let edge = fleet.stack(&named("edge"), &EDGE.replace("ADDRESS", &hosts[1].to_string()))?;
     edge.put("nginx.conf", NGINX)?;
     edge.put("site.pem", [fs::read(&theirs)?, fs::read(their_key)?].concat())?;
@@ -88,7 +86,8 @@ pub(crate) fn own_proxies_labels_and_authentication_work_on_every_node(
         for (domain, certificate, page) in
             [("theirs.test", &theirs, "nginx https"), ("ours.test", &ours, "up")]
         {
-            let (place, url) = (format!("{domain}:443:{at}"), format!("https://{domain}/"));
+            let place = format!("{domain}:443:{at}");
+            let url = format!("https://{domain}/");
             assert_eq!(
                 host.command("curl")
                     .args([

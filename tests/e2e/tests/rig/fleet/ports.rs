@@ -114,7 +114,8 @@ struct Served {
 
 /// Sends requests over new connections, from new sockets and from old ones, until the replica is healthy again.
 fn watch(fleet: &Fleet, nodes: &[Ipv4Addr], old: &[UdpSocket], gone: &str) -> Outcome<Served> {
-    let (reported_at, mut served) = (Instant::now(), Served::default());
+    let reported_at = Instant::now();
+    let mut served = Served::default();
     while reported_at.elapsed() < WATCH_TIME {
         let mut round = Served::default();
         for (node, old) in nodes.iter().zip(old) {
@@ -148,7 +149,8 @@ fn judge(fleet: &Fleet, what: &str, served: &Served) {
         all.iter().filter(|(at, _)| *at > MAX_FAILOVER_TIME).collect()
     }
     let last = served.gone.iter().map(|(at, _)| *at).max().unwrap_or_default();
-    let (asked, failed) = (served.asked, served.failed.len());
+    let asked = served.asked;
+    let failed = served.failed.len();
     let numbers = format!("served for {} ms more, {failed} of {asked} failed", last.as_millis());
     fleet.record(what, numbers);
     assert!(late(&served.gone).is_empty(), "{what}: {:?}", served.gone);
@@ -191,7 +193,8 @@ pub(crate) fn tcp_and_udp_go_through_every_node(fleet: &mut Fleet) -> Outcome {
     }
 
     let [stays, goes] = places.as_slice() else { return Err("not two".into()) };
-    let (stays_name, goes_name) = (name(stays)?, name(goes)?);
+    let stays_name = name(stays)?;
+    let goes_name = name(goes)?;
     // A node prefers its own replica.
     let mut idle = Line::to(nodes[stays.host], LINES)?;
     assert_eq!(idle.ask("WHO")?, stays_name);

@@ -149,7 +149,8 @@ fn check_expiry_and_logout(
 
 /// Waits until the replica of a deployment runs, without another command.
 fn wait_running(fleet: &Fleet, node: usize, deployment: &str) -> Outcome {
-    let (what, prefix) = (format!("{deployment} to run"), format!("{deployment}.app."));
+    let what = format!("{deployment} to run");
+    let prefix = format!("{deployment}.app.");
     let runs = |row: &Replica| row.id.starts_with(&prefix) && row.state == "running";
     fleet.wait_replicas(node, Timeout::NORMAL, &what, |rows| rows.iter().any(runs)).map(drop)
 }

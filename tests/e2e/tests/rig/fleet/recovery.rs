@@ -217,11 +217,13 @@ pub(crate) fn names_of_a_lost_host_are_forgotten_and_come_back(fleet: &mut Fleet
     let stack = fleet.stack(&named("alpha"), &format!("{direct}{client}"))?;
     fleet.cli(0).run(&["apply", &stack.manifest(), "--wait=90s"])?;
     let client = places(fleet, "alpha", "client")?.remove(0);
-    let (near, far) = (0, 2);
+    let near = 0;
+    let far = 2;
     let mut slowest = Duration::ZERO;
     let all = places(fleet, "alpha", "app")?;
     let of = |host| all.iter().find(|p| p.host == host).map(|p| p.address.to_string());
-    let (near, lost) = (of(near).ok_or("none on node1")?, of(far).ok_or("none on node3")?);
+    let near = of(near).ok_or("none on node1")?;
+    let lost = of(far).ok_or("none on node3")?;
     let answered = |address: &str| -> Result<bool, String> {
         let output = client.run(&["nslookup", "app"])?;
         Ok(output.lines().any(|line| line == format!("Address: {address}")))

@@ -42,13 +42,15 @@ pub(crate) fn hosts_bring_their_containers_into_the_restored_cluster(fleet: &mut
     let site = wait_for_site(fleet, |site| site.page.contains(PASSWORD))?;
     let backup = fleet.scratch()?.join("cluster.tar.gz");
     fleet.cli(0).run(&["backup", "--output", &backup.display().to_string()])?;
-    let (committed, before) = (read_state(&fleet.cli(0))?, unchanged_runs(fleet)?);
+    let committed = read_state(&fleet.cli(0))?;
+    let before = unchanged_runs(fleet)?;
     go_on(fleet)?;
 
     lose_all_hosts(fleet, &backup, &text(&init, "recovery_key"))?;
     fleet.cluster().wait_voters(&[0], Timeout::NORMAL, 1)?;
     assert_eq!(read_state(&fleet.cli(0))?, committed, "exactly what was committed before");
-    let (node, fingerprint) = (fleet.cluster().node(0), text(&init, "ca_fingerprint"));
+    let node = fleet.cluster().node(0);
+    let fingerprint = text(&init, "ca_fingerprint");
     for token in [text(&init, "token"), robot] {
         let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
         node.cli().over_tls(node.server(), &flags).run(&["status"])?;
@@ -83,7 +85,8 @@ pub(crate) fn hosts_bring_their_containers_into_the_restored_cluster(fleet: &mut
 
 /// Creates the deployments, and a secret, a certificate and a token. Returns the token.
 fn fill(fleet: &mut Fleet) -> Outcome<String> {
-    let (cli, scratch) = (fleet.cli(0), fleet.scratch()?);
+    let cli = fleet.cli(0);
+    let scratch = fleet.scratch()?;
     let password = scratch.join("password").display().to_string();
     fs::write(&password, PASSWORD)?;
     cli.run(&["secret", "set", "password", "--from-file", &password])?;
@@ -121,7 +124,8 @@ fn go_on(fleet: &mut Fleet) -> Outcome {
 
 /// Waits until these nodes report all deployments of the backup as active, and no others.
 fn wait_until_active(fleet: &Fleet, witnesses: &[usize]) -> Outcome {
-    let (what, list) = ("all deployments to be active", ["get", "deployments"]);
+    let what = "all deployments to be active";
+    let list = ["get", "deployments"];
     Ok(fleet.cluster().wait_everywhere(witnesses, Timeout::LONG, what, &list, |rows| {
         let rows = rows.as_array().map_or(&[][..], Vec::as_slice);
         rows.len() == DEPLOYMENTS && rows.iter().all(|row| row["state"] == "active")
@@ -161,7 +165,8 @@ pub(super) fn lose_all_hosts(fleet: &mut Fleet, backup: &Path, key: &str) -> Out
     fleet.cluster().node(0).delete_state()?;
     fleet.engine(0).remove_everything();
     fleet.cluster().rig().host(0).remove_cluster_state()?;
-    let (node, input) = (fleet.cluster().node(0), backup.display().to_string());
+    let node = fleet.cluster().node(0);
+    let input = backup.display().to_string();
     let mut restore = node.cli().command(&["restore", "--input", &input, "--name", node.name()]);
     restore.env("JACO_DATA_DIR", node.data_dir()).env("JACO_RECOVERY_KEY", key).text()?;
     for n in [1, 2, 0] {
@@ -172,7 +177,8 @@ pub(super) fn lose_all_hosts(fleet: &mut Fleet, backup: &Path, key: &str) -> Out
 
 /// Kills the daemon of a host while it joins the cluster of the first one, and joins it again.
 fn join_interrupted(fleet: &mut Fleet, n: usize) -> Outcome {
-    let (token, peer) = (fleet.cluster().token(0)?, fleet.cluster().node(0).server().to_owned());
+    let token = fleet.cluster().token(0)?;
+    let peer = fleet.cluster().node(0).server().to_owned();
     let join = ["node", "join", "--peer", &peer, "--token", &token];
     let mut command = fleet.cli(n).command(&join);
     let mut joining = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;

@@ -184,7 +184,8 @@ fn kept(hosts: &[Ipv4Addr]) -> Outcome {
     let by = first.variable("BY").ok_or_else(|| first.body.clone())?;
     let cookie = first.header("set-cookie").and_then(|cookie| cookie.split(';').next());
     let lines = format!("Cookie: {}\r\n", cookie.ok_or_else(|| first.head.clone())?);
-    let (mut others, mut drawn) = (BTreeSet::new(), BTreeSet::new());
+    let mut others = BTreeSet::new();
+    let mut drawn = BTreeSet::new();
     for host in hosts {
         for _ in 0..5 {
             let again = mirror(*host, "stay.test", &lines)?;

@@ -169,7 +169,8 @@ pub(super) fn only_in_memory(fleet: &Fleet, value: &str, copies: usize, scratch:
 fn holding(directory: &Path, value: &str, scratch: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let (path, kind) = (entry.path(), entry.file_type());
+        let path = entry.path();
+        let kind = entry.file_type();
         match kind {
             Ok(kind) if kind.is_dir() && path != scratch => {
                 found.extend(holding(&path, value, scratch));

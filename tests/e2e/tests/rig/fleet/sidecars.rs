@@ -53,7 +53,8 @@ fn answers(engine: &Engine) -> Result<Vec<String>, String> {
     let run = |container: &Container, program: &[&str]| {
         container.run(program).map_err(|error| error.to_string())
     };
-    let (leads, watching) = (running("vpn")?, running("watch")?);
+    let leads = running("vpn")?;
+    let watching = running("watch")?;
     if watching.len() != leads.len() {
         return Err(format!("{} watch {}", watching.len(), leads.len()));
     }

@@ -67,7 +67,8 @@ pub(crate) fn a_singleton_never_runs_twice(fleet: &mut Fleet) -> Outcome {
     fleet.cluster_mut().node_mut(1).skew(Skew(30))?;
     fleet.cluster().wait_ready(Timeout::NORMAL)?;
 
-    let (mut logs, mut gaps) = (LogRecorder::default(), Vec::new());
+    let mut logs = LogRecorder::default();
+    let mut gaps = Vec::new();
     let cuts = times(3, 20);
     for cut in 0..cuts {
         if cut == cuts / 2 {
@@ -112,7 +113,8 @@ fn never_twice(lives: &[(f64, f64, usize)], cuts: usize) -> Outcome {
     let moves = lives.windows(2).filter(|pair| pair[0].2 != pair[1].2).count();
     assert!(moves >= cuts, "it has moved with each of {cuts} cuts: {lives:?}");
     for pair in lives.windows(2) {
-        let ((_, last, a), (first, _, b)) = (pair[0], pair[1]);
+        let (_, last, a) = pair[0];
+        let (first, _, b) = pair[1];
         assert!(last < first, "on hosts {a} and {b} at once: until {last}, from {first}");
     }
     Ok(())

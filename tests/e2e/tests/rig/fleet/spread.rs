@@ -54,7 +54,8 @@ fn lose(fleet: &Fleet, lost: usize, role: &str) -> Outcome {
     let before = start_times(fleet, "app")?;
     let name = fleet.cluster().node(lost).name().to_owned();
     let witness = (lost + 1) % 3;
-    let (cut, cut_at) = (Instant::now(), SystemTime::now());
+    let cut = Instant::now();
+    let cut_at = SystemTime::now();
     fleet.cluster().rig().host(lost).cut()?;
     fleet.wait_replicas(witness, Timeout::NORMAL, "none to run on the lost host", |rows| {
         rows.iter().all(|r| r.node != name || r.state != "running")

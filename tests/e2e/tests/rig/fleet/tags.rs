@@ -50,7 +50,8 @@ fn only_build(containers: &[Running]) -> Option<String> {
 }
 
 pub(crate) fn a_tag_that_moves_during_a_rollout_changes_no_replica(fleet: &mut Fleet) -> Outcome {
-    let (gateway, directory) = (fleet.cluster().rig().gateway(), fleet.scratch()?.join("registry"));
+    let gateway = fleet.cluster().rig().gateway();
+    let directory = fleet.scratch()?.join("registry");
     let registry = ReleaseRegistry::start(gateway, &directory)?;
     let image = registry.release(1, BUILD_SIZE)?;
     fleet.form()?;

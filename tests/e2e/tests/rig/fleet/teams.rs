@@ -57,7 +57,8 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     fleet: &mut Fleet,
 ) -> Outcome {
     let init = fleet.form()?;
-    let (a, b) = (connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    let a = connect(fleet, &init, "a")?;
+    let b = connect(fleet, &init, "b")?;
     let route =
         "deployment: a-app\nroutes: [{domain: a.example, service: app, port: 8080, tls: off}]\n";
     let shop = fleet.stack(route, &(pages("page", 1, "") + ON_NODE_2))?;
@@ -72,7 +73,8 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     let flood =
         fleet.stack(&named("b-many"), &many(10_000, "").replace("busybox:rig", "missing:1"))?;
     b.run(&["apply", &flood.manifest()])?;
-    let (idle, mut readers) = (count_open_files(pids[1]), Readers(Vec::new()));
+    let idle = count_open_files(pids[1]);
+    let mut readers = Readers(Vec::new());
     for _ in 0..100 {
         readers.0.push(
             b.command(&["logs", "-f", "b-app"])
@@ -87,7 +89,8 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
     })?;
 
     let host = fleet.cluster().rig().host(0);
-    let (mut open_files, mut slowest) = (0, Duration::ZERO);
+    let mut open_files = 0;
+    let mut slowest = Duration::ZERO;
     observe(Duration::from_secs(10), || {
         let began = Instant::now();
         assert_eq!(host.http_get_of("a.example", "http://127.0.0.1:80/")?.trim(), "page");
@@ -124,7 +127,8 @@ pub(crate) fn ten_thousand_replicas_and_a_hundred_readers_stall_nobody_else(
 
 pub(crate) fn port_53_is_published_beside_the_dns_responders(fleet: &mut Fleet) -> Outcome {
     let init = fleet.form()?;
-    let (a, b) = (connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    let a = connect(fleet, &init, "a")?;
+    let b = connect(fleet, &init, "b")?;
     // One node has a responder before the port opens, and the others get their first afterwards.
     let early = fleet.stack(&named("a-early"), &(many(1, "") + ON_NODE_2))?;
     a.run(&["apply", &early.manifest(), "--wait=60s"])?;
@@ -138,9 +142,11 @@ pub(crate) fn port_53_is_published_beside_the_dns_responders(fleet: &mut Fleet) 
     a.run(&["apply", &everywhere.manifest(), "--wait=30s"])?;
     for round in ["first start", "restart"] {
         for (n, host) in fleet.cluster().rig().hosts().iter().enumerate() {
-            let (address, replica) = (host.address(), format!("a-app.app.node{}", n + 1));
+            let address = host.address();
+            let replica = format!("a-app.app.node{}", n + 1);
             let ask_all = || -> Outcome {
-                let (socket, mut answer) = (UdpSocket::bind("0.0.0.0:0")?, [0; 128]);
+                let socket = UdpSocket::bind("0.0.0.0:0")?;
+                let mut answer = [0; 128];
                 socket.set_read_timeout(Some(Duration::from_secs(1)))?;
                 socket.send_to(b"question", (address, 53))?;
                 let length = socket.recv(&mut answer)?;
@@ -168,7 +174,9 @@ pub(crate) fn commands_show_nothing_of_other_teams_and_no_control_characters(
     fleet: &mut Fleet,
 ) -> Outcome {
     let init = fleet.form()?;
-    let (root, a, b) = (fleet.cli(0), connect(fleet, &init, "a")?, connect(fleet, &init, "b")?);
+    let root = fleet.cli(0);
+    let a = connect(fleet, &init, "a")?;
+    let b = connect(fleet, &init, "b")?;
     let ours = fleet.stack(
         &named("a-app"),
         &(many(1, "    ports: ['18080:80']\n    volumes: ['data:/data']\n")
@@ -258,7 +266,8 @@ fn fill_disks(fleet: &mut Fleet) -> Outcome {
     let stack = fleet.stack(&named("shop"), &many(3, "    volumes: ['./app.conf:/app.conf']\n"))?;
     stack.put("app.conf", "conf")?;
     let leader = fleet.cluster().leader(&[0, 1, 2])?;
-    let (cli, follower) = (fleet.cli(leader), fleet.cluster().node((leader + 1) % 3));
+    let cli = fleet.cli(leader);
+    let follower = fleet.cluster().node((leader + 1) % 3);
     cli.run(&["apply", &stack.manifest(), "--wait=60s"])?;
     let flood = "busybox head -c 30000000 /dev/zero >>/etc/resolv.conf";
     cli.run(&["exec", "shop.app.1", "--", "sh", "-c", flood])?;

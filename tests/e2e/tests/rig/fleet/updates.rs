@@ -25,7 +25,8 @@ fn deploy(fleet: &mut Fleet) -> Outcome<Stack> {
 
 /// Runs `work` while requests are sent to the serving replicas.
 pub(crate) fn under_load(fleet: &Fleet, work: impl FnOnce() -> Outcome) -> Outcome<Requests> {
-    let (targets, stop) = (Targets::default(), AtomicBool::new(false));
+    let targets = Targets::default();
+    let stop = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let follower = follow(scope, fleet, 0, &targets, &stop);
         let outcome = fleet

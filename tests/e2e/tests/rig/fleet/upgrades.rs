@@ -104,7 +104,8 @@ impl HostUpgrader {
         let node = fleet.cluster_mut().node_mut(n);
         let directory = node.data_dir().join("upgrade");
         fs::create_dir_all(&directory)?;
-        let (held, daemon) = (directory.join("held-version"), [&self.present, &self.former]);
+        let held = directory.join("held-version");
+        let daemon = [&self.present, &self.former];
         let (from, to) = match back {
             true => (&self.version, &self.held),
             false => (&self.held, &self.version),
@@ -221,7 +222,8 @@ fn wait_for_versions(fleet: &Fleet, is_expected: impl Fn(&str) -> bool) -> Outco
         let mut nodes = nodes.as_array().into_iter().flatten();
         nodes.all(|node| node["version"].as_str().is_some_and(&is_expected))
     };
-    let (witnesses, list) = ([0, 1, 2], ["node", "list"]);
+    let witnesses = [0, 1, 2];
+    let list = ["node", "list"];
     let cluster = fleet.cluster();
     Ok(cluster.wait_everywhere(&witnesses, Timeout::NORMAL, "the versions", &list, all_match)?)
 }

@@ -77,8 +77,9 @@ impl UpdateTrial {
     /// Waits until each way works. `per_second` is the rate of each way.
     pub(crate) fn start(fleet: &Fleet, per_second: u32) -> Outcome<Self> {
         fleet.cli(0).run(&["cluster", "set", "rollout_step_timeout", "25s"])?;
-        let (hosts, targets, mut all) =
-            (fleet.cluster().rig().hosts(), Targets::default(), Vec::new());
+        let hosts = fleet.cluster().rig().hosts();
+        let targets = Targets::default();
+        let mut all = Vec::new();
         for (host, (way, port)) in hosts.iter().flat_map(|host| WAYS.map(|way| (host, way))) {
             let url = format!("http://{}:{port}/", host.address());
             let get_often = || (0..8).try_for_each(|_| host.http_get(&url).map(drop));
@@ -105,15 +106,19 @@ impl UpdateTrial {
                 replacements.iter().fold(text.clone(), |text, (old, new)| text.replace(old, new)),
             )?;
         }
-        let (began, load) = (Instant::now(), Load::start(self.per_second * 3, &self.targets));
+        let began = Instant::now();
+        let load = Load::start(self.per_second * 3, &self.targets);
         let output = apply()?;
         until(Timeout::NORMAL, "the old replicas to go", || {
             let shown = fleet.cli(0).run(&["get", "replicas"]).map_err(|e| e.to_string())?.stdout;
             if shown.contains("STOPPING") { Err(shown) } else { Ok(()) }
         })?;
         let requests = load.finish();
-        let (seconds, failed) = (began.elapsed().as_secs(), requests.failed.len());
-        let (code, answered, slowest) = (output.code, requests.answered, requests.slowest);
+        let seconds = began.elapsed().as_secs();
+        let failed = requests.failed.len();
+        let code = output.code;
+        let answered = requests.answered;
+        let slowest = requests.slowest;
         fleet.record(
             update,
             format!("{seconds} s, exit {code}, {answered} answered within {slowest:.1?}, {failed} failed"),
@@ -149,11 +154,12 @@ pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
         .cluster()
         .rig()
         .load_applications(&[ApplicationImage::Python, ApplicationImage::Nginx])?;
-    let (stack, cli) = (fleet.stack(&named("shop"), COMPOSE)?, fleet.cli(0));
+    let stack = fleet.stack(&named("shop"), COMPOSE)?;
+    let cli = fleet.cli(0);
     let apply = ["apply", &stack.manifest(), "--wait=2m"];
     cli.run(&apply)?;
-    let (mut trial, files) =
-        (UpdateTrial::start(fleet, PER_SECOND)?, [stack.directory().join("compose.yml")]);
+    let mut trial = UpdateTrial::start(fleet, PER_SECOND)?;
+    let files = [stack.directory().join("compose.yml")];
     for update in UPDATES {
         trial.apply(fleet, update, &files, || Ok(cli.try_run(&apply)?))?;
         fleet.wait_replicas(0, Timeout::NORMAL, "the old replicas to go", |all| all.len() == 4)?;
@@ -167,7 +173,8 @@ pub(crate) fn updates_of_every_kind_fail_no_request_by_route_port_or_name(
 
 pub(crate) fn a_pushed_tag_that_has_moved_is_rolled_out_and_back(fleet: &mut Fleet) -> Outcome {
     fleet.form()?;
-    let (engine, update) = (fleet.engine(2), "    deploy: {update_config: {monitor: 1s}}\n");
+    let engine = fleet.engine(2);
+    let update = "    deploy: {update_config: {monitor: 1s}}\n";
     let cli = fleet.cli(0).with_engine(&engine);
     let stack =
         fleet.stack(&named("tag"), &shell(QUIET, update).replace("busybox:rig", "tag.app"))?;

@@ -29,7 +29,8 @@ pub fn definition_of(container: &Container) -> Option<(Deployment, DataService)>
     let (deployment, service) = service_of(container)?;
     let deployment = Deployment::WITH_DATA.into_iter().find(|d| d.name() == deployment)?;
     let index = SERVICES.iter().position(|name| *name == service)?;
-    let (sources, version) = (sources.parse().ok()?, version.parse().ok()?);
+    let sources = sources.parse().ok()?;
+    let version = version.parse().ok()?;
     Some((deployment, DataService { index, sources, version }))
 }
 
@@ -44,7 +45,8 @@ pub fn resolve(
 ) -> Result<(Apply, Option<Vec<u8>>), Vec<Diagnostic>> {
     let mut jaco = format!("deployment: {}\n", deployment.name());
     if let (Some(host), Some(first)) = (layout.host, layout.services().next()) {
-        let (service, host) = (first.name(), name(host));
+        let service = first.name();
+        let host = name(host);
         jaco +=
             &format!("services:\n  - {{ name: {service}, placement: hosts, hosts: [{host}] }}\n");
     }

@@ -20,7 +20,8 @@ impl World {
         let state = self.newest_state();
         let mut missing = Vec::new();
         for record in state.volume_records().filter(|r| r.confirmed && !r.volume.removing) {
-            let (name, node) = (&record.volume.name, state.node(record.volume.node));
+            let name = &record.volume.name;
+            let node = state.node(record.volume.node);
             let mut hosts = self.cluster.hosts().iter();
             let host = hosts.find(|host| node.is_some_and(|node| node.name == *host.name()));
             let host = host.filter(|host| {
@@ -44,7 +45,8 @@ impl World {
         let Some(&(host, name)) = recorded.get(drawn as usize % recorded.len().max(1)) else {
             return;
         };
-        let (host, engine) = (host.name().to_string(), host.engine().clone());
+        let engine = host.engine().clone();
+        let host = host.name().to_string();
         let Ok(Some(volume)) = engine.volume(name).await else { return };
         if engine.remove_volume(name).await.is_err() {
             return;
@@ -52,7 +54,8 @@ impl World {
         self.observer.record_vanished_volumes(&host);
         self.note(format_args!("... {name} on {host}"));
         if self.sabotage == Some(Sabotage::EmptiedVolumes) {
-            let (name, labels) = (volume.name, volume.labels);
+            let name = volume.name;
+            let labels = volume.labels;
             let request = VolumeRequest { name, labels, ..VolumeRequest::default() };
             engine.create_volume(&request).await.expect("the engine has just responded");
         }

@@ -80,7 +80,8 @@ async fn a_single_replica_is_reachable_while_its_engine_does_not_answer() {
 async fn an_engine_that_restarts_with_its_containers_changes_nothing() {
     let sim = serving_cluster().await;
     tokio::time::sleep(Duration::from_secs(30)).await;
-    let (host, before) = (home(&sim), sim.state(0).index());
+    let host = home(&sim);
+    let before = sim.state(0).index();
     sim.host(host).engine().keep_containers(true).disconnect();
     observe(&sim, Duration::from_secs(25), "while the engine restarts").await;
     sim.host(host).engine().reconnect();

@@ -14,7 +14,8 @@ async fn of_two_that_join_with_one_token_at_once_one_is_admitted() {
         sim.start(at).await.unwrap();
     }
     let issued = sim.client(0).issue_join_token(None).await.unwrap();
-    let (one, other) = (sim.client(1), sim.client(2));
+    let one = sim.client(1);
+    let other = sim.client(2);
     let (one, other) = tokio::join!(
         one.join(&issued.peer, &issued.token),
         other.join(&issued.peer, &issued.token)

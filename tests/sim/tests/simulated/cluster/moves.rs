@@ -91,11 +91,13 @@ pub(super) async fn start(streams: &Streams, volumes: &Path, options: &str) -> S
 }
 
 async fn disturb_move(fault: MoveFault, step: u32, outage: Duration) {
-    let (streams, volumes) = (Streams::default(), scratch());
-    let (mut sim, mut counter) =
-        (start(&streams, volumes.path(), "").await, Counter(volumes.path(), 0));
+    let streams = Streams::default();
+    let volumes = scratch();
+    let mut sim = start(&streams, volumes.path(), "").await;
+    let mut counter = Counter(volumes.path(), 0);
     let source = counter.write(&sim).unwrap();
-    let (target, leader) = ((source + 1) % HOSTS, sim.leader().unwrap());
+    let target = (source + 1) % HOSTS;
+    let leader = sim.leader().unwrap();
     let id = sim
         .client(leader)
         .move_volume("shop/data", &TransferOptions::with_target(host_name(target)))
@@ -112,7 +114,8 @@ async fn disturb_move(fault: MoveFault, step: u32, outage: Duration) {
         MoveFault::CrashLeader => leader,
         _ => target,
     };
-    let (mut cut, began) = (BTreeSet::new(), Instant::now());
+    let mut cut = BTreeSet::new();
+    let began = Instant::now();
     match fault {
         MoveFault::CutSource | MoveFault::CutTarget => {
             sim.network().isolate(host_name(victim).as_str());

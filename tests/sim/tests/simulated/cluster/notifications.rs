@@ -32,11 +32,13 @@ async fn list_after(sim: &Sim, seconds: u64) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_lasting_failure_is_announced_once_and_resolved_once() {
-    let (streams, volumes, target) =
-        (Streams::default(), scratch(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let streams = Streams::default();
+    let volumes = scratch();
+    let target = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let mut sim = start(&streams, volumes.path(), "copy: 30s, consistency: stop").await;
     let lost = (0..HOSTS).find(|at| sim.running_on(*at) > 0).unwrap();
-    let (client, other) = (sim.client((lost + 1) % HOSTS), host_name((lost + 2) % HOSTS));
+    let client = sim.client((lost + 1) % HOSTS);
+    let other = host_name((lost + 2) % HOSTS);
     client
         .add_notification_target(
             "ops",

@@ -64,7 +64,8 @@ impl Sim {
     pub(crate) async fn wait_formed(&self, size: usize) {
         self.until("the cluster to form", |sim| {
             let leader = sim.leader()?;
-            let (status, state) = (sim.host(leader).status()?, sim.host(leader).state()?);
+            let status = sim.host(leader).status()?;
+            let state = sim.host(leader).state()?;
             let ready = state.nodes().all(|n| n.status == NodeStatus::Ready);
             let all = (status.members.len(), status.voters().count(), state.nodes().count());
             (ready && all == (size, voters_of(size), size)).then_some(())

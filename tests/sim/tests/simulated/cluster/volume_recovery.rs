@@ -39,7 +39,8 @@ struct Ledger {
 
 impl Ledger {
     async fn open(options: &str) -> Self {
-        let (streams, volumes) = (Streams::default(), scratch());
+        let streams = Streams::default();
+        let volumes = scratch();
         let sim = start(&streams, volumes.path(), options).await;
         let mut ledger = Self {
             sim,
@@ -137,7 +138,8 @@ impl Ledger {
 
     /// Checks that the service has lost nothing, or has left `source` and reported its loss.
     fn check_loss(&mut self, source: usize) {
-        let (state, losses) = (self.sim.state(self.last.0), std::mem::take(&mut self.losses));
+        let state = self.sim.state(self.last.0);
+        let losses = std::mem::take(&mut self.losses);
         if self.last.0 == source {
             return assert!(losses.is_empty(), "{losses:?}");
         }
@@ -244,7 +246,8 @@ async fn a_backup_or_a_restore_that_crashes_at_any_step_leaves_the_service_runni
                 ledger.write_for(2_000).await;
                 ledger.heal(victim).await;
                 ledger.settle().await;
-                let (state, losses) = (ledger.sim.state(0), std::mem::take(&mut ledger.losses));
+                let state = ledger.sim.state(0);
+                let losses = std::mem::take(&mut ledger.losses);
                 let ended = state.transfer(&id).unwrap();
                 assert!(
                     ended.has_succeeded()

@@ -37,7 +37,8 @@ async fn voters_follow_the_number_of_nodes_one_two_three_four_five_seven_three_o
 
 /// Checks the number of voters in all committed entries.
 fn every_group_was_odd(sim: &Sim) {
-    let (mut replay, mut groups) = (Replay::default(), Vec::new());
+    let mut replay = Replay::default();
+    let mut groups = Vec::new();
     let commit = sim.host(0).status().unwrap().commit;
     while replay.next() <= commit {
         let entry = sim.host(0).disk().entry(replay.next()).unwrap();

@@ -32,9 +32,11 @@ pub(crate) fn backups_and_restores_survive_crashes_and_full_disks(fleet: &mut Fl
             &format!("dd if=/dev/urandom of=/data/table bs=1M count=40; {CHECKSUM}"),
         ])?)
     };
-    let (source, back_up) = (rig.locate()?.0, ["volume", "backup", "shop/data", WAIT]);
+    let source = rig.locate()?.0;
+    let back_up = ["volume", "backup", "shop/data", WAIT];
     let target = rig.0.place(&text(&rig.0.cli(0).json(&back_up)?, "to")).ok_or("no target")?;
-    let (witness, mut saved) = (3 - source - target, rewrite(&rig)?);
+    let witness = 3 - source - target;
+    let mut saved = rewrite(&rig)?;
     let cli = rig.0.cli(witness);
     // The repository is on a third disk, so that it can fill up while the copy has room.
     cli.run(&[

@@ -122,7 +122,8 @@ impl<'a> Bank<'a> {
 
     fn test(&self) -> Outcome {
         self.audit()?;
-        let (moves, copies) = (times(2, 20), times(4, 100));
+        let moves = times(2, 20);
+        let copies = times(4, 100);
         for _ in 0..moves {
             let target = (self.project.locate("db")?.0 + 1) % 3;
             self.testbed.laptop.run(&[
@@ -144,8 +145,9 @@ impl<'a> Bank<'a> {
                 .run(&["events", &self.project.name, "-o", "json"])
                 .map(|output| output.stdout)
         };
-        let (before, events, mut taken) =
-            (self.project.find_container("db")?, list_events()?, Value::Null);
+        let before = self.project.find_container("db")?;
+        let events = list_events()?;
+        let mut taken = Value::Null;
         self.configure("copy: 1s")?;
         for _ in 0..copies {
             let found = self.check_next_copy("pause", &mut taken)??;

@@ -26,8 +26,8 @@ pub(crate) struct Minio {
 
 impl Minio {
     pub(crate) fn start(fleet: &Fleet) -> Outcome<Self> {
-        let (address, directory) =
-            (format!("{}:9000", fleet.cluster().rig().gateway()), fleet.scratch()?.join("minio"));
+        let address = format!("{}:9000", fleet.cluster().rig().gateway());
+        let directory = fleet.scratch()?.join("minio");
         let mut server = Command::new("minio");
         server
             .args(["server", "--quiet", "--address", &address])
@@ -118,7 +118,8 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
         return Ok(());
     }
     fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
-    let (mut minio, project) = (Minio::start(fleet)?, copy_example(fleet, "laptop", "orders")?);
+    let mut minio = Minio::start(fleet)?;
+    let project = copy_example(fleet, "laptop", "orders")?;
     let mut testbed = Testbed::form(fleet)?;
     testbed.laptop = testbed.laptop.with_engine(&testbed.fleet.engine(0));
     project.apply_with(&testbed.laptop, BUILD)?;
@@ -187,7 +188,8 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
 
 /// Schedules daily backups for a moment later, and adds rows after the first ones. Returns the downloaded backup of the cluster.
 fn back_up_overnight(testbed: &Testbed<'_>, project: &Project, minio: &Minio) -> Outcome<String> {
-    let (fleet, cli) = (&*testbed.fleet, &testbed.laptop);
+    let fleet = &*testbed.fleet;
+    let cli = &testbed.laptop;
     let schedule = |setting| -> Outcome {
         let at = UNIX_EPOCH.elapsed()?.as_secs() + 5;
         Ok(cli

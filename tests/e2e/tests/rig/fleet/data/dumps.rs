@@ -77,7 +77,8 @@ fn follow_recipe(
     client: &str,
     [store, spoil, read]: [&str; 3],
 ) -> Outcome {
-    let (name, cli) = (heading.to_lowercase(), &testbed.laptop);
+    let name = heading.to_lowercase();
+    let cli = &testbed.laptop;
     service["volumes"] = json!(["data:/data"]);
     let project =
         testbed.write_project(&name, &format!("  db: {service}\nvolumes: {{data: {{}}}}\n"))?;

@@ -59,8 +59,10 @@ fn wait_for_row(
 }
 
 fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) -> Outcome {
-    let (fleet, (source, server)) = (&mut *testbed.fleet, project.locate("db")?);
-    let (witness, log) = ((source + 1) % 3, fleet.scratch()?.join(&server.id));
+    let fleet = &mut *testbed.fleet;
+    let (source, server) = project.locate("db")?;
+    let witness = (source + 1) % 3;
+    let log = fleet.scratch()?.join(&server.id);
     // This client shares the server's side of the partition.
     let script = r"printf 'select pay() \\watch 0.01' | psql -U orders -qAt";
     let mut load = Process::start(
@@ -81,7 +83,8 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
         .ok_or("no client")?
         .1;
 
-    let (began, since) = (Instant::now(), format!("--since={}", UNIX_EPOCH.elapsed()?.as_secs()));
+    let began = Instant::now();
+    let since = format!("--since={}", UNIX_EPOCH.elapsed()?.as_secs());
     fleet.cluster().rig().host(source).cut()?;
     if is_power_loss {
         fleet.cluster_mut().node_mut(source).kill()?;
@@ -101,11 +104,9 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
     };
     let acknowledged = parse(fs::read_to_string(log)?);
     let lost = &acknowledged - &parse(query("select id from ledger")?);
-    let (last, started) = (
-        *acknowledged.last().ok_or("no load")?,
-        Duration::from_secs_f64(
-            query("select extract(epoch from pg_postmaster_start_time())")?.parse()?,
-        ),
+    let last = *acknowledged.last().ok_or("no load")?;
+    let started = Duration::from_secs_f64(
+        query("select extract(epoch from pg_postmaster_start_time())")?.parse()?,
     );
     assert!(
         last < started && lost.len() < acknowledged.len(),
@@ -116,7 +117,8 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
     let failover = wait_for_row(fleet, witness, &["volume", "transfers"], |transfer| {
         transfer["kind"] == "failover"
     })?;
-    let (report, first_lost) = (text(&failover, "reason"), *lost.first().unwrap_or(&last));
+    let report = text(&failover, "reason");
+    let first_lost = *lost.first().unwrap_or(&last);
     let words: Vec<_> = report.split(' ').collect();
     assert!(
         humantime::parse_rfc3339(words[4].trim_end_matches(':'))? <= UNIX_EPOCH + first_lost,

@@ -99,7 +99,8 @@ pub(super) fn a_directory_of_the_same_name_does_not_replace_a_project(
         fs::remove_file(project.path("jaco.yaml"))?;
         Ok(project)
     };
-    let (calendar, chat) = (write("calendar")?, write("chat")?);
+    let calendar = write("calendar")?;
+    let chat = write("chat")?;
     calendar.apply(&testbed.laptop)?;
     let before = calendar.find_container("calendar")?;
     let refused = chat.try_command(&testbed.laptop, &["apply", WAIT])?;

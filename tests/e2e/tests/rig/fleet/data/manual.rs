@@ -15,7 +15,8 @@ pub(super) fn find_block(heading: &str, language: &str) -> &'static str {
 
 /// Runs a script in which `jaco` is this client.
 pub(super) fn run_script(cli: &Cli, directory: &Path, script: &str) -> Outcome<String> {
-    let (jaco, mut bash) = (cli.command(&[]), Command::new("bash"));
+    let jaco = cli.command(&[]);
+    let mut bash = Command::new("bash");
     bash.args([
         "-eo",
         "pipefail",

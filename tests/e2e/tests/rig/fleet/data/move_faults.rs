@@ -35,7 +35,8 @@ pub(crate) fn a_move_survives_a_fault_in_every_phase(fleet: &mut Fleet) -> Outco
         let (source, before) = rig.locate()?;
         let table = before.run(&["sh", "-c", "dd if=/dev/urandom of=/data/table bs=1M count=64; echo -n + >/data/log; md5sum /data/table"])?;
         let (seen, transfer) = rig.disturb_move(source, phase, fault)?;
-        let ((host, after), is_done) = (rig.locate()?, transfer["phase"] == "done");
+        let (host, after) = rig.locate()?;
+        let is_done = transfer["phase"] == "done";
         fleet.record(
             &format!("{fault} while {seen}"),
             format!("{} {}", transfer["phase"], transfer["reason"]),
@@ -76,7 +77,8 @@ impl MoveRig {
             String::new(),
         );
         for n in 0..3 {
-            let (disk, host) = (rig.disk(n).display().to_string(), rig.0.rig_mut().host_mut(n));
+            let disk = rig.disk(n).display().to_string();
+            let host = rig.0.rig_mut().host_mut(n);
             host.stop_engine()?;
             run(
                 "sh",
@@ -89,7 +91,8 @@ impl MoveRig {
             host.start_engine()?;
             host.wait_for_engine()?;
         }
-        let (directory, cluster) = (rig.0.rig().directory(), &mut rig.0);
+        let directory = rig.0.rig().directory();
+        let cluster = &mut rig.0;
         cluster.rig().load_image(&busybox_image(&directory)?, "busybox:rig", &["ENV PATH=/bin"])?;
         cluster.prepare(&NodeOptions::default())?;
         cluster.start()?;
@@ -154,8 +157,9 @@ impl MoveRig {
 
     /// Returns the phase in which the fault began, and the ended transfer.
     fn disturb_move(&mut self, source: usize, phase: &str, fault: &str) -> Outcome<(Value, Value)> {
-        let (target, witness, leader) =
-            ((source + 1) % 3, (source + 2) % 3, self.0.leader(&[0, 1, 2])?);
+        let target = (source + 1) % 3;
+        let witness = (source + 2) % 3;
+        let leader = self.0.leader(&[0, 1, 2])?;
         // The target may still report the full disk of the previous case.
         let start = ["volume", "move", "shop/data", "--to", self.0.node(target).name()];
         self.0.until(Timeout::NORMAL, "the move to start", || {

@@ -51,7 +51,8 @@ pub(super) fn services_go_to_their_named_volumes(testbed: &Testbed<'_>) -> Outco
 /// Deploys two services whose volumes exist on one host. The scheduler would spread them, so it cannot be right by chance.
 fn check_existing_volumes(testbed: &Testbed<'_>, name: &str, flag: &str, origin: &str) -> Outcome {
     const SERVICES: [&str; 2] = ["books", "maps"];
-    let (mut services, mut volumes) = (String::new(), "volumes:\n".to_owned());
+    let mut services = String::new();
+    let mut volumes = "volumes:\n".to_owned();
     for service in SERVICES {
         testbed.create_volume(2, &format!("{name}-{service}"), &[], service)?;
         services += &render_service(service, &[&format!("{service}:/data")]);

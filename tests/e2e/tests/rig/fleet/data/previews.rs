@@ -39,7 +39,8 @@ pub(crate) fn five_previews_run_beside_production_and_expire(fleet: &mut Fleet) 
     project.apply_with(&admin, &["--build", "--wait=240s"])?;
     let database = testbed.connect_database(&project)?;
     database.query(&format!("call fill_orders({ORDERS})"))?;
-    let (summary, container) = (read_summary(&database)?, project.find_container("db")?);
+    let summary = read_summary(&database)?;
+    let container = project.find_container("db")?;
     let issued = admin.json(&[
         "token",
         "issue",
@@ -77,7 +78,9 @@ pub(crate) fn five_previews_run_beside_production_and_expire(fleet: &mut Fleet) 
         Some("permission_denied")
     );
     for (n, name) in PREVIEWS.into_iter().enumerate() {
-        let (started, domain, at) = (Instant::now(), format!("{name}.orders.test"), hosts[n % 3]);
+        let started = Instant::now();
+        let domain = format!("{name}.orders.test");
+        let at = hosts[n % 3];
         let (cli, option, rows) =
             if n == 0 { (&admin, "--data-from=orders", ORDERS) } else { (&ci, "--ttl=1h", 0) };
         let output =

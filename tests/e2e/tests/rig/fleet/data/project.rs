@@ -152,7 +152,8 @@ impl Project {
         let now = self.find_container(service)?;
         let name = &self.name;
         assert_eq!(now.mounts, before.mounts, "{name}/{service} got other storage");
-        let (now, before) = ((&now.id, &now.started_at), (&before.id, &before.started_at));
+        let now = (&now.id, &now.started_at);
+        let before = (&before.id, &before.started_at);
         assert_eq!(now, before, "{name}/{service} was restarted");
         Ok(())
     }

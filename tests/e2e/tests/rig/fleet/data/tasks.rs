@@ -42,7 +42,8 @@ pub(crate) fn tasks_restore_and_repair_a_database_and_leave_nothing(fleet: &mut 
     let testbed = Testbed::form(fleet)?;
     let compose =
         format!("{}    stop_grace_period: 2s\nvolumes: {{data: {{}}}}\n", render_postgres("data"));
-    let (project, cli) = (testbed.write_project("shop", &compose)?, &testbed.laptop);
+    let project = testbed.write_project("shop", &compose)?;
+    let cli = &testbed.laptop;
     project.place(&["db"], "node3")?;
     project.apply(cli)?;
     let database = testbed.connect_database(&project)?;

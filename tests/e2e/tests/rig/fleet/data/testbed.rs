@@ -26,7 +26,8 @@ impl<'a> Testbed<'a> {
 
     /// Uses an existing cluster. `init` is the output of `cluster init`.
     pub(super) fn new(fleet: &'a mut Fleet, init: &Value) -> Self {
-        let (token, fingerprint) = (text(init, "token"), text(init, "ca_fingerprint"));
+        let token = text(init, "token");
+        let fingerprint = text(init, "ca_fingerprint");
         let flags = ["--token", &token, "--ca-fingerprint", &fingerprint];
         let laptop = fleet.cli(0).over_tls(fleet.cluster().node(0).server(), &flags);
         Self { fleet, laptop, recovery_key: text(init, "recovery_key") }

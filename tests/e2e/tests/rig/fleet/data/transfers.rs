@@ -17,12 +17,15 @@ pub(crate) fn the_host_of_the_example_stack_is_replaced(fleet: &mut Fleet) -> Ou
     fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
     fleet.daemons()?;
     let init = fleet.cluster().init()?;
-    let (project, testbed) = (copy_example(fleet, "host", "orders")?, Testbed::new(fleet, &init));
-    let (fleet, cluster) = (&*testbed.fleet, testbed.fleet.cluster());
+    let project = copy_example(fleet, "host", "orders")?;
+    let testbed = Testbed::new(fleet, &init);
+    let fleet = &*testbed.fleet;
+    let cluster = testbed.fleet.cluster();
     project.apply_with(&fleet.cli(0).with_engine(&fleet.engine(0)), &["--build", "--wait=240s"])?;
     testbed.connect_database(&project)?.query("call fill_orders(10000)")?;
     project.run("redis", "redis-cli set kept yes")?;
-    let (summary, began) = (read_summary(&testbed.connect_database(&project)?)?, Instant::now());
+    let summary = read_summary(&testbed.connect_database(&project)?)?;
+    let began = Instant::now();
 
     cluster.join(1, 0)?;
     cluster.wait_members_ready(&[0, 1], Timeout::NORMAL)?;
@@ -52,7 +55,8 @@ pub(crate) fn copies_stay_inside_their_volume_and_always_thaw(fleet: &mut Fleet)
 }
 
 fn links_to_the_host_are_not_followed(testbed: &mut Testbed<'_>) -> Outcome {
-    let (host, cli) = (testbed.fleet.scratch()?.join("host"), &testbed.laptop);
+    let host = testbed.fleet.scratch()?.join("host");
+    let cli = &testbed.laptop;
     fs::create_dir(&host)?;
     fs::write(host.join("file"), "only on the host")?;
     let script = format!(

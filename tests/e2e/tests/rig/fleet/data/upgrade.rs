@@ -142,7 +142,8 @@ fn deploy_all(testbed: &Testbed<'_>) -> Outcome<Vec<EarlierDeployment>> {
 
     let mounts = ["named:/named", "/anonymous", "./settings.json:/settings.json"];
     let compose = render_service("db", &mounts) + "volumes: {named: {}}\n";
-    let (mixed, dormant) = (write("mixed", &compose, "node2")?, write(DORMANT, &compose, "node3")?);
+    let mixed = write("mixed", &compose, "node2")?;
+    let dormant = write(DORMANT, &compose, "node3")?;
     mixed.iter().chain(&dormant).try_for_each(|project| project.put("settings.json", "{}"))?;
 
     let relative = render_service("db", &["./data:/data"]);

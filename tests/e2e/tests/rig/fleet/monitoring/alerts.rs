@@ -54,11 +54,9 @@ pub(crate) fn a_lost_node_causes_two_mails_and_an_alert(fleet: &mut Fleet) -> Ou
         "prometheus",
         "exec prometheus --config.file=prometheus.yml --storage.tsdb.path=series --web.listen-address=127.0.0.1:9090",
     )?;
-    let (mail, _traffic, cli) = (
-        start_script(fleet, "mail", "PYTHONUNBUFFERED=1 exec aiosmtpd -n -l 0.0.0.0:2525")?,
-        start_traffic(fleet, "shop")?,
-        fleet.cli(0),
-    );
+    let mail = start_script(fleet, "mail", "PYTHONUNBUFFERED=1 exec aiosmtpd -n -l 0.0.0.0:2525")?;
+    let _traffic = start_traffic(fleet, "shop")?;
+    let cli = fleet.cli(0);
     let wait_for_mail = |expected: &[&str]| {
         until(Timeout(Duration::from_secs(180)), "mail", || {
             let all = fs::read_to_string(mail.log()).unwrap_or_default();

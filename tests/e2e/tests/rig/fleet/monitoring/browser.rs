@@ -132,12 +132,11 @@ impl<'a> Browser<'a> {
                 "Emulation.setEmulatedMedia",
                 json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]}),
             )?;
-            let (view, mut found) = (
-                format!("{name}-{width}-{scheme}"),
+            let view = format!("{name}-{width}-{scheme}");
+            let mut found =
                 vec![self.evaluate(
                     "document.documentElement.scrollWidth > innerWidth ? 'too wide' : ''",
-                )?],
-            );
+                )?];
             if axe.is_some() {
                 found.push(self.evaluate("axe.run({resultTypes: ['violations']}).then(all => all.violations.map(v => v.id + ' ' + v.nodes[0].html).join())")?);
             }

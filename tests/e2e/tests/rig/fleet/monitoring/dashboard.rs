@@ -20,10 +20,8 @@ pub(crate) fn a_browser_visits_every_page_and_performs_every_action(fleet: &mut 
         return Ok(());
     }
     fleet.form_with("dashboard_addr: 127.0.0.1:7443\ndashboard_domain: jaco.corp.test\n")?;
-    let (mut tour, log) = (
-        Tour { fleet, browser: Browser::start(fleet)?, findings: Vec::new() },
-        fleet.scratch()?.join("link"),
-    );
+    let mut tour = Tour { fleet, browser: Browser::start(fleet)?, findings: Vec::new() };
+    let log = fleet.scratch()?.join("link");
     let server = Process::start(
         &mut fleet
             .cli(0)
@@ -125,8 +123,9 @@ impl Tour<'_> {
 
     fn perform_actions(&mut self) -> Outcome {
         let home = text(&self.fleet.cli(0).json(&["volume", "list"])?[0], "node");
-        let (shop, drain, uncordon) =
-            ("deployment?name=shop", format!("Drain {home}"), format!("Uncordon {home}"));
+        let shop = "deployment?name=shop";
+        let drain = format!("Drain {home}");
+        let uncordon = format!("Uncordon {home}");
         for (page, button, plan, result) in [
             ("revisions?name=shop", "Roll back shop 1", "THEME", "shop active revision 3"),
             (shop, "Scale shop/web", "has 3 replicas now", "Replicas 4/4"),
@@ -202,8 +201,8 @@ impl Tour<'_> {
         if env::var_os("JACO_WRITE_DOCS").is_some() {
             self.browser.photograph(Path::new(REPOSITORY).join("docs/dashboard.png"))?;
         }
-        let (cluster, home) =
-            (self.fleet.cluster(), text(&self.fleet.cli(0).json(&["volume", "list"])?[0], "node"));
+        let cluster = self.fleet.cluster();
+        let home = text(&self.fleet.cli(0).json(&["volume", "list"])?[0], "node");
         let host = cluster.rig().host(cluster.place(&home).ok_or("no such node")?);
         host.cut()?;
         self.look("broken", "shop/db waits for its node")?;
@@ -225,7 +224,8 @@ impl Tour<'_> {
     /// Signs in and submits a form without JavaScript. Then follows logs in ten windows, until the token is revoked.
     fn sign_in_to_daemon(&mut self) -> Outcome {
         self.visit("login", "https://127.0.0.1:7443/", "Sign in to JACO")?;
-        let (browser, cli) = (&self.browser, self.fleet.cli(0));
+        let browser = &self.browser;
+        let cli = self.fleet.cli(0);
         browser.call_devtools("Emulation.setScriptExecutionDisabled", json!({"value": true}))?;
         browser.enter(
             "[name=token]",
@@ -235,10 +235,8 @@ impl Tour<'_> {
         browser.open("scale?name=wiki/web")?;
         browser.enter("[name=replicas]", "1")?;
         browser.wait_for("revision 2")?;
-        let (url, mut windows) = (
-            browser.evaluate("new URL('logs?name=wiki&search=everywhere', location).href")?,
-            Vec::new(),
-        );
+        let url = browser.evaluate("new URL('logs?name=wiki&search=everywhere', location).href")?;
+        let mut windows = Vec::new();
         for _ in 0..10 {
             let window = browser.post("/window/new", json!({"type": "window"}))?;
             browser

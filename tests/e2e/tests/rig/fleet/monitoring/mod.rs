@@ -25,7 +25,8 @@ fn deploy(fleet: &Fleet, name: &str, jaco: &str, services: &str) -> Outcome<Stac
 
 /// Runs a script in the first host's network until the result is dropped.
 fn start_script(fleet: &Fleet, name: &str, script: &str) -> Outcome<Process> {
-    let (mut bash, directory) = (fleet.cluster().rig().host(0).command("bash"), fleet.scratch()?);
+    let mut bash = fleet.cluster().rig().host(0).command("bash");
+    let directory = fleet.scratch()?;
     Ok(Process::start(
         bash.args(["-c", script]).current_dir(&directory),
         &directory.join(name).with_extension("log"),

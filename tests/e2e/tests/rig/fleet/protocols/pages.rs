@@ -36,7 +36,8 @@ pub(super) async fn pages(target: &HttpTarget) -> Outcome {
 /// Checks that events arrive when they are sent: five in 0.8 s.
 pub(super) async fn events(target: &HttpTarget) -> Outcome {
     let mut body = target.get("/events").await?.into_body();
-    let (mut text, mut first) = (String::new(), None);
+    let mut text = String::new();
+    let mut first = None;
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame?.into_data() else { continue };
         text.push_str(std::str::from_utf8(&data)?);

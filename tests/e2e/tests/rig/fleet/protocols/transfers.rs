@@ -23,7 +23,8 @@ pub(super) async fn up(target: &HttpTarget, bytes: u64) -> Outcome {
 pub(super) async fn down(target: &HttpTarget, bytes: u64) -> Outcome {
     let answer = target.get(&format!("/download?bytes={bytes}")).await?;
     assert_eq!(answer.status(), StatusCode::OK, "{target}");
-    let (mut body, mut counters) = (answer.into_body(), TransferDigest::default());
+    let mut body = answer.into_body();
+    let mut counters = TransferDigest::default();
     while let Some(frame) = body.frame().await {
         if let Ok(data) = frame?.into_data() {
             counters.add(&data);

@@ -15,8 +15,8 @@ pub(super) struct Laptop {
 impl Laptop {
     /// Starts the servers `one`, `two` and `three`, each after its script.
     pub(super) fn with_servers(fleet: &mut Fleet, scripts: [&str; 3]) -> Outcome<Self> {
-        let (home, binaries) =
-            (fleet.scratch()?.join("laptop"), fleet.cluster().binaries().clone());
+        let home = fleet.scratch()?.join("laptop");
+        let binaries = fleet.cluster().binaries().clone();
         fs::create_dir_all(&home)?;
         let repository = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
         Command::new("sh")

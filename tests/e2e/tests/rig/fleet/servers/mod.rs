@@ -71,7 +71,8 @@ pub(crate) fn three_commands_lead_from_fresh_servers_to_the_example_stack(
 
     let list =
         |script| hosts.iter().map(|host| host.run_on_server(script)).collect::<Result<Vec<_>, _>>();
-    let (containers, daemons) = (list("docker ps -q")?, list("cat /run/jaco.pid")?);
+    let containers = list("docker ps -q")?;
+    let daemons = list("cat /run/jaco.pid")?;
     let upgrade = format!("{PASSWORD} jaco cluster upgrade --package later");
     fleet.record("upgrade", laptop.run(&upgrade)?);
     assert!(list("cat /run/jaco.pid")?.iter().all(|pid| !daemons.contains(pid)));
@@ -85,8 +86,8 @@ pub(crate) fn a_refused_or_interrupted_setup_continues(fleet: &mut Fleet) -> Out
         return Ok(());
     }
     let laptop = Laptop::with_servers(fleet, [""; 3])?;
-    let (init, one) =
-        ("jaco cluster init ann@one --node-name first", fleet.cluster().rig().host(0));
+    let init = "jaco cluster init ann@one --node-name first";
+    let one = fleet.cluster().rig().host(0);
     laptop.assert_refused(&format!("KEY=wrong {init}"), "Permission denied (publickey")?;
     laptop.assert_refused("echo wrong | jaco cluster init bob@one", "cannot become root")?;
     let other = if cfg!(target_arch = "x86_64") { "arm64" } else { "amd64" };

@@ -15,13 +15,14 @@ pub(crate) fn wildcards_wait_for_a_slow_name_server_behind_a_cname(fleet: &mut F
     if lacks(fleet, "nsupdate") {
         return Ok(());
     }
-    let (authority, program) =
-        (authority(fleet, &AuthorityOptions::default())?, fleet.scratch()?.join("dns"));
+    let authority = authority(fleet, &AuthorityOptions::default())?;
+    let program = fleet.scratch()?.join("dns");
     authority.update_zone("add _acme-challenge.deep.example 1 CNAME proof.example\nadd *.wild.example 1 CNAME ns.example")?;
     // The provider only notes its orders.
     fs::write(&program, "#!/bin/sh\n[ $1 = cleanup ] || echo \"add $3 1 TXT $4\" >>$0.orders\n")?;
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
-    let (config, resolver) = (authority.config(), fleet.cluster().rig().gateway());
+    let config = authority.config();
+    let resolver = fleet.cluster().rig().gateway();
     fleet.form_with(&format!(
         "{config}acme_dns: {{exec: {}, resolvers: [{resolver}], propagation_timeout: 30s}}\n",
         program.display()
@@ -59,9 +60,10 @@ pub(crate) fn a_certificate_and_a_backup_pass_through_a_proxy(fleet: &mut Fleet)
     if lacks(fleet, "tinyproxy") || lacks(fleet, "minio") {
         return Ok(());
     }
-    let (authority, minio) =
-        (authority(fleet, &AuthorityOptions::default())?, Minio::start(fleet)?);
-    let (config, at) = (fleet.scratch()?.join("tinyproxy.conf"), fleet.cluster().rig().gateway());
+    let authority = authority(fleet, &AuthorityOptions::default())?;
+    let minio = Minio::start(fleet)?;
+    let config = fleet.scratch()?.join("tinyproxy.conf");
+    let at = fleet.cluster().rig().gateway();
     fs::write(
         &config,
         format!("Listen {at}\nPort 3128\nBasicAuth ann secret\nLogLevel Connect\n"),

@@ -39,12 +39,14 @@ pub(super) struct SteadyLoad {
 
 impl SteadyLoad {
     pub(super) fn start(fleet: &Fleet) -> Self {
-        let (began, began_at) = (Instant::now(), SystemTime::now());
+        let began = Instant::now();
+        let began_at = SystemTime::now();
         let over = Arc::new(AtomicBool::new(false));
         let mut clients = Vec::new();
         for (service, line) in SERVICES {
             for node in 0..3 {
-                let (at, over) = (ingress(fleet, node), Arc::clone(&over));
+                let at = ingress(fleet, node);
+                let over = Arc::clone(&over);
                 let client = SteadyClient { service, line, node, at, began };
                 clients.push(thread::spawn(move || client.run(&over)));
             }
@@ -96,7 +98,8 @@ impl SteadyClient {
             let from = self.began.elapsed();
             let answer = ask(self.at, self.service, &format!("{}?{id}", self.line));
             let until = self.began.elapsed();
-            let (service, node) = (self.service, self.node);
+            let service = self.service;
+            let node = self.node;
             requests.push(RecordedRequest { service, node, id, from, until, answer });
         }
         requests

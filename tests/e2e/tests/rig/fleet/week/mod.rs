@@ -81,7 +81,8 @@ fn print_incidents<'r>(
 ) -> Vec<&'r RecordedRequest> {
     let (counts, unexplained) = explain_failures(incidents, requests);
     for (incident, failed) in incidents.iter().zip(counts) {
-        let (from, name) = (incident.from.as_secs(), &incident.name);
+        let from = incident.from.as_secs();
+        let name = &incident.name;
         fleet.record(&format!("{from:>3} s, {name}"), format!("{failed} requests failed"));
     }
     let total = format!("{} of {} requests failed", unexplained.len(), requests.len());

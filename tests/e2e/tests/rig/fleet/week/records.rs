@@ -69,7 +69,8 @@ pub(super) fn find_crashes(records: &[String], began_at: SystemTime) -> Vec<Inci
     let times = |kind: &str| -> BTreeSet<u64> {
         records.iter().filter_map(|record| record.strip_prefix(kind)?.parse().ok()).collect()
     };
-    let (crashes, starts) = (times("crash/"), times("up/"));
+    let crashes = times("crash/");
+    let starts = times("up/");
     let began_at = began_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     // Recorded times are rounded down.
     let since_start = |time: u64| Duration::from_secs(time).saturating_sub(began_at);
