@@ -76,7 +76,7 @@ impl cluster_server::Cluster for FakeCluster {
     }
 }
 
-/// Tells if a replica is kept only for its result.
+/// Returns whether a replica is kept only for its result.
 fn has_ended(replica: &model::ReplicaStatus) -> bool {
     match replica.state {
         model::ReplicaState::Completed => true,

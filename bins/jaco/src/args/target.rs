@@ -60,7 +60,7 @@ impl Source {
         }
     }
 
-    /// Tells if a replica belongs to it.
+    /// Returns whether a replica belongs to it.
     #[must_use]
     pub fn includes(&self, replica: &ReplicaId) -> bool {
         match self {

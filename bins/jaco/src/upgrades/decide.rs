@@ -42,7 +42,7 @@ pub(super) fn version_to_hold(running: &NodeVersion, held: Option<&str>) -> Stri
     earlier.unwrap_or(&running.version).to_owned()
 }
 
-/// Tells if a held node stays held after an upgrade. Going back ends that when the node has reached the held version.
+/// Returns whether a held node stays held after an upgrade. Going back ends that when the node has reached the held version.
 pub(super) fn stays_held(
     held: &str,
     version: &NodeVersion,

@@ -72,7 +72,7 @@ pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Tells if two files are equal.
+/// Returns whether two files are equal.
 pub(super) fn has_same_content(one: &Path, other: &Path) -> io::Result<bool> {
     let mut one = File::open(one)?;
     let mut other = File::open(other)?;

@@ -28,7 +28,7 @@ pub(crate) trait UpgradedHost {
     /// is one; it may hang.
     async fn restart(&self) -> Result<Option<i32>, UpgradeError>;
 
-    /// Tells if a process exists and has not ended.
+    /// Returns whether a process exists and has not ended.
     fn is_running(&self, pid: i32) -> bool;
 
     /// Returns how often the service manager has started the daemon again by itself since the last restart.

@@ -287,7 +287,7 @@ fn version_in_name(name: &str) -> NodeVersion {
     name.split('~').next().unwrap_or(name).into()
 }
 
-/// Tells if two directories have the same programs.
+/// Returns whether two directories have the same programs.
 fn has_same_programs(one: &Path, other: &Path) -> bool {
     let is_same = |program: &str| has_same_content(&one.join(program), &other.join(program));
     PROGRAMS.into_iter().all(|program| is_same(program).unwrap_or(false))

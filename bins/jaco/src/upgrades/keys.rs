@@ -27,7 +27,7 @@ impl ReleaseKeys {
         }
     }
 
-    /// Tells if one of the keys has signed this content.
+    /// Returns whether one of the keys has signed this content.
     pub(super) fn verify(&self, content: &[u8], signature: &[u8]) -> bool {
         let text = str::from_utf8(signature).ok();
         let Some(signature) = text.and_then(|text| Signature::decode(text).ok()) else {

@@ -88,7 +88,7 @@ async fn owns(program: &str, flag: &str, file: &Path) -> bool {
     answer.ok().flatten().is_some_and(|output| output.status.success())
 }
 
-/// Tells if a program can be started by its name.
+/// Returns whether a program can be started by its name.
 fn is_installed(program: &str) -> bool {
     let directories = env::var_os("PATH").unwrap_or_default();
     env::split_paths(&directories).any(|directory| directory.join(program).is_file())

@@ -48,7 +48,7 @@ pub(super) async fn listener(socket: &Path) -> Result<i32, String> {
     pid.ok_or_else(|| format!("{}: its process is in another container", socket.display()))
 }
 
-/// Tells if a process exists and has not ended.
+/// Returns whether a process exists and has not ended.
 pub(super) fn is_running(pid: i32) -> bool {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The name of the program, in parentheses, may contain anything.

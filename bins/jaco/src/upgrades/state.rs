@@ -38,7 +38,7 @@ pub(crate) struct StoredUpgradeRecord {
 }
 
 impl StoredUpgradeRecord {
-    /// Tells if the node is held after this upgrade. `running` is the version that runs now; empty if that is unknown.
+    /// Returns whether the node is held after this upgrade. `running` is the version that runs now; empty if that is unknown.
     fn is_held(&self, running: &str) -> bool {
         let UpgradeRecord { from, to, outcome, .. } = &self.upgrade;
         match outcome {
@@ -153,7 +153,7 @@ impl UpgradeState {
         let _ = fs::remove_file(path);
     }
 
-    /// Tells if the cluster holds the node. `running` is the version that runs now; empty if that is unknown.
+    /// Returns whether the cluster holds the node. `running` is the version that runs now; empty if that is unknown.
     pub(super) fn is_held(&self, running: &str) -> bool {
         // A crash may have left the file of an upgrade that was to end without a hold.
         self.held_version().is_some() && self.record().is_none_or(|last| last.is_held(running))

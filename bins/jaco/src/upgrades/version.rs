@@ -10,12 +10,12 @@ pub(super) fn parse_output(output: &str) -> Option<NodeVersion> {
     Some(NodeVersion { version: version.to_owned(), commit: commit.map(str::to_owned), held: None })
 }
 
-/// Tells if two programs are the same build.
+/// Returns whether two programs are the same build.
 pub(super) fn is_same_build(one: &NodeVersion, other: &NodeVersion) -> bool {
     one.version == other.version && one.commit == other.commit
 }
 
-/// Tells if the first version is older. Commits have no order.
+/// Returns whether the first version is older. Commits have no order.
 pub(super) fn is_older(version: &str, than: &str) -> bool {
     release_numbers(version) < release_numbers(than)
 }

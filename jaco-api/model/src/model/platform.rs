@@ -1,6 +1,6 @@
 //! Compares platforms such as `linux/amd64`.
 
-/// Tells if an image for `wanted` (`linux/arm64`, `linux/arm/v7`) runs on this platform. An unknown platform, which is
+/// Returns whether an image for `wanted` (`linux/arm64`, `linux/arm/v7`) runs on this platform. An unknown platform, which is
 /// empty, is accepted. Variants such as `/v8` are not compared.
 #[must_use]
 pub fn runs_on(wanted: &str, platform: &str) -> bool {

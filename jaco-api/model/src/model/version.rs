@@ -93,7 +93,7 @@ pub fn release_numbers(version: &str) -> Option<(u64, u64, u64)> {
     Some((numbers.next()??, numbers.next()??, numbers.next()??))
 }
 
-/// Tells if a text is a commit as versions contain it.
+/// Returns whether a text is a commit as versions contain it.
 pub(crate) const fn is_short_commit(text: &str) -> bool {
     let digits = text.as_bytes();
     let mut valid = digits.len() == COMMIT_DIGITS;

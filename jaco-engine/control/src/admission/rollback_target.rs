@@ -61,7 +61,7 @@ pub(super) fn previous_revision(state: &State, deployment: &Deployment) -> Resul
     })
 }
 
-/// Tells if the rollout of a revision failed, or was overtaken before it had ended.
+/// Returns whether the rollout of a revision failed, or was overtaken before it had ended.
 fn has_failed(state: &State, deployment: &Deployment, number: u64) -> bool {
     let is_restored = state
         .revision_in_force(&deployment.name)

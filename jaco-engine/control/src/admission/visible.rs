@@ -27,19 +27,19 @@ impl VisibleDeployments {
         Self(Some(globs.map(|glob| glob.compile_matcher()).collect()))
     }
 
-    /// Tells if the caller may see every deployment.
+    /// Returns whether the caller may see every deployment.
     pub(crate) fn includes_all(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Tells if a deployment is among them.
+    /// Returns whether a deployment is among them.
     #[must_use]
     pub fn includes(&self, deployment: &DeploymentName) -> bool {
         let Some(globs) = &self.0 else { return true };
         globs.iter().any(|glob| glob.is_match(deployment.as_str()))
     }
 
-    /// Tells if the deployment of a service or replica is among them, by its name: `shop/web` or `shop.web.1`.
+    /// Returns whether the deployment of a service or replica is among them, by its name: `shop/web` or `shop.web.1`.
     #[must_use]
     pub fn includes_part(&self, name: &str) -> bool {
         let deployment = name.split(['/', '.']).next().unwrap_or_default();
@@ -80,7 +80,7 @@ impl VisibleDeployments {
                 .any(is_hidden)
     }
 
-    /// Tells if an audit event concerns the whole cluster or one of these deployments. A limited caller does not see
+    /// Returns whether an audit event concerns the whole cluster or one of these deployments. A limited caller does not see
     /// the logins at registries, which may be those of other deployments.
     #[must_use]
     pub fn includes_event(&self, event: &AuditEvent) -> bool {

@@ -128,7 +128,7 @@ pub fn outdated_files(
     own
 }
 
-/// Tells if [`file_name`] has made this name.
+/// Returns whether [`file_name`] has made this name.
 fn is_backup_of(cluster: ClusterId, file: &str) -> bool {
     let time = file.strip_prefix(&format!("{cluster}-"));
     let Some(time) = time.and_then(|rest| rest.strip_suffix(".tar.gz")) else { return false };

@@ -140,7 +140,7 @@ async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Respon
     }
 }
 
-/// Tells if the request has the signature of the right key.
+/// Returns whether the request has the signature of the right key.
 fn is_signed(method: &Method, path: &str, query: &str, headers: &HeaderMap, body: &[u8]) -> bool {
     let text = |name: &str| headers[name].to_str().unwrap();
     let content = Digest::of(body);

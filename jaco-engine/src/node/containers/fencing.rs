@@ -40,12 +40,12 @@ impl Fencing {
         Self { lease, behind: None, jobs_end, was_cut_off, next_change: None, mark }
     }
 
-    /// Tells if singletons must not run.
+    /// Returns whether singletons must not run.
     pub(super) fn is_fenced(&self) -> bool {
         self.jobs_end.is_some()
     }
 
-    /// Tells if jobs must not run either.
+    /// Returns whether jobs must not run either.
     pub(super) fn includes_jobs(&self) -> bool {
         self.jobs_end.is_some_and(|end| Instant::now() >= end)
     }

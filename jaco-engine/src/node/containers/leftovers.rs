@@ -158,7 +158,7 @@ impl LeftoverRemoval {
     }
 }
 
-/// Tells if a running container is attached to one of these networks.
+/// Returns whether a running container is attached to one of these networks.
 async fn is_attached(
     runtime: &dyn ContainerRuntime,
     container: &ContainerSummary,

@@ -270,7 +270,7 @@ async fn wait_for_mesh(mut controllers: MeshControllerWatch) {
     }
 }
 
-/// Tells if the newest configuration is applied. The index of its state does not count.
+/// Returns whether the newest configuration is applied. The index of its state does not count.
 fn is_applied(newest: &ServedFrontends, applied: Option<&ServedFrontends>) -> bool {
     let ServedFrontends { frontends, earlier_ports, extras } = newest;
     applied.is_some_and(|applied| {

@@ -77,7 +77,7 @@ impl MembershipController {
     }
 }
 
-/// Tells if the present cluster has issued a join token. Then this node cannot use it, because it is a member already. A
+/// Returns whether the present cluster has issued a join token. Then this node cannot use it, because it is a member already. A
 /// cluster without a leader may have issued tokens that this node does not know, but cannot admit a node either.
 async fn has_issued(membership: &Membership, token: &JoinSecret) -> bool {
     let present = tokio::time::timeout(PRESENT_STATE_TIMEOUT, membership.raft.present()).await;

@@ -48,7 +48,7 @@ impl VersionHold {
         self.reported.subscribe()
     }
 
-    /// Tells if there is a hold to end, for this process or for the next one.
+    /// Returns whether there is a hold to end, for this process or for the next one.
     pub(crate) fn exists(&self) -> bool {
         self.reported() != build::full_version() || self.file.exists()
     }

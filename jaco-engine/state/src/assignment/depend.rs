@@ -53,7 +53,7 @@ pub fn unmet(state: &State, revision: &Revision, replica: &ReplicaId) -> Vec<Str
     unmet
 }
 
-/// Tells if a rollout was given up that does not change this service. Its replicas ran with the old ones of their
+/// Returns whether a rollout was given up that does not change this service. Its replicas ran with the old ones of their
 /// dependencies, which nothing replaces.
 fn runs_with_old_dependencies(
     state: &State,
@@ -116,7 +116,7 @@ pub fn dependency_status(
     }
 }
 
-/// Tells if the cluster has noticed that a node was away. If not, all nodes may have been away at the same time.
+/// Returns whether the cluster has noticed that a node was away. If not, all nodes may have been away at the same time.
 #[must_use]
 pub fn is_known_as_lost(state: &State, node: NodeId) -> bool {
     state.node(node).is_none_or(|n| !n.condition.holds_replicas())
@@ -175,7 +175,7 @@ fn describe(condition: DependencyCondition) -> &'static str {
     }
 }
 
-/// Tells if the container of the replica's current generation was started at least once.
+/// Returns whether the container of the replica's current generation was started at least once.
 #[must_use]
 pub fn has_started(replica: &Replica) -> bool {
     replica.starting_at.is_some()
@@ -189,7 +189,7 @@ pub fn has_started(replica: &Replica) -> bool {
             ))
 }
 
-/// Tells if the container of the replica's current generation runs, or has ended by itself. After its host or
+/// Returns whether the container of the replica's current generation runs, or has ended by itself. After its host or
 /// container engine was down, it must be started again first.
 #[must_use]
 pub fn is_started(replica: &Replica) -> bool {
@@ -197,7 +197,7 @@ pub fn is_started(replica: &Replica) -> bool {
     has_started(replica) && !waits
 }
 
-/// Tells if the container of a replica was healthy before and runs on although its health check fails.
+/// Returns whether the container of a replica was healthy before and runs on although its health check fails.
 fn runs_unhealthy(replica: &Replica) -> bool {
     replica.observed.state == ReplicaState::Degraded
         && replica.observed.health == Health::Unhealthy

@@ -100,14 +100,14 @@ impl DrainingReplicas {
     }
 }
 
-/// Tells if clients may have used the replica. While no replica is healthy, they use any that runs.
+/// Returns whether clients may have used the replica. While no replica is healthy, they use any that runs.
 fn serves(replica: &AssignedReplica) -> bool {
     let observed = &replica.observed;
     let runs = observed.generation == replica.generation && !observed.addresses.is_empty();
     replica.intent == Intent::Run && !replica.fenced && runs
 }
 
-/// Tells if the next assignment no longer wants this container to run.
+/// Returns whether the next assignment no longer wants this container to run.
 fn is_removed(replica: &AssignedReplica, next: Option<&AssignedReplica>) -> bool {
     next.is_none_or(|next| next.intent != Intent::Run || next.generation != replica.generation)
 }
@@ -137,7 +137,7 @@ pub fn has_clients(state: &State, replica: &AssignedReplica) -> bool {
     (runs && replica.mode == Mode::Service) || is_published(state, replica)
 }
 
-/// Tells if a route or published port of the replica's own revision leads clients to its service.
+/// Returns whether a route or published port of the replica's own revision leads clients to its service.
 pub fn is_published(state: &State, replica: &AssignedReplica) -> bool {
     let deployment = &replica.id.deployment;
     let service = &replica.id.service;

@@ -301,7 +301,7 @@ fn assigned_subnet(subnet: &Subnet) -> AssignedSubnet {
     AssignedSubnet { prefix: subnet.prefix, gateway: subnet.gateway(), bridge: subnet.bridge() }
 }
 
-/// Tells if an existing replica uses a volume, or another deployment may use it again. Members of an earlier version mark
+/// Returns whether an existing replica uses a volume, or another deployment may use it again. Members of an earlier version mark
 /// such volumes for removal, too.
 fn in_use(state: &State, volume: &Volume) -> bool {
     state.replicas_on(volume.node).any(|replica| state.mounts_volume(replica, &volume.name))

@@ -27,7 +27,7 @@ pub(super) fn observed(state: &State, replica: &Replica) -> Observation {
     }
 }
 
-/// Tells if a job has run in the content that a rollback has restored with this revision, although its replicas still have
+/// Returns whether a job has run in the content that a rollback has restored with this revision, although its replicas still have
 /// that of the revision that failed. They may be on lost nodes, and are not replaced after the rollback.
 pub(super) fn has_run(
     state: &State,
@@ -76,19 +76,19 @@ fn find_rollback(state: &State, deployment: &DeploymentName, number: u64) -> Opt
     }
 }
 
-/// Tells if a service is a job without a schedule.
+/// Returns whether a service is a job without a schedule.
 fn is_job(service: &PlannedService) -> bool {
     service.schedule.mode == Mode::Job && service.schedule.cron.is_none()
 }
 
-/// Tells if the rollback has created this generation. A later start or restart of the same revision runs its jobs.
+/// Returns whether the rollback has created this generation. A later start or restart of the same revision runs its jobs.
 fn is_created_by(replica: &Replica, rollout: &Rollout, rollback: &Rollback) -> bool {
     rollout.from < rollback.revision
         && replica.created_at >= rollout.started_at
         && rollout.ended_at.is_none_or(|end| replica.created_at <= end)
 }
 
-/// Tells if a job has failed in every version so far, as after a first deployment that never worked.
+/// Returns whether a job has failed in every version so far, as after a first deployment that never worked.
 fn has_never_completed(state: &State, job: &ReplicaId) -> bool {
     let mut events = state.events_of(job).peekable();
     let is_whole_history =

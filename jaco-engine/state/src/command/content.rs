@@ -249,7 +249,7 @@ fn adds_service(
         && state.replicas_of(name).any(|replica| replica.is_running())
 }
 
-/// Tells if a service that stays gets other containers. Scheduled runs never do.
+/// Returns whether a service that stays gets other containers. Scheduled runs never do.
 fn replaces_containers(
     old: Option<&BTreeMap<ServiceName, PlannedService>>,
     new: &BTreeMap<ServiceName, PlannedService>,
@@ -262,7 +262,7 @@ fn replaces_containers(
     })
 }
 
-/// Tells if a replica that must run differs from the revision in force.
+/// Returns whether a replica that must run differs from the revision in force.
 pub(super) fn has_stale_replicas(state: &State, deployment: &Deployment) -> bool {
     state
         .revision_in_force(&deployment.name)

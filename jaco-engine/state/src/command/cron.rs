@@ -78,7 +78,7 @@ impl StartScheduledRun {
     }
 }
 
-/// Tells if the schedule of a service is suspended.
+/// Returns whether the schedule of a service is suspended.
 fn is_suspended(row: &Deployment, plan: &PlannedService) -> bool {
     row.phase != DeploymentPhase::Running || plan.schedule.replicas == 0
 }

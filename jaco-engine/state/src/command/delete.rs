@@ -61,7 +61,7 @@ impl DeleteDeployment {
     }
 }
 
-/// Tells if a deleted deployment has left volumes that JACO may remove.
+/// Returns whether a deleted deployment has left volumes that JACO may remove.
 pub fn has_left_volumes(state: &State, name: &DeploymentName) -> bool {
     state.deployment(name).is_none()
         && state.volumes_of(name).any(|volume| !volume.external && !is_adopted(state, volume))
@@ -72,7 +72,7 @@ fn is_adopted(state: &State, volume: &Volume) -> bool {
     state.volume_record(&volume.name, volume.node).is_some_and(|record| record.adopted)
 }
 
-/// Tells if all members can remove the volumes of a deleted deployment.
+/// Returns whether all members can remove the volumes of a deleted deployment.
 pub fn can_remove_left_volumes(state: &State) -> bool {
     state.supports(Feature::VolumeRemoval)
 }
@@ -111,7 +111,7 @@ pub(super) fn finish_all(tx: &mut Transaction<'_>) {
     }
 }
 
-/// Tells if a deployment uses a volume that belongs to another one, for example as an external volume.
+/// Returns whether a deployment uses a volume that belongs to another one, for example as an external volume.
 pub fn has_other_user(state: &State, volume: &Volume) -> bool {
     state.deployments().any(|other| is_other_user(state, other, volume))
 }
@@ -155,7 +155,7 @@ fn usable_revisions<'a>(
     numbers.into_iter().flatten().filter_map(move |number| state.revision(&deployment.name, number))
 }
 
-/// Tells if a deployment declares a volume as external. JACO never removes such a volume.
+/// Returns whether a deployment declares a volume as external. JACO never removes such a volume.
 fn is_external(state: &State, deployment: &DeploymentName, volume: &str) -> bool {
     let deployment = state.deployment(deployment);
     let revisions = deployment.into_iter().flat_map(|row| usable_revisions(state, row));

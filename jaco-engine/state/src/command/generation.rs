@@ -10,7 +10,7 @@ use jaco_model::model::{
 use super::{address, placing::bind_added_volumes, rejection::Rejection, sidecar, subnet};
 use crate::state::{State, Transaction};
 
-/// Tells if the first replica that gets an added volume binds it to its node.
+/// Returns whether the first replica that gets an added volume binds it to its node.
 pub(crate) fn binds_added_volumes(state: &State) -> bool {
     state.supports(Feature::AddedVolumes)
 }

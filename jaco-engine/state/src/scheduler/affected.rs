@@ -50,7 +50,7 @@ pub fn touched(old: &State, new: &State) -> BTreeSet<DeploymentName> {
     touched
 }
 
-/// Tells if nothing has changed that placement depends on.
+/// Returns whether nothing has changed that placement depends on.
 fn same_for_placement(old: Option<&Node>, new: Option<&Node>) -> bool {
     let (Some(old), Some(new)) = (old, new) else { return false };
     old.condition == new.condition

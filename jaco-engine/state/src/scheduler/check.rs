@@ -224,7 +224,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Tells if a replica does the work of its service, by the revision in force.
+    /// Returns whether a replica does the work of its service, by the revision in force.
     fn serves(&self, row: &Replica) -> bool {
         let planned = self.state.service(&row.id.deployment, &row.id.service);
         planned.map_or(row.is_running(), |planned| serves(row, &planned.schedule))

@@ -52,7 +52,7 @@ impl<'a> Constraint<'a> {
         (!value.is_empty()).then_some(Self { subject, equal, value })
     }
 
-    /// Tells if a node satisfies the constraint. A missing label equals no value.
+    /// Returns whether a node satisfies the constraint. A missing label equals no value.
     #[must_use]
     pub fn holds(&self, node: &Node) -> bool {
         let (os, arch) = platform(&node.facts.platform);

@@ -70,7 +70,7 @@ pub fn left(state: &State, node: NodeId, now: Timestamp) -> Vec<ReplicaId> {
     remaining_replicas(state, node, now)
 }
 
-/// Tells if a node will confirm the removal of its replicas, and if the drain must wait for that.
+/// Returns whether a node will confirm the removal of its replicas, and whether the drain must wait for that.
 fn can_confirm(node: &Node) -> bool {
     match node.condition {
         NodeCondition::Down => false,
@@ -79,7 +79,7 @@ fn can_confirm(node: &Node) -> bool {
     }
 }
 
-/// Tells if a singleton or a job on a lost node may still run there.
+/// Returns whether a singleton or a job on a lost node may still run there.
 fn may_run_twice(state: &State, node: &Node, replica: &Replica, now: Timestamp) -> bool {
     let Some(schedule) = state.service_of(replica).map(|service| &service.schedule) else {
         return false;

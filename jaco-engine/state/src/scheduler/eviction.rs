@@ -23,7 +23,7 @@ pub fn misplacement(
     (!matches!(refusal, Refusal::Status(_))).then(|| describe_refusal(node, &refusal))
 }
 
-/// Tells if a replica stays on its node even if its placement no longer allows that: its data is there, or it is a job.
+/// Returns whether a replica stays on its node even if its placement no longer allows that: its data is there, or it is a job.
 #[must_use]
 pub fn is_bound_to_node(schedule: &ServiceSchedule, replica: &Replica) -> bool {
     let numbered = matches!(replica.id.slot, Slot::Index(_));

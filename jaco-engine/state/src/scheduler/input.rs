@@ -177,7 +177,7 @@ impl<'a> ServiceInput<'a> {
         }
     }
 
-    /// Tells if the node of a replica has been lost for longer than the service tolerates.
+    /// Returns whether the node of a replica has been lost for longer than the service tolerates.
     fn is_due(&mut self, pass: &Pass<'_>, replica: &Replica, node: &Node) -> bool {
         match lost::planned_fate(pass, replica, &self.planned.schedule, self.placement, node) {
             Some(Fate::Moves(at)) if at <= pass.now => true,
@@ -226,12 +226,12 @@ impl<'a> ServiceInput<'a> {
         }
     }
 
-    /// Tells if replicas with old content may be replaced.
+    /// Returns whether replicas with old content may be replaced.
     pub(super) fn may_roll(&self) -> bool {
         may_replace_outdated(self.deployment, &self.planned.schedule)
     }
 
-    /// Tells if the successor of a replica must wait until the replica is gone. In a global
+    /// Returns whether the successor of a replica must wait until the replica is gone. In a global
     /// service, it waits only for the replica on its own node.
     pub(super) fn is_exclusive(&self) -> bool {
         is_exclusive(&self.planned.schedule)
@@ -248,7 +248,7 @@ impl<'a> ServiceInput<'a> {
         }
     }
 
-    /// Tells if a replica must be gone before its successor is created. Returns the latest time of
+    /// Returns whether a replica must be gone before its successor is created. Returns the latest time of
     /// that if it is known.
     ///
     /// Two replicas never share data, and a singleton or job never runs twice. A lost node cannot
@@ -285,25 +285,25 @@ impl<'a> ServiceInput<'a> {
         (alone || is_available).then_some(None)
     }
 
-    /// Tells if a replica has the current content of this service.
+    /// Returns whether a replica has the current content of this service.
     pub(super) fn has_current_content(&self, replica: &Replica) -> bool {
         replica.container == self.planned.container && replica.epoch == self.planned.epoch
     }
 
-    /// Tells if a replica is named after its node although the service is not global, or the
+    /// Returns whether a replica is named after its node although the service is not global, or the
     /// reverse.
     fn has_other_slot(&self, replica: &Replica) -> bool {
         matches!(replica.id.slot, Slot::Node(_)) != self.planned.schedule.is_global()
     }
 
-    /// Tells if a replica gets its next generation instead of a successor. A job does, because two versions of it must
+    /// Returns whether a replica gets its next generation instead of a successor. A job does, because two versions of it must
     /// not run at once.
     pub(super) fn replaces_in_place(&self) -> bool {
         let schedule = &self.planned.schedule;
         schedule.replaces_in_place() || schedule.mode == Mode::Job
     }
 
-    /// Tells if a replica must never move: data stays where it is, and a job is interrupted only by its next version.
+    /// Returns whether a replica must never move: data stays where it is, and a job is interrupted only by its next version.
     pub(super) fn cannot_move(&self, replica: &Replica) -> bool {
         let schedule = &self.planned.schedule;
         let is_running_job = schedule.mode == Mode::Job && self.has_current_content(replica);
@@ -312,7 +312,7 @@ impl<'a> ServiceInput<'a> {
             && (schedule.is_tied() || is_running_job)
     }
 
-    /// Tells if a job has ended in an earlier version and can run anywhere. Then its next version does not wait for the
+    /// Returns whether a job has ended in an earlier version and can run anywhere. Then its next version does not wait for the
     /// node of the earlier one.
     fn is_free_of_node(&self, replica: &Replica) -> bool {
         let schedule = &self.planned.schedule;
@@ -323,7 +323,7 @@ impl<'a> ServiceInput<'a> {
             && !matches!(self.placement, Placement::Hosts(_) | Placement::Global)
     }
 
-    /// Tells if a replica cannot stay on its node.
+    /// Returns whether a replica cannot stay on its node.
     fn must_move(&self, replica: &Replica, node: &Node) -> bool {
         self.has_other_slot(replica)
             || (!self.cannot_move(replica) && expels(&self.requirements(&[]), node).is_some())
@@ -334,7 +334,7 @@ impl<'a> ServiceInput<'a> {
         NodeRequirements { schedule: &self.planned.schedule, placement: self.placement, pins }
     }
 
-    /// Tells if a replica does the work of the service.
+    /// Returns whether a replica does the work of the service.
     pub(super) fn serves(&self, replica: &Replica) -> bool {
         serves(replica, &self.planned.schedule)
     }
@@ -373,7 +373,7 @@ impl<'a> ServiceInput<'a> {
     }
 }
 
-/// Tells if the successors of a service's replicas must wait until the replicas are gone.
+/// Returns whether the successors of a service's replicas must wait until the replicas are gone.
 pub(super) fn is_exclusive(schedule: &ServiceSchedule) -> bool {
     let is_shared = |volume: &String| {
         schedule.network_address(volume).is_none()
@@ -414,7 +414,7 @@ pub(super) fn monitor(planned: &PlannedService, revision: &Revision) -> Span {
     }
 }
 
-/// Tells if the last rollout has neither failed nor been paused.
+/// Returns whether the last rollout has neither failed nor been paused.
 #[must_use]
 pub fn may_roll(deployment: &Deployment) -> bool {
     deployment
@@ -431,7 +431,7 @@ pub(super) fn active_rollout(deployment: &Deployment) -> Option<&Rollout> {
         .filter(|r| matches!(r.phase, RolloutPhase::Rolling | RolloutPhase::RollingBack))
 }
 
-/// Tells if the running rollout changes the content of this service.
+/// Returns whether the running rollout changes the content of this service.
 fn is_changed(
     state: &State,
     deployment: &Deployment,

@@ -112,7 +112,7 @@ pub fn grace(schedule: &ServiceSchedule, settings: &Settings) -> Span {
     schedule.reschedule_after.unwrap_or(settings.node_down_grace)
 }
 
-/// Tells if a replica on a lost node may still serve clients: only the container engine does not answer.
+/// Returns whether a replica on a lost node may still serve clients: only the container engine does not answer.
 pub(super) fn may_serve(replica: &Replica, node: &Node) -> bool {
     node.condition == NodeCondition::Degraded && replica.starting_at.is_some()
 }

@@ -293,7 +293,7 @@ impl<'a> CandidateNodes<'a> {
         node
     }
 
-    /// Tells if a replica can move from one node to another without making the distribution less
+    /// Returns whether a replica can move from one node to another without making the distribution less
     /// even.
     pub(super) fn may_move(
         &mut self,

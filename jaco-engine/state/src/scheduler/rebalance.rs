@@ -177,7 +177,7 @@ impl Rebalancer {
         self.nodes = nodes;
     }
 
-    /// Tells if a replica, or the one that it replaced, was moved recently.
+    /// Returns whether a replica, or the one that it replaced, was moved recently.
     fn is_cooling_down(&self, replica: &Replica) -> bool {
         let moved = |id| self.replicas.contains_key(id);
         moved(&replica.id) || replica.replaces.as_ref().is_some_and(moved)

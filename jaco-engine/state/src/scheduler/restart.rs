@@ -97,7 +97,7 @@ pub(super) fn progress(
     }
 }
 
-/// Tells if a container of a replica runs, healthy or not, so that clients may use it while no other is healthy.
+/// Returns whether a container of a replica runs, healthy or not, so that clients may use it while no other is healthy.
 pub(super) fn is_reachable(replica: &Replica) -> bool {
     let seen = &replica.observed;
     seen.generation == replica.generation
@@ -105,7 +105,7 @@ pub(super) fn is_reachable(replica: &Replica) -> bool {
         && !seen.addresses.is_empty()
 }
 
-/// Tells if a replica does its work: it runs or, if that is allowed, has completed.
+/// Returns whether a replica does its work: it runs or, if that is allowed, has completed.
 pub(super) fn serves(replica: &Replica, schedule: &ServiceSchedule) -> bool {
     replica.is_running() || (schedule.may_complete() && replica.is_completed())
 }

@@ -19,7 +19,7 @@ use crate::{
     state::{State, was_rolled_back},
 };
 
-/// Tells if replicas of a service with old content may be replaced.
+/// Returns whether replicas of a service with old content may be replaced.
 ///
 /// After a rollout that was given up, their successors would run the revision that failed. A completed rollback has
 /// restored one that ran, so replicas that it left on lost nodes are replaced later. Jobs are not: they would run again,
@@ -187,7 +187,7 @@ pub(super) fn completion(
     })
 }
 
-/// Tells if replicas of a service have other content than planned also after these actions.
+/// Returns whether replicas of a service have other content than planned also after these actions.
 fn keeps_outdated(state: &State, service: &ServiceInput<'_>, actions: &[Action]) -> bool {
     let changes = |id: &ReplicaId| {
         actions.iter().any(|action| match action {

@@ -130,7 +130,7 @@ fn decide(
     }
 }
 
-/// Tells if a run must wait until a stopped run is gone. A lost node is not waited for, because it cannot report
+/// Returns whether a run must wait until a stopped run is gone. A lost node is not waited for, because it cannot report
 /// that.
 fn waits_for_stopped_run(state: &State, service: &ServiceInput<'_>, cron: &CronSchedule) -> bool {
     let stops = |r: &Arc<Replica>| {

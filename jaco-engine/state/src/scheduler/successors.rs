@@ -118,7 +118,7 @@ fn count(n: usize) -> u32 {
     u32::try_from(n).unwrap_or(u32::MAX)
 }
 
-/// Tells if plans may keep room for successors of a deployment. Any change of it can release that room.
+/// Returns whether plans may keep room for successors of a deployment. Any change of it can release that room.
 pub(super) fn may_need_room(state: &State, deployment: &Deployment) -> bool {
     let revision = state.revision(&deployment.name, deployment.revision);
     let mut services = revision.into_iter().flat_map(|revision| &revision.services);
@@ -126,14 +126,14 @@ pub(super) fn may_need_room(state: &State, deployment: &Deployment) -> bool {
         && services.any(|(name, planned)| lacks_replicas(state, deployment, name, planned))
 }
 
-/// Tells if a deployment has successors that may start now, because the replicas before them have stopped.
+/// Returns whether a deployment has successors that may start now, because the replicas before them have stopped.
 pub(super) fn are_due(state: &State, deployment: &Deployment) -> bool {
     let revision = state.revision(&deployment.name, deployment.revision);
     let mut services = revision.into_iter().flat_map(|revision| &revision.services);
     services.any(|(name, planned)| is_due(state, deployment, name, planned))
 }
 
-/// Tells if a service had replicas and lacks some. It is planned before others, which may want the same room, unless it has
+/// Returns whether a service had replicas and lacks some. It is planned before others, which may want the same room, unless it has
 /// already been found that no node can take it.
 pub(super) fn is_due(
     state: &State,
@@ -146,7 +146,7 @@ pub(super) fn is_due(
         && lacks_replicas(state, deployment, name, planned)
 }
 
-/// Tells if a service needs room for replicas that may have to wait for others.
+/// Returns whether a service needs room for replicas that may have to wait for others.
 fn lacks_replicas(
     state: &State,
     deployment: &Deployment,
@@ -166,7 +166,7 @@ fn lacks_replicas(
         && replicas.filter(|replica| stays(replica)).count() < schedule.replicas as usize
 }
 
-/// Tells if the replicas of a service have memory or processor time of their own.
+/// Returns whether the replicas of a service have memory or processor time of their own.
 pub(super) fn reserves(schedule: &ServiceSchedule) -> bool {
     schedule.reserved_cpu_millis > 0 || schedule.reserved_memory_bytes > 0
 }

@@ -89,7 +89,7 @@ impl State {
         schedule.virtual_networks().map(key).filter(lacks)
     }
 
-    /// Tells if a virtual address is needed: by the revision in force, or by a replica with other
+    /// Returns whether a virtual address is needed: by the revision in force, or by a replica with other
     /// content. A replica whose own revision no longer exists may need it. O(replicas of the
     /// service), less if the revision in force needs the address.
     pub(crate) fn needs_address(&self, key: &VirtualAddressKey) -> bool {

@@ -68,7 +68,7 @@ impl State {
         })
     }
 
-    /// Tells if a CA must issue a certificate for a domain.
+    /// Returns whether a CA must issue a certificate for a domain.
     #[must_use]
     pub fn is_to_obtain(&self, domain: &Domain) -> bool {
         let mut routes = self.routes_of_domain(domain.as_str());
@@ -78,20 +78,20 @@ impl State {
                 .is_some_and(|(owner, route)| self.needs_issuance(domain, &route.path, owner))
     }
 
-    /// Tells if the certificate of a domain comes from a CA and is not renewed any more, because the
+    /// Returns whether the certificate of a domain comes from a CA and is not renewed any more, because the
     /// domain has no route with `tls: auto`.
     #[must_use]
     pub fn is_unrenewed(&self, domain: &Domain) -> bool {
         self.certificates.find(domain).is_some_and(|c| c.source == Acme)
             && !self.is_to_obtain(domain)
     }
-    /// Tells if the certificate of a domain comes from a CA and no route uses it. It is kept for a
+    /// Returns whether the certificate of a domain comes from a CA and no route uses it. It is kept for a
     /// later one.
     #[must_use]
     pub fn is_unused(&self, domain: &Domain) -> bool {
         self.is_unrenewed(domain) && self.users_of_certificate(domain).is_empty()
     }
-    /// Tells if unused certificates are kept. Versions before 0.1.1 remove them, and all members must
+    /// Returns whether unused certificates are kept. Versions before 0.1.1 remove them, and all members must
     /// compute the same state.
     pub fn keeps_unused_certificates(&self) -> bool {
         self.supports(Feature::UnusedCertificates)

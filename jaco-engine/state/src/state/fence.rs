@@ -11,7 +11,7 @@ use super::State;
 /// shorter, and an interrupted job has to begin again.
 pub const JOB_FENCE_DELAY: Duration = Duration::from_secs(30);
 
-/// Tells if a node has stopped its singletons by itself because its lease has expired: it is down. A node whose
+/// Returns whether a node has stopped its singletons by itself because its lease has expired: it is down. A node whose
 /// container engine does not answer still gets leases, so its containers may run. A node that is not a member runs
 /// nothing.
 #[must_use]

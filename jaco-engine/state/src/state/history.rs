@@ -81,7 +81,7 @@ impl State {
     }
 }
 
-/// Tells if two revisions have the same content. Epochs only count restarts.
+/// Returns whether two revisions have the same content. Epochs only count restarts.
 pub fn has_same_content(one: &Revision, other: &Revision) -> bool {
     // Names all fields, so that a new one must be considered here.
     let Revision {

@@ -26,7 +26,7 @@ impl State {
         self.cluster.as_ref().map_or(0, |cluster| cluster.incarnation)
     }
 
-    /// Tells if a number belongs to a node that has not joined since the cluster was restored. Such a node must not be
+    /// Returns whether a number belongs to a node that has not joined since the cluster was restored. Such a node must not be
     /// called as a member: it still belongs to the former cluster.
     #[must_use]
     pub fn is_former_member(&self, node: NodeId) -> bool {
@@ -59,7 +59,7 @@ impl State {
         last.max(self.next_number(0)) + 1
     }
 
-    /// Tells if a generation is the first one of its replica.
+    /// Returns whether a generation is the first one of its replica.
     pub(crate) fn is_first_generation(&self, generation: u64) -> bool {
         generation == 1 || generation == self.next_number(0)
     }

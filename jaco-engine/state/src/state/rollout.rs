@@ -24,7 +24,7 @@ pub fn needed_revisions(deployment: &Deployment) -> BTreeSet<u64> {
     needed
 }
 
-/// Tells if a revision failed and was rolled back. An automatic rollback restores the last revision that ran, so those in
+/// Returns whether a revision failed and was rolled back. An automatic rollback restores the last revision that ran, so those in
 /// between did not.
 pub fn was_rolled_back(state: &State, deployment: &DeploymentName, number: u64) -> bool {
     state.revisions(deployment).any(|revision| match revision.origin {

@@ -13,19 +13,19 @@ impl State {
         self.replica(run.replica.as_ref()?)
     }
 
-    /// Tells if a run must still complete: it is wanted and its replica has not ended.
+    /// Returns whether a run must still complete: it is wanted and its replica has not ended.
     #[must_use]
     pub fn is_open(&self, run: &Run) -> bool {
         run.fate == RunFate::Wanted && self.replica_of_run(run).is_none_or(|r| !r.has_ended())
     }
 
-    /// Tells if a service of the revision in force is scheduled.
+    /// Returns whether a service of the revision in force is scheduled.
     #[must_use]
     pub fn runs_at_times(&self, deployment: &DeploymentName, service: &ServiceName) -> bool {
         self.service(deployment, service).is_some_and(|s| s.schedule.cron.is_some())
     }
 
-    /// Tells if a replica belongs to a run that is kept.
+    /// Returns whether a replica belongs to a run that is kept.
     #[must_use]
     pub fn is_kept_run(&self, deployment: &Deployment, replica: &Replica) -> bool {
         let service = self.task(&replica.id).map_or(&replica.id.service, |task| &task.service);

@@ -88,7 +88,7 @@ impl State {
             .take_while(move |(released, _)| *released <= index)
             .filter_map(|(_, key)| self.subnets.find(key))
     }
-    /// Tells if any block is in quarantine.
+    /// Returns whether any block is in quarantine.
     #[must_use]
     pub fn has_quarantine(&self) -> bool {
         !self.quarantine.is_empty()

@@ -30,7 +30,7 @@ impl<K: Ord + Clone, V> Table<K, V> {
     {
         self.rows.get(key)
     }
-    /// Tells if there is a row with this key.
+    /// Returns whether there is a row with this key.
     pub fn contains<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
         K: std::borrow::Borrow<Q>,
@@ -53,7 +53,7 @@ impl<K: Ord + Clone, V> Table<K, V> {
     pub fn len(&self) -> usize {
         self.rows.len()
     }
-    /// Tells if there are no rows.
+    /// Returns whether there are no rows.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
@@ -66,7 +66,7 @@ impl<K: Ord + Clone, V> Table<K, V> {
     pub(crate) fn remove(&mut self, key: &K) -> Option<Arc<V>> {
         self.rows.remove(key)
     }
-    /// Tells if both tables share all their rows. Does not compare rows.
+    /// Returns whether both tables share all their rows. Does not compare rows.
     #[must_use]
     pub fn same_as(&self, other: &Self) -> bool {
         self.rows.ptr_eq(&other.rows)

@@ -200,7 +200,7 @@ impl State {
         let main = self.replica(&replica.beside.as_ref()?.replica)?;
         Some(main).filter(|l| l.intent == Intent::Run && l.node == replica.node)
     }
-    /// Tells if a replica has the content of its service in the revision in force.
+    /// Returns whether a replica has the content of its service in the revision in force.
     #[must_use]
     pub fn is_current(&self, replica: &Replica) -> bool {
         self.service(&replica.id.deployment, &replica.id.service)

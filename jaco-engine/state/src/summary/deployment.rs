@@ -58,7 +58,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
     }
 }
 
-/// Tells if a rollout is running.
+/// Returns whether a rollout is running.
 pub(super) fn is_rolling_out(row: &Deployment) -> bool {
     row.rollout
         .as_ref()
@@ -272,7 +272,7 @@ fn service_state(
     (DeploymentState::Active, None)
 }
 
-/// Tells if a replica runs on a node that its placement excludes, and can leave it.
+/// Returns whether a replica runs on a node that its placement excludes, and can leave it.
 fn must_move(state: &State, planned: &PlannedService, replica: &Replica) -> bool {
     let schedule = &planned.schedule;
     schedule.beside.is_none()
@@ -304,7 +304,7 @@ fn is_lost(state: &State, replica: &Replica) -> bool {
     state.node(replica.node).is_none_or(|n| !n.condition.holds_replicas())
 }
 
-/// Tells if a replica does its work, on a node that is available.
+/// Returns whether a replica does its work, on a node that is available.
 fn does_its_work(state: &State, replica: &Replica) -> bool {
     (replica.is_running() && !is_lost(state, replica)) || replica.is_completed()
 }

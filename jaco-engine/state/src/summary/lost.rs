@@ -89,7 +89,7 @@ fn describe_fate(state: &State, replica: &Replica, node: &Node) -> Option<String
     })
 }
 
-/// Tells if a replica has old content and the rollout that should replace it was given up.
+/// Returns whether a replica has old content and the rollout that should replace it was given up.
 fn is_left_over(
     state: &State,
     deployment: &Deployment,

@@ -49,7 +49,7 @@ pub fn deployments(state: &State) -> Vec<DeploymentStatus> {
     state.deployments().map(|row| deployment::status(state, row)).collect()
 }
 
-/// Tells if nodes open ports for a deployment: published ones, or those of its routes.
+/// Returns whether nodes open ports for a deployment: published ones, or those of its routes.
 #[must_use]
 pub fn needs_ports(state: &State, row: &Deployment) -> bool {
     !listeners::needed_listeners(state, row).is_empty()

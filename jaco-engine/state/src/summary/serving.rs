@@ -132,7 +132,7 @@ fn shorten_digest(leaf: Option<Digest>) -> String {
     leaf.map_or_else(|| "none".to_owned(), |leaf| leaf.short())
 }
 
-/// Tells if clients of domains find a port closed that must be open. Adds the reasons to `differences`.
+/// Returns whether clients of domains find a port closed that must be open. Adds the reasons to `differences`.
 fn closed(served: &ServedDomain, differences: &mut Vec<String>) -> bool {
     if served.listeners.is_empty() {
         let why = "it does not listen for clients: `http_addr` is empty in its jacod.yaml, or it has just started";

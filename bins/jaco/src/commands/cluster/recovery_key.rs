@@ -45,7 +45,7 @@ pub(super) async fn create(client: &Client) -> Result<NewKey, Error> {
     Ok(NewKey { secret: key.to_text(), unconfirmed })
 }
 
-/// Tells if the cluster may have changed the setting although the call has failed.
+/// Returns whether the cluster may have changed the setting although the call has failed.
 fn may_be_set(error: &jaco_client::Error) -> bool {
     use ErrorCode::{ClusterRestored, Internal, NoLeader, QuorumLost};
     use jaco_client::Error::{Answer, Api, NoServer, Timeout, Transport};

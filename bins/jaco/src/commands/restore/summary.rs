@@ -34,7 +34,7 @@ pub(super) struct BackupSummary {
     contents: usize,
     missing_contents: Vec<Digest>,
     recipients: Vec<BackupRecipient>,
-    /// Tells if the given key opens the backup; absent without a key.
+    /// Returns whether the given key opens the backup; absent without a key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) key_opens: Option<bool>,
 }

@@ -131,7 +131,7 @@ impl FakeHost {
         fs::read(self.installation.programs().join("jacod")).unwrap()
     }
 
-    /// Tells if the daemon was started from the installed program.
+    /// Returns whether the daemon was started from the installed program.
     pub(super) fn runs_installed_program(&self) -> bool {
         *self.program.lock().unwrap() == self.installed_program()
     }

@@ -168,7 +168,7 @@ pub(in crate::model) fn is_authority(text: &str) -> bool {
     is_host && port.is_none_or(is_port)
 }
 
-/// Tells if a text has only letters and digits of ASCII, and these other characters.
+/// Returns whether a text has only letters and digits of ASCII, and these other characters.
 fn consists_of(text: &str, others: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
 }

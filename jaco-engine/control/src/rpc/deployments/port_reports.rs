@@ -52,7 +52,7 @@ async fn wait_for_node(api: &Api, membership: &Membership, node: &Node, index: u
     let _ = membership.state.subscribe().wait_until(is_reported).await;
 }
 
-/// Tells if a node serves the state of this index or a newer one. Waits for it for a moment. A node that cannot tell is
+/// Returns whether a node serves the state of this index or a newer one. Waits for it for a moment. A node that cannot tell is
 /// not waited for.
 async fn has_applied(api: &Api, membership: &Membership, node: &Node, index: u64) -> bool {
     if node.id == membership.id {

@@ -79,7 +79,7 @@ impl RowSelection {
             && self.visible.includes(deployment)
     }
 
-    /// Tells if a certificate belongs to a selected deployment. Without a selection, unused ones are included.
+    /// Returns whether a certificate belongs to a selected deployment. Without a selection, unused ones are included.
     fn includes_certificate(&self, row: &CertificateSummary) -> bool {
         row.deployments.iter().any(|d| self.includes_deployment(d))
             || (row.deployments.is_empty() && self.deployment.is_none())

@@ -28,7 +28,7 @@ pub(super) fn outdated_networks(state: &State, node: NodeId, found: Vec<Network>
     found.into_iter().filter(is_outdated).collect()
 }
 
-/// Tells if a container has the present generation of its replica, but was created after the backup. A deployment that
+/// Returns whether a container has the present generation of its replica, but was created after the backup. A deployment that
 /// was deleted and applied again began with the same generations, perhaps with another content.
 pub(super) fn is_mistakable(state: &State, node: NodeId, container: &ContainerSummary) -> bool {
     let id = container.labels.get(label::REPLICA).and_then(|id| id.parse::<ReplicaId>().ok());

@@ -93,7 +93,7 @@ impl<'a> Steps<'_, 'a> {
     }
 }
 
-/// Tells if a replica of a global service belongs to one of these nodes.
+/// Returns whether a replica of a global service belongs to one of these nodes.
 fn on_its_node(replica: &Replica, nodes: &[&Node]) -> bool {
     nodes.iter().any(|n| n.id == replica.node && replica.id.slot == Slot::Node(n.name.clone()))
 }

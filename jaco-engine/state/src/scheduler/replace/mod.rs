@@ -180,7 +180,7 @@ impl<'a> Steps<'_, 'a> {
         }
     }
 
-    /// Tells if the delay between two steps is over.
+    /// Returns whether the delay between two steps is over.
     fn delay_is_over(&mut self, pass: &mut Pass<'_>) -> bool {
         let last = active_rollout(self.service.deployment)
             .filter(|_| self.service.rolled)
@@ -244,7 +244,7 @@ impl<'a> Steps<'_, 'a> {
         count(self.service.present().count()) + self.service.blocking
     }
 
-    /// Tells if a missing replica must wait until its predecessor is gone.
+    /// Returns whether a missing replica must wait until its predecessor is gone.
     fn waits_for_predecessor(&self) -> bool {
         count(self.service.present().count()) < self.desired && self.occupied() >= self.desired
     }
@@ -287,7 +287,7 @@ impl<'a> Steps<'_, 'a> {
         count(self.counters.under_way.iter().filter(|r| !self.is_removed(r)).count())
     }
 
-    /// Tells if replicas still need a node.
+    /// Returns whether replicas still need a node.
     fn needs_places(&self) -> bool {
         let service = self.service;
         if service.replaces_in_place() {
@@ -318,12 +318,12 @@ fn has_node_slot(replica: &Replica) -> bool {
     matches!(replica.id.slot, Slot::Node(_))
 }
 
-/// Tells if a replica of a global service belongs to an available node.
+/// Returns whether a replica of a global service belongs to an available node.
 fn covers(state: &State, replica: &Replica) -> bool {
     has_node_slot(replica) && state.node(replica.node).is_some_and(|n| n.condition.holds_replicas())
 }
 
-/// Tells if a node that was lost is back and has not reported all of these replicas yet. Until then it is unknown
+/// Returns whether a node that was lost is back and has not reported all of these replicas yet. Until then it is unknown
 /// which of them still run.
 fn awaits_reports<'a>(state: &State, mut replicas: impl Iterator<Item = &'a Replica>) -> bool {
     let is_back = |r: &Replica| state.node(r.node).is_some_and(|n| n.condition.holds_replicas());

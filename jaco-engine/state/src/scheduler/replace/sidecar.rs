@@ -41,7 +41,7 @@ impl ChangedMainReplicas {
         self.removed.contains(main) || self.advanced.contains(main)
     }
 
-    /// Tells if a sidecar is removed together with its main replica.
+    /// Returns whether a sidecar is removed together with its main replica.
     pub(super) fn removes(&self, replica: &Replica) -> bool {
         replica.beside.as_ref().is_some_and(|b| self.removed.contains(&b.replica))
     }
@@ -112,12 +112,12 @@ impl<'a> Steps<'_, 'a> {
         }
     }
 
-    /// Tells if this batch changes a sidecar together with its main replica.
+    /// Returns whether this batch changes a sidecar together with its main replica.
     pub(super) fn follows(&self, replica: &Replica) -> bool {
         replica.beside.as_ref().is_some_and(|b| self.changed_mains.contains(&b.replica))
     }
 
-    /// Tells if the main replica will be replaced, so that the sidecar is replaced with it. That includes jobs.
+    /// Returns whether the main replica will be replaced, so that the sidecar is replaced with it. That includes jobs.
     pub(super) fn is_replaced_with_main(&self, pass: &Pass<'_>, replica: &Replica) -> bool {
         let state = pass.state;
         let deployment = self.service.deployment;

@@ -134,7 +134,7 @@ impl<'a> Steps<'_, 'a> {
         given_up
     }
 
-    /// Tells if replicas with old content stay when there are `current` replicas with the current
+    /// Returns whether replicas with old content stay when there are `current` replicas with the current
     /// content. The delay between two steps of a rollout applies only then: a replica that only
     /// moves is not updated, and the rollout may end before it has moved.
     fn keeps_outdated(&self, current: u32) -> bool {

@@ -198,7 +198,7 @@ pub(super) fn happen(world: &mut World, event: &Event) {
     }
 }
 
-/// Tells if every service with replicas has its addresses.
+/// Returns whether every service with replicas has its addresses.
 pub(super) fn all_have_addresses(world: &World) -> bool {
     let state = world.state();
     let shop = name::<DeploymentName>("shop");

@@ -13,7 +13,7 @@ impl Transaction<'_> {
         self.offered.extend(documents.iter().map(|(digest, sealed)| (*digest, sealed.clone())));
     }
 
-    /// Tells if a document exists, so that a revision or replica may refer to it.
+    /// Returns whether a document exists, so that a revision or replica may refer to it.
     pub(crate) fn has_document(&self, digest: &Digest) -> bool {
         self.state.documents.contains(digest) || self.offered.contains_key(digest)
     }

@@ -58,7 +58,7 @@ impl Transaction<'_> {
     }
 }
 
-/// Tells if the present container of a replica has failed, or was started again after a failure and never ran.
+/// Returns whether the present container of a replica has failed, or was started again after a failure and never ran.
 fn has_failed(replica: &Replica) -> bool {
     match replica.observed.state {
         ReplicaState::Failed | ReplicaState::Degraded => true,

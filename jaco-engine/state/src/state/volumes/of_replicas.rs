@@ -21,7 +21,7 @@ pub struct ReplicaVolume {
 }
 
 impl State {
-    /// Tells if a replica mounts a volume of its node, with or without a name in the compose file.
+    /// Returns whether a replica mounts a volume of its node, with or without a name in the compose file.
     #[must_use]
     pub fn mounts_volume(&self, replica: &Replica, volume: &str) -> bool {
         let named = self.service_of(replica).into_iter().flat_map(|s| &s.schedule.volumes);
@@ -29,7 +29,7 @@ impl State {
         named.chain(anonymous).any(|name| name == volume)
     }
 
-    /// Tells if the next container of a replica needs a volume that only other nodes have, and that its present
+    /// Returns whether the next container of a replica needs a volume that only other nodes have, and that its present
     /// container does not use. `planned` contains the nodes of volumes that do not exist yet.
     pub(crate) fn lacks_volume(
         &self,

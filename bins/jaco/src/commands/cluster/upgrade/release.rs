@@ -67,7 +67,7 @@ impl ReleaseUrl {
         format!("{directory}jaco-{version}-linux-{architecture}.tar.gz{query}")
     }
 
-    /// Tells if both name the same release, for any architecture. User information does not count, because the records of
+    /// Returns whether both name the same release, for any architecture. User information does not count, because the records of
     /// nodes are without it.
     pub(super) fn is_same_release(&self, other: &Self) -> bool {
         self.version == other.version

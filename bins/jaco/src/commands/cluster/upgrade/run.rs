@@ -278,7 +278,7 @@ fn print(
     out.item(&UpgradeEvent { event, node, message }, |out| out.line(message))
 }
 
-/// Tells if an error may be due to the restart of the node that answers.
+/// Returns whether an error may be due to the restart of the node that answers.
 fn may_pass(error: &jaco_client::Error) -> bool {
     let is_starting =
         |code| matches!(code, ErrorCode::NodeUnreachable | ErrorCode::ClusterUninitialized);
@@ -287,7 +287,7 @@ fn may_pass(error: &jaco_client::Error) -> bool {
         || matches!(error, jaco_client::Error::Timeout { .. })
 }
 
-/// Tells if no node has received the request.
+/// Returns whether no node has received the request.
 const fn is_unsent(error: &jaco_client::Error) -> bool {
     matches!(error, jaco_client::Error::Connect { .. } | jaco_client::Error::NoServer { .. })
 }

@@ -97,13 +97,13 @@ impl<'a> SecondStep<'a> {
         self.between.service(self.deployment, service).map(|planned| &planned.schedule)
     }
 
-    /// Tells if the service had no node in the first plan.
+    /// Returns whether the service had no node in the first plan.
     fn had_no_node(&self) -> bool {
         let deployment = self.between.deployment(self.deployment);
         deployment.is_some_and(|row| row.unplaced.contains_key(self.service))
     }
 
-    /// Tells if too few replicas of a global service would have run without this one while the rollout lasted.
+    /// Returns whether too few replicas of a global service would have run without this one while the rollout lasted.
     fn was_needed_by_rollout(&self) -> bool {
         let Some(replica) = removed(self.action) else { return false };
         let has_ended = matches!(self.first.last(), Some(Action::EndRollout(_)));
@@ -118,7 +118,7 @@ impl<'a> SecondStep<'a> {
         has_ended && is_global && runs && is_needed
     }
 
-    /// Tells if the service no longer needs a node for an old replica, because a rollback has ended.
+    /// Returns whether the service no longer needs a node for an old replica, because a rollback has ended.
     fn follows_end_of_rollback(&self) -> bool {
         let Some(schedule) = self.schedule_of(self.service) else { return false };
         let may_replace = |state: &State| {
@@ -137,7 +137,7 @@ impl<'a> SecondStep<'a> {
             && self.between.replicas_of_service(self.deployment, self.service).any(waits)
     }
 
-    /// Tells if the running restart counts the failures of the service only since the first plan.
+    /// Returns whether the running restart counts the failures of the service only since the first plan.
     fn counts_since_restart(&self) -> bool {
         let counts = match self.action {
             Action::CountFailure { .. } => true,
@@ -148,7 +148,7 @@ impl<'a> SecondStep<'a> {
         counts && !is_rolled(self.before) && is_rolled(self.between)
     }
 
-    /// Tells if the service lacked virtual addresses, and the first plan has released or assigned some.
+    /// Returns whether the service lacked virtual addresses, and the first plan has released or assigned some.
     fn waited_for_addresses(&self) -> bool {
         let changes = || self.before.virtual_addresses.diff(&self.between.virtual_addresses);
         let is_released = || changes().any(|change| change.new.is_none());
@@ -167,7 +167,7 @@ impl<'a> SecondStep<'a> {
         }
     }
 
-    /// Tells if the service uses a volume that the first plan has created. It decides the node of new replicas, and
+    /// Returns whether the service uses a volume that the first plan has created. It decides the node of new replicas, and
     /// replicas without it do not have the data.
     fn follows_new_volume(&self) -> bool {
         let volumes = self.schedule_of(self.service).map(|s| s.volumes.as_slice());
@@ -185,7 +185,7 @@ impl<'a> SecondStep<'a> {
         }
     }
 
-    /// Tells if the service had no node, and the first plan has released memory on one.
+    /// Returns whether the service had no node, and the first plan has released memory on one.
     fn takes_released_memory(&self) -> bool {
         let is_released = |node: NodeId| {
             // New replicas may have taken some of it again.
@@ -206,7 +206,7 @@ impl<'a> SecondStep<'a> {
         takes && self.had_no_node()
     }
 
-    /// Tells if the service had no node, and memory is kept for the successor of a replica of another service that must
+    /// Returns whether the service had no node, and memory is kept for the successor of a replica of another service that must
     /// stop first.
     fn takes_kept_memory(&self) -> bool {
         let is_awaited = |stopped: &ReplicaId| {
@@ -226,7 +226,7 @@ impl<'a> SecondStep<'a> {
         takes && self.had_no_node() && is_kept
     }
 
-    /// Tells if the first plan has changed what the reason for a missing node counts: the replicas of the service, or
+    /// Returns whether the first plan has changed what the reason for a missing node counts: the replicas of the service, or
     /// the memory that a replaced replica reserves.
     fn counts_again(&self) -> bool {
         let is_counted = |action: &Action| match action {
@@ -242,7 +242,7 @@ impl<'a> SecondStep<'a> {
     }
 }
 
-/// Tells if these steps give a rollout up and do nothing else.
+/// Returns whether these steps give a rollout up and do nothing else.
 fn only_gives_up(steps: &[Action]) -> bool {
     let Some((Action::EndRollout(end), others)) = steps.split_last() else { return false };
     let counts = |step: &Action| matches!(step, Action::CountFailure { .. });
@@ -280,7 +280,7 @@ fn service_of<'a>(batch: &'a Reconcile, action: &'a Action) -> Option<&'a Servic
     }
 }
 
-/// Tells if the running rollout replaces replicas of a service.
+/// Returns whether the running rollout replaces replicas of a service.
 fn is_rolled(state: &State, deployment: &DeploymentName, service: &ServiceName) -> bool {
     let readings = Readings::default();
     let pass = Pass::new(state, Timestamp(0), &readings);
@@ -290,7 +290,7 @@ fn is_rolled(state: &State, deployment: &DeploymentName, service: &ServiceName) 
     ServiceInput::new(&pass, row, revision, name, planned).rolled
 }
 
-/// Tells if a service lacks virtual addresses, or one of its sidecars does.
+/// Returns whether a service lacks virtual addresses, or one of its sidecars does.
 fn lacks_addresses(state: &State, deployment: &DeploymentName, service: &ServiceName) -> bool {
     let sidecars = state.sidecar_services(deployment, service);
     std::iter::once(service).chain(&sidecars).any(|name| {
