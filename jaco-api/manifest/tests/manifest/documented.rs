@@ -74,7 +74,7 @@ const INTRODUCTION: &str = "\
 
 This page lists every key of `jaco.yaml` and of the compose file. A key is supported unless its entry says otherwise.
 Unknown keys are errors, except for extension keys of the compose file, which begin with `x-`. Keys that require
-`allow-privileged` give a container [access to its host](compose.md#rights-over-the-hosts).
+`allow-privileged` give a container [access to its host](compose.md#host-privileges).
 ";
 
 /// Returns the sentence that says why a key is not supported, or `None` if it is supported.
