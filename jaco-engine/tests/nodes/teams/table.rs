@@ -3,7 +3,7 @@
 use super::*;
 use crate::{certs::self_signed, cluster::archive};
 
-/// The callers: their column in the manual, their role and limit, and whether they have `--allow-privileged`.
+/// The callers: their description, their role and limit, and whether they have `--allow-privileged`.
 const CALLERS: [(&str, Role, &str, bool); 7] = [
     ("Viewer", Role::Viewer, "", false),
     ("Limited deployer", Role::Deployer, "b-*", false),
@@ -16,8 +16,9 @@ const CALLERS: [(&str, Role, &str, bool); 7] = [
 
 /// Something that a manifest of team B refers to.
 struct Reference {
-    /// Its row in the manual.
     title: &'static str,
+    /// Its row in the manual, which it shares with the references that have the same rules.
+    row: &'static str,
     /// Keys of the service, other keys of the compose file, and a route. `NAME` is the deployment, `FILE` a digest.
     manifest: [&'static str; 3],
     /// For each of [`CALLERS`], `y` if it may begin to use it.
@@ -31,15 +32,34 @@ struct Reference {
 
 const OF_DEPLOYMENT: Reference = Reference {
     title: "",
+    row: "Another deployment's volume, NFS or CIFS share, network, domain, certificate or image",
     manifest: [""; 3],
     allowed: "----yyy",
     refusal: ErrorCode::PermissionDenied,
     shared_as: "",
     is_kept: true,
 };
-const OF_HOST: Reference =
-    Reference { allowed: "---y-yy", refusal: ErrorCode::PrivilegeDenied, ..OF_DEPLOYMENT };
-const PRIVILEGE: Reference = Reference { allowed: "---y--y", ..OF_HOST };
+const OF_HOST: Reference = Reference {
+    row: "A volume that JACO did not create, or an image by its ID",
+    allowed: "---y-yy",
+    refusal: ErrorCode::PrivilegeDenied,
+    ..OF_DEPLOYMENT
+};
+const PRIVILEGE: Reference = Reference {
+    row: "A protected port, `jaco.io/host-access`, `cap_add: [SYS_TIME]` or a negative \
+          `oom_score_adj`",
+    allowed: "---y--y",
+    ..OF_HOST
+};
+const HOST_CONTROL: Reference =
+    Reference { row: "`privileged`, or an absolute path", is_kept: false, ..PRIVILEGE };
+const FORBIDDEN: Reference = Reference {
+    row: "A secret that is limited to other deployments, or a port that another deployment \
+          publishes",
+    allowed: "-------",
+    is_kept: false,
+    ..OF_DEPLOYMENT
+};
 
 const MOUNT: &str = "volumes: ['data:/data']";
 const EXPORT: &str = "volumes: {data: {driver_opts: {type: nfs, o: addr=nas, device: ':/orders'}}}";
@@ -88,6 +108,7 @@ const REFERENCES: [Reference; 17] = [
     },
     Reference {
         title: "File that another deployment was sent, by its digest",
+        row: "A file that was uploaded for another deployment, by its digest",
         manifest: [SENT_FILE, "", ""],
         refusal: ErrorCode::ContentMissing,
         ..OF_DEPLOYMENT
@@ -120,32 +141,22 @@ const REFERENCES: [Reference; 17] = [
         manifest: ["oom_score_adj: -1000", "", ""],
         ..PRIVILEGE
     },
-    Reference {
-        title: "`privileged`",
-        manifest: ["privileged: true", "", ""],
-        is_kept: false,
-        ..PRIVILEGE
-    },
+    Reference { title: "`privileged`", manifest: ["privileged: true", "", ""], ..HOST_CONTROL },
     Reference {
         title: "Absolute path",
         manifest: ["volumes: ['/srv/NAME:/data']", "", ""],
-        is_kept: false,
-        ..PRIVILEGE
+        ..HOST_CONTROL
     },
     Reference {
         title: "Secret that is limited to other deployments",
         manifest: [SECRET, "", ""],
-        allowed: "-------",
-        is_kept: false,
-        ..OF_DEPLOYMENT
+        ..FORBIDDEN
     },
     Reference {
         title: "Port that another deployment publishes",
         manifest: [PORT, "", ""],
-        allowed: "-------",
         refusal: ErrorCode::PortConflict,
-        is_kept: false,
-        ..OF_DEPLOYMENT
+        ..FORBIDDEN
     },
 ];
 
@@ -326,17 +337,29 @@ async fn every_reference_command_and_role_gives_the_result_of_the_table() {
     teams.end().await;
 }
 
+/// Returns the manual's row for a reference.
+fn format_row(reference: &Reference) -> String {
+    let requirement = match reference.allowed {
+        "----yyy" => "also cover that deployment",
+        "---y-yy" => "be unrestricted or privileged",
+        "---y--y" => "be privileged",
+        "-------" => "(always refused)",
+        other => panic!("the manual has no words for the callers {other}"),
+    };
+    let shared = if reference.shared_as.is_empty() { "no" } else { "yes" };
+    let kept = if reference.is_kept { "yes" } else { "no" };
+
+    format!("| {} | {requirement} | {shared} | {kept} |\n", reference.row)
+}
+
 #[test]
 fn the_manual_shows_the_table() {
-    let word = |is_allowed| if is_allowed { "yes" } else { "no" };
-    let columns = CALLERS.map(|(title, ..)| title).join(" | ");
-    let mut table =
-        format!("| A manifest uses | {columns} | Can be shared | Kept while running |\n");
-    table += &format!("|{}\n", "---|".repeat(CALLERS.len() + 3));
-    for Reference { title, allowed, shared_as, is_kept, .. } in &REFERENCES {
-        let cells = allowed.chars().map(|c| c == 'y').chain([!shared_as.is_empty(), *is_kept]);
-        table += &format!("| {title} | {} |\n", cells.map(word).collect::<Vec<_>>().join(" | "));
-    }
+    // References that share a row but not its rules leave two rows, which the manual lacks.
+    let mut rows: Vec<String> = REFERENCES.iter().map(format_row).collect();
+    rows.dedup();
+    let header = "| A manifest uses | The token must | Can be shared | Kept while running |";
+    let table = format!("{header}\n|---|---|---|---|\n{}", rows.concat());
+
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/access.md");
     let page = fs::read_to_string(&path).unwrap();
     let start = page.find("| A manifest uses |").unwrap();
