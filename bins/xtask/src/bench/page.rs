@@ -71,18 +71,26 @@ fn describe_machine() -> String {
     )
 }
 
-/// Returns the median, followed by the range.
+/// Returns the median, followed by the range if there is more than one value.
 fn summarize(values: &[f64]) -> String {
     let middle = median(values);
     let digits =
         if middle >= 100.0 || values.iter().all(|value| value.fract() == 0.0) { 0 } else { 2 };
+    if values.len() == 1 {
+        return format!("{middle:.digits$}");
+    }
+
     let [low, high] = [f64::min, f64::max].map(|pick| values.iter().copied().fold(middle, pick));
     format!("{middle:.digits$} ({low:.digits$}–{high:.digits$})")
 }
 
 fn render_table(samples: &Samples) -> String {
+    let is_repeated = |measure| samples.programs(measure)[0].1.len() > 1;
+    let is_any_repeated = samples.measures().into_iter().any(is_repeated);
+    let result = if is_any_repeated { "Median (range)" } else { "Single run" };
+
     let mut table =
-        "| Measure | Program | Median (range) | JACO's advantage |\n|---|---|--:|--:|\n".to_owned();
+        format!("| Measure | Program | {result} | JACO's advantage |\n|---|---|--:|--:|\n");
     for measure in samples.measures() {
         let programs = samples.programs(measure);
         let (Measure::Rate(title) | Measure::Cost(title)) = measure;
@@ -162,5 +170,20 @@ mod tests {
             Advantage { measure: "seconds", peer: "a", factor: 0.5 },
         ];
         assert_eq!(read_advantages(&page), expected);
+    }
+
+    #[test]
+    fn only_repeated_measurements_have_a_median_and_a_range() {
+        let mut samples = Samples::default();
+        samples.add(Measure::Cost("seconds"), "JACO", 2.0);
+        let single = render_table(&samples);
+        assert!(single.contains("| Single run |"), "{single}");
+        assert!(single.contains("| JACO | 2 |"), "{single}");
+
+        samples.add(Measure::Cost("seconds"), "JACO", 3.0);
+        samples.add(Measure::Cost("seconds"), "JACO", 7.0);
+        let repeated = render_table(&samples);
+        assert!(repeated.contains("| Median (range) |"), "{repeated}");
+        assert!(repeated.contains("| JACO | 3 (2–7) |"), "{repeated}");
     }
 }
