@@ -48,6 +48,9 @@ enum Command {
     Test(tests::Test),
     /// Runs every check, including those that take hours.
     ReleaseCheck,
+    /// Checks or extends the list of the public items of all releases.
+    #[command(subcommand)]
+    Released(released::Released),
     /// Manages hosts with their own container engines and daemons, for experiments.
     #[command(subcommand)]
     Rig(rig::Rig),
@@ -78,6 +81,7 @@ fn main() -> ExitCode {
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
         Command::ReleaseCheck => release_check::run_all(),
+        Command::Released(released) => released.run(),
         Command::Rig(rig) => rig.run(),
         Command::Vm(vm) => vm.run(),
         Command::Fuzz(fuzz) => fuzz.run(),

@@ -188,7 +188,7 @@ impl Test {
             say::note(&format!("the background checks run at full priority: {error}"));
         }
         // First those that cargo does not start: the tests in process begin with a look at what is built.
-        let mut steps = vec![step("Released items", released::check)];
+        let mut steps = vec![step("Released items", released::items::check)];
         if self.all {
             steps.push(step("Packages", packages));
         }
