@@ -14,7 +14,7 @@ use prost_types::FileDescriptorSet;
 use tonic_prost_build::Builder;
 
 /// Messages that carry data streams. Their `Bytes` fields avoid copies.
-const STREAMED: [&str; 12] = [
+const STREAMED: [&str; 14] = [
     "VolumeChunk",
     "ExecInput",
     "ExecOutput",
@@ -27,6 +27,8 @@ const STREAMED: [&str; 12] = [
     "ImagePiece",
     "RelayCopy",
     "RelayForward",
+    "RelayVolumeInput",
+    "RelayVolumeOutput",
 ];
 
 /// Files of the API that only nodes use. Their code is behind the feature `node`, like the servers of all files.

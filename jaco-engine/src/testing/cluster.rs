@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Node, NodeConfig, NodeError,
     raft::{RaftStatus, RaftStorage, RaftTiming},
-    rpc::{Membership, OwnVolumeData, Peers},
+    rpc::{Membership, Peers, VolumeData},
     state::State,
 };
 
@@ -375,7 +375,7 @@ impl Host {
     }
     /// Returns the data of the node's volumes for its peers, if the node runs and is a member.
     #[must_use]
-    pub fn volume_data(&self) -> Option<Weak<dyn OwnVolumeData>> {
+    pub fn volume_data(&self) -> Option<Weak<dyn VolumeData>> {
         self.process.as_ref()?.node.containers.upgrade()?.volume_data().as_ref().map(Arc::downgrade)
     }
     /// Returns the node's id, if the node runs and is a member.

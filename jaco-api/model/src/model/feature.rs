@@ -87,6 +87,10 @@ features! {
         /// Rollouts include added services, watch the first new replica, and wait for running jobs.
         WatchedRollouts,
     }
+    (0, 1, 3) => {
+        /// Each call between nodes about the data of volumes has a method of its own.
+        TypedVolumeCalls,
+    }
 }
 
 impl Feature {

@@ -54,4 +54,8 @@ pub use transport::connection::{Accepted, duplex, from_visitors, local, remote};
 pub use transport::server::{Server, client};
 pub use transport::unix::{SocketError, UnixSocket};
 pub use upgrades::{OwnUpgrade, UpgradeChange};
-pub use volumes::data::{OwnVolumeData, VolumeChunks, VolumeDataRequest, open_volume_data};
+pub use volumes::data::{
+    BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
+    chunks::{VolumeStreamItem, interrupt_chunks, poll_in_background, require_end},
+    reach_volume_data,
+};

@@ -26,7 +26,7 @@ use crate::{
     node::images::registries::{ENGINE_CERTIFICATES, ask_engine, check_login},
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
-        OwnMonitoring, OwnVolumeData, RunningCommand,
+        OwnMonitoring, RunningCommand, VolumeData,
     },
 };
 
@@ -154,7 +154,7 @@ impl Containers for EngineContainers {
         self.monitoring.clone()
     }
 
-    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+    fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {
         Some(self.volumes.borrow().upgrade()?.transfers.clone())
     }
 

@@ -42,7 +42,7 @@ impl NodeTransfers {
         Ok(())
     }
 
-    pub(super) async fn measure(
+    pub(super) async fn measure_source(
         &self,
         mut transfer: VolumeTransfer,
     ) -> Result<VolumeTransfer, ApiError> {
@@ -89,7 +89,7 @@ impl NodeTransfers {
         })
     }
 
-    pub(super) async fn check_target(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
+    pub(super) async fn check_as_target(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
         let node = &self.api.node;
         let state = self.state();
         let store = self.open_store().await?;

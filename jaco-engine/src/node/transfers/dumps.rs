@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jaco_api::{
     error::ApiError,
@@ -17,13 +16,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
 use super::{
-    NodeTransfers, convert_pause_error,
-    files::BlockingStream,
-    refuse,
-    streams::{require_end, stream_output},
+    NodeTransfers, convert_pause_error, files::BlockingStream, refuse, streams::stream_output,
 };
 use crate::rpc::{
-    CommandOutput, RunningCommand, VolumeChunks, VolumeDataRequest, open_volume_data,
+    CommandOutput, RunningCommand, VolumeChunks, VolumeStreamItem, interrupt_chunks,
+    reach_volume_data, require_end,
 };
 
 /// A command that writes nothing for this time is hanging.
@@ -33,7 +30,7 @@ const MAX_QUOTED_BYTES: usize = 300;
 
 impl NodeTransfers {
     /// Runs the dump command in the writer of a transfer's volume. Only exit code 0 completes the stream.
-    pub(super) async fn run_dump(
+    pub(super) async fn start_dump(
         &self,
         transfer: &VolumeTransfer,
     ) -> Result<VolumeChunks, ApiError> {
@@ -62,26 +59,26 @@ impl NodeTransfers {
         let events = tokio_stream::StreamExt::timeout(ReceiverStream::new(output), SILENCE_TIMEOUT);
         let events =
             events.map(|event| event.map_err(|_| refuse("the dump has stopped writing"))?);
-        Ok(events
-            .try_filter_map(move |event| {
-                ready(match event {
-                    CommandOutput::Stdout(bytes) => Ok((!bytes.is_empty()).then_some(bytes)),
-                    CommandOutput::Stderr(bytes) => {
-                        errors.extend(bytes);
-                        errors.drain(..errors.len().saturating_sub(MAX_QUOTED_BYTES));
-                        Ok(None)
-                    }
-                    CommandOutput::Exited(0) => Ok(Some(Bytes::new())),
-                    CommandOutput::Exited(126 | 127) if errors.is_empty() => {
-                        Err(refuse(format!("the container cannot run `{program}`")))
-                    }
-                    CommandOutput::Exited(code) => Err(refuse(format!(
-                        "`{program}` has exited with code {code}: {}",
-                        String::from_utf8_lossy(&errors).trim()
-                    ))),
-                })
+        Ok(require_end(events.try_filter_map(move |event| {
+            ready(match event {
+                CommandOutput::Stdout(bytes) => {
+                    Ok((!bytes.is_empty()).then_some(VolumeStreamItem::Data(bytes)))
+                }
+                CommandOutput::Stderr(bytes) => {
+                    errors.extend(bytes);
+                    errors.drain(..errors.len().saturating_sub(MAX_QUOTED_BYTES));
+                    Ok(None)
+                }
+                CommandOutput::Exited(0) => Ok(Some(VolumeStreamItem::End)),
+                CommandOutput::Exited(126 | 127) if errors.is_empty() => {
+                    Err(refuse(format!("the container cannot run `{program}`")))
+                }
+                CommandOutput::Exited(code) => Err(refuse(format!(
+                    "`{program}` has exited with code {code}: {}",
+                    String::from_utf8_lossy(&errors).trim()
+                ))),
             })
-            .boxed())
+        })))
     }
 
     /// Returns the dump of a transfer's source. The command starts with the first read, and is given up when the work has `ended`.
@@ -92,18 +89,17 @@ impl NodeTransfers {
     ) -> impl Read + Send + use<> {
         let api = Arc::clone(&self.api);
         let from = transfer.from.clone();
-        let request = VolumeDataRequest::RunDump(transfer.id.clone());
-        let output = stream::once(async move {
-            open_volume_data(&api, &from, request, stream::empty().boxed()).await
-        })
-        .try_flatten();
-        let output = require_end(output.take_until(ended.cancelled_owned()).boxed());
+        let id = transfer.id.clone();
+        let output =
+            stream::once(async move { reach_volume_data(&api, &from)?.run_dump(&id).await });
+        let output =
+            interrupt_chunks(output.try_flatten().boxed(), ended, refuse("the dump was cancelled"));
         BlockingStream::new(StreamReader::new(
             output.map_err(|error| io::Error::other(error.message)),
         ))
     }
 
-    pub(super) async fn read_dump(&self, backup: VolumeBackup) -> Result<VolumeChunks, ApiError> {
+    pub(super) async fn open_dump(&self, backup: VolumeBackup) -> Result<VolumeChunks, ApiError> {
         Ok(stream_output(self.open_repository(&backup).await?, move |repository, mut to| {
             repository.read_stream(&repository.snapshot(&backup.id)?, &mut to)
         }))

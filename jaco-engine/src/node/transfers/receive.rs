@@ -1,13 +1,16 @@
 //! Handles the requests for this node's copies.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Span, TransferKind, TransferPhase, VolumeTransfer, transferred_volume_name},
+    model::{
+        Span, TransferKind, TransferPhase, VolumeBackup, VolumeBackupList, VolumeTransfer,
+        transferred_volume_name,
+    },
 };
 use jaco_volumes::Mirror;
 use tokio::sync::mpsc;
@@ -18,77 +21,106 @@ use super::{
     NodeTransfers, convert_runtime_error,
     files::BlockingStream,
     refuse,
-    streams::{join_output, send_bytes, send_json, stream_output},
+    streams::{join_output, send_bytes, stream_output},
 };
 use crate::{
     command::TransferEvent,
-    rpc::{OwnVolumeData, VolumeChunks, VolumeDataRequest},
+    rpc::{
+        BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
+        poll_in_background,
+    },
 };
 
 /// The time for which a request waits until this node knows its transfer.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[async_trait]
-impl OwnVolumeData for NodeTransfers {
-    async fn open(
+impl VolumeData for NodeTransfers {
+    async fn measure(&self, planned: &VolumeTransfer) -> Result<TransferEstimate, ApiError> {
+        let measured = self.measure_source(planned.clone()).await?;
+        Ok(TransferEstimate {
+            total_bytes: measured.total_bytes,
+            expected_downtime: measured.expected_downtime,
+            warning: measured.reason,
+        })
+    }
+
+    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+        self.check_as_target(planned).await
+    }
+
+    async fn read_progress(&self, id: &str) -> Result<ReportedProgress, ApiError> {
+        let transfer = self.find_transfer(id).await?;
+        Ok(self.update_progress(id, |own| ReportedProgress {
+            sent_bytes: own.sent_bytes.max(transfer.sent_bytes),
+            reason: own.reason.clone(),
+        }))
+    }
+
+    async fn fill_copy(
         self: Arc<Self>,
-        request: VolumeDataRequest,
-        input: VolumeChunks,
+        id: &str,
+        messages: VolumeChunks,
     ) -> Result<VolumeChunks, ApiError> {
-        let transfer = match request {
-            VolumeDataRequest::Measure(transfer) => self.measure(*transfer).await?,
-            VolumeDataRequest::CheckTarget(transfer) => {
-                self.check_target(&transfer).await.map(|()| *transfer)?
-            }
-            VolumeDataRequest::Progress(id) => {
-                let mut transfer = self.find_transfer(&id).await?;
-                self.update_progress(&id, |own| {
-                    (transfer.sent_bytes, transfer.reason) =
-                        (own.sent_bytes.max(transfer.sent_bytes), own.reason.clone())
-                });
-                transfer
-            }
-            VolumeDataRequest::Mirror(id) => {
-                let (responses, output) = mpsc::channel(1);
-                let transfer = self.wait_for_turn(&id).await?;
-                let work = async move {
-                    self.run_session(&id, Box::pin(self.fill_mirror(&transfer, input, responses)))
-                        .await
-                };
-                return Ok(join_output(ReceiverStream::new(output).map(Ok).boxed(), work));
-            }
-            VolumeDataRequest::Unpack(id) => {
-                let mut transfer = self.wait_for_turn(&id).await?;
-                if transfer.kind != TransferKind::Import {
-                    return Err(refuse(format!("transfer {id} is not an import")));
-                }
-                self.run_session(&id, Box::pin(self.unpack(&mut transfer, input)))
-                    .await
-                    .map(|()| transfer)?
-            }
-            VolumeDataRequest::Pack { copy, volume } => return self.pack(&copy, &volume).await,
-            VolumeDataRequest::RunDump(id) => {
-                return self.run_dump(&self.find_transfer(&id).await?).await;
-            }
-            VolumeDataRequest::ReadDump(backup) => return self.read_dump(*backup).await,
-            VolumeDataRequest::ListBackups { deployments, in_bucket } => {
-                return self.list_backups(&deployments, in_bucket).await.map(send_json);
-            }
-            VolumeDataRequest::ListRepository(repository, path) => {
-                return self
-                    .use_store(&repository, move |store| store.list(&path))
-                    .await
-                    .map(send_json);
-            }
-            VolumeDataRequest::ReadRepository(repository, path, range) => {
-                return self
-                    .use_store(&repository, move |store| store.read(&path, range))
-                    .await
-                    .map(send_bytes);
-            }
-            VolumeDataRequest::TestTargets => return self.test_targets().await.map(send_json),
+        let transfer = self.wait_for_turn(id).await?;
+        let api = Arc::clone(&self.api);
+        let (responses, output) = mpsc::channel(1);
+        let work = async move {
+            let filling = Box::pin(self.fill_mirror(&transfer, messages, responses));
+            self.run_session(&transfer.id, filling).await
         };
-        Ok(send_json(transfer))
+        Ok(poll_in_background(&api, join_output(ReceiverStream::new(output).map(Ok).boxed(), work)))
+    }
+
+    async fn unpack_archive(
+        self: Arc<Self>,
+        id: &str,
+        archive: VolumeChunks,
+    ) -> Result<(), ApiError> {
+        let mut transfer = self.wait_for_turn(id).await?;
+        if transfer.kind != TransferKind::Import {
+            return Err(refuse(format!("transfer {id} is not an import")));
+        }
+        self.run_session(id, Box::pin(self.unpack(&mut transfer, archive))).await
+    }
+
+    async fn pack_volume(&self, copy: &str, volume: &str) -> Result<VolumeChunks, ApiError> {
+        self.pack(copy, volume).await
+    }
+
+    async fn run_dump(&self, id: &str) -> Result<VolumeChunks, ApiError> {
+        self.start_dump(&self.find_transfer(id).await?).await
+    }
+
+    async fn read_dump(&self, backup: &VolumeBackup) -> Result<VolumeChunks, ApiError> {
+        self.open_dump(backup.clone()).await
+    }
+
+    async fn list_backups(&self, query: &BackupListQuery) -> Result<VolumeBackupList, ApiError> {
+        self.find_backups(&query.deployments, query.in_bucket).await
+    }
+
+    async fn list_repository(
+        &self,
+        repository: &str,
+        directory: &str,
+    ) -> Result<BTreeMap<String, u64>, ApiError> {
+        let directory = directory.to_owned();
+        self.use_store(repository, move |store| store.list(&directory)).await
+    }
+
+    async fn read_repository(
+        &self,
+        repository: &str,
+        path: &str,
+        range: Option<Range<u64>>,
+    ) -> Result<VolumeChunks, ApiError> {
+        let path = path.to_owned();
+        self.use_store(repository, move |store| store.read(&path, range)).await.map(send_bytes)
+    }
+
+    async fn test_targets(&self) -> Result<Vec<String>, ApiError> {
+        self.try_targets().await
     }
 }
 

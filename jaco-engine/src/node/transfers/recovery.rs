@@ -50,7 +50,7 @@ impl NodeTransfers {
         if transfer.kind != TransferKind::Failover {
             return Ok(());
         }
-        self.check_target(transfer).await?;
+        self.check_as_target(transfer).await?;
         let roots: Vec<_> =
             transfer.volumes.iter().map(|volume| transferred_volume_name(&volume.name)).collect();
         let mirror = self.open_mirror(&transfer.copy).await?;

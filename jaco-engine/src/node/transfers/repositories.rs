@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc};
 
 use aws_lc_rs::hmac;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::TryStreamExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{BackupTarget, DeploymentName, NodeName, VolumeBackup, VolumeBackupList},
@@ -18,10 +18,10 @@ use jaco_volumes::{
 use tokio::runtime::Handle;
 use zeroize::Zeroizing;
 
-use super::{NodeTransfers, files::FileWorker, refuse, streams::require_end};
+use super::{NodeTransfers, files::FileWorker, refuse};
 use crate::{
     node::backups::wait_for,
-    rpc::{Api, VolumeDataRequest, open_volume_data},
+    rpc::{Api, VolumeData, reach_volume_data},
     seal,
     state::covers,
 };
@@ -131,7 +131,7 @@ impl NodeTransfers {
         })
     }
 
-    pub(super) async fn list_backups(
+    pub(super) async fn find_backups(
         &self,
         deployments: &[String],
         in_bucket: bool,
@@ -151,14 +151,14 @@ impl NodeTransfers {
                     && is_own
                     && covers(deployments, owner.as_str())
                 {
-                    self.list_repository(&directory.join(&name), &owner, &mut list).await?;
+                    self.list_snapshots(&directory.join(&name), &owner, &mut list).await?;
                 }
             }
         }
         Ok(list)
     }
 
-    async fn list_repository(
+    async fn list_snapshots(
         &self,
         repository: &BackupTarget,
         owner: &DeploymentName,
@@ -185,7 +185,7 @@ impl NodeTransfers {
     }
 
     /// Writes, reads, lists and deletes a file at the targets of both kinds of backups.
-    pub(super) async fn test_targets(&self) -> Result<Vec<String>, ApiError> {
+    pub(super) async fn try_targets(&self) -> Result<Vec<String>, ApiError> {
         let targets = [self.state().backup_settings().target.clone(), Some(self.name_target())];
         let targets: Vec<_> = targets.iter().flatten().map(ToString::to_string).collect();
         for target in &targets {
@@ -220,37 +220,44 @@ impl fmt::Debug for RemoteStore {
 }
 
 impl RemoteStore {
-    fn fetch(&self, request: VolumeDataRequest) -> io::Result<Vec<u8>> {
+    /// Waits for a call to the repository's node.
+    fn call<T, F>(
+        &self,
+        call: impl FnOnce(Arc<dyn VolumeData>) -> F + Send + 'static,
+    ) -> io::Result<T>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, ApiError>> + Send,
+    {
         let api = Arc::clone(&self.api);
         let node = self.node.clone();
-        let fetch = async move {
-            require_end(open_volume_data(&api, &node, request, stream::empty().boxed()).await?)
-                .try_collect::<Vec<_>>()
-                .await
-        };
-        wait_for(&self.runtime, fetch)?.map(|chunks| chunks.concat()).map_err(|error| {
-            match error.code {
-                ErrorCode::ContentMissing => io::ErrorKind::NotFound.into(),
-                _ => io::Error::other(error.message),
-            }
+        let response = wait_for(&self.runtime, async move {
+            let data = reach_volume_data(&api, &node)?;
+            call(data).await
+        })?;
+
+        response.map_err(|error| match error.code {
+            ErrorCode::ContentMissing => io::ErrorKind::NotFound.into(),
+            _ => io::Error::other(error.message),
         })
     }
 }
 
 impl BackupStore for RemoteStore {
     fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
-        Ok(serde_json::from_slice(&self.fetch(VolumeDataRequest::ListRepository(
-            self.repository.clone(),
-            directory.to_owned(),
-        ))?)?)
+        let repository = self.repository.clone();
+        let directory = directory.to_owned();
+        self.call(move |data| async move { data.list_repository(&repository, &directory).await })
     }
 
     fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
-        self.fetch(VolumeDataRequest::ReadRepository(
-            self.repository.clone(),
-            path.to_owned(),
-            range,
-        ))
+        let repository = self.repository.clone();
+        let path = path.to_owned();
+        self.call(move |data| async move {
+            let content = data.read_repository(&repository, &path, range).await?;
+            let chunks: Vec<_> = content.try_collect().await?;
+            Ok(chunks.concat())
+        })
     }
 
     fn write(&self, _: &str, _: &[u8]) -> io::Result<()> {

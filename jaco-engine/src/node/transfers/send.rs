@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     command::TransferEvent,
-    rpc::{VolumeChunks, VolumeDataRequest, open_volume_data},
+    rpc::{VolumeChunks, reach_volume_data},
 };
 
 const MAX_PRELIMINARY_PASSES: usize = 3;
@@ -109,13 +109,9 @@ impl NodeTransfers {
         .await?;
         let (requests, messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
         let id = transfer.id.clone();
-        let responses = open_volume_data(
-            &self.api,
-            &transfer.to,
-            VolumeDataRequest::Mirror(id.clone()),
-            ReceiverStream::new(messages).map(Ok).boxed(),
-        )
-        .await?;
+        let target = reach_volume_data(&self.api, &transfer.to)?;
+        let responses =
+            target.fill_copy(&id, ReceiverStream::new(messages).map(Ok).boxed()).await?;
         let mut session = CopySession { node: self, id, source, requests, responses };
         for _ in 0..MAX_PRELIMINARY_PASSES {
             if session.send_pass(Some(PassKind::Preliminary)).await? < SMALL_PASS_BYTES {

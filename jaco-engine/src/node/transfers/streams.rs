@@ -1,4 +1,4 @@
-//! Builds the responses to requests about volumes. An empty chunk ends those whose receiver cannot tell otherwise that they are whole.
+//! Builds the responses to requests about volumes.
 
 use std::{
     future::ready,
@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use jaco_api::error::{ApiError, ErrorCode};
+use jaco_api::error::ApiError;
 use jaco_volumes::CopyError;
 use tokio_util::io::ReaderStream;
 
@@ -36,31 +36,12 @@ pub(super) fn stream_output<T: Send + 'static>(
     let (writer, reader) = tokio::io::duplex(4 * CHUNK_BYTES);
     let mut writer = BufWriter::with_capacity(CHUNK_BYTES, BlockingStream::new(writer));
     let work = async move { worker.run(move |value| job(value, &mut writer)).await };
-    let output =
-        join_output(ReaderStream::with_capacity(reader, CHUNK_BYTES).map_err(refuse).boxed(), work);
-    output.chain(stream::iter([Ok(Bytes::new())])).boxed()
+    join_output(ReaderStream::with_capacity(reader, CHUNK_BYTES).map_err(refuse).boxed(), work)
 }
 
 pub(super) fn send_bytes(bytes: Vec<u8>) -> VolumeChunks {
     let bytes = Bytes::from(bytes);
-    let chunks: Vec<_> = bytes
-        .chunks(2 * CHUNK_BYTES)
-        .map(|chunk| bytes.slice_ref(chunk))
-        .chain([Bytes::new()])
-        .collect();
+    let chunks: Vec<_> =
+        bytes.chunks(2 * CHUNK_BYTES).map(|chunk| bytes.slice_ref(chunk)).collect();
     stream::iter(chunks).map(Ok).boxed()
-}
-
-pub(super) fn send_json(value: impl serde::Serialize) -> VolumeChunks {
-    send_bytes(serde_json::json!(value).to_string().into())
-}
-
-/// Returns the chunks before the empty one, and fails if that never comes.
-pub(super) fn require_end(chunks: VolumeChunks) -> VolumeChunks {
-    let early =
-        ApiError::new(ErrorCode::NodeUnreachable, "the other node has ended the stream early");
-    chunks
-        .chain(stream::iter([Err(early)]))
-        .try_take_while(|chunk| ready(Ok(!chunk.is_empty())))
-        .boxed()
 }

@@ -5,12 +5,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use futures::StreamExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{Identity, Node, NodeName, Principal},
@@ -21,17 +20,14 @@ use jaco_engine::{
     node::testing::{HostServices, member_server},
     pki::{JoinSecret, PeerIdentity},
     raft::PeerServer,
-    rpc::{
-        self, Api, ClusterInit, CreatedCluster, Joined, Membership, OwnVolumeData, Peers, Server,
-        VolumeChunks, VolumeDataRequest,
-    },
+    rpc::{self, Api, ClusterInit, CreatedCluster, Joined, Membership, Peers, Server},
     testing::Host,
 };
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::transport::Channel;
 
-use super::data::inventory::RelayedStorage;
+use super::data::{breakable::BreakableData, inventory::RelayedStorage};
 
 /// The time after which a connection across a partition fails.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -72,6 +68,11 @@ impl Streams {
                 known.or_else(|| Some((membership.clone(), self.serve(host, membership)?)));
             state.members.extend(member.map(|member| (host.name().clone(), member)));
         }
+    }
+
+    /// Returns a token that the next fault cancels.
+    pub(super) fn watch_faults(&self) -> CancellationToken {
+        self.0.lock_anyway().disturbed.clone()
     }
 
     fn serve(&self, host: &Host, membership: Arc<Membership>) -> Option<Server> {
@@ -142,27 +143,5 @@ impl ClusterInit for AlreadyMember {
     }
     async fn join(&self, _: String, _: JoinSecret) -> Result<Joined, ApiError> {
         Err(ApiError::new(ErrorCode::ClusterAlreadyInitialized, "this node is a member"))
-    }
-}
-
-/// The data of a node's volumes, behind streams that faults break.
-struct BreakableData {
-    streams: Streams,
-    own: Weak<dyn OwnVolumeData>,
-}
-
-#[async_trait]
-impl OwnVolumeData for BreakableData {
-    async fn open(
-        self: Arc<Self>,
-        request: VolumeDataRequest,
-        input: VolumeChunks,
-    ) -> Result<VolumeChunks, ApiError> {
-        let disturbed = self.streams.0.lock_anyway().disturbed.clone();
-        let broken = || ApiError::new(ErrorCode::NodeUnreachable, "the stream has broken");
-        let opened = disturbed
-            .run_until_cancelled(self.own.upgrade().ok_or_else(broken)?.open(request, input))
-            .await;
-        Ok(opened.ok_or_else(broken)??.take_until(disturbed.cancelled_owned()).boxed())
     }
 }

@@ -395,6 +395,150 @@ pub struct RelayImageList {
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<StoredImage>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayPlannedTransfer {
+    /// It is not in the state yet.
+    #[prost(message, optional, tag = "1")]
+    pub transfer: ::core::option::Option<VolumeTransfer>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayTransferEstimate {
+    #[prost(uint64, tag = "1")]
+    pub total_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub expected_downtime_ms: u64,
+    /// The reason why the figures are inexact.
+    #[prost(string, optional, tag = "3")]
+    pub warning: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayAcceptedTransfer {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayTransfer {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayTransferProgress {
+    #[prost(uint64, tag = "1")]
+    pub sent_bytes: u64,
+    /// The reason why the transfer waits or is retried.
+    #[prost(string, optional, tag = "2")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayVolumeInput {
+    #[prost(oneof = "relay_volume_input::Message", tags = "1, 2")]
+    pub message: ::core::option::Option<relay_volume_input::Message>,
+}
+/// Nested message and enum types in `RelayVolumeInput`.
+pub mod relay_volume_input {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Message {
+        /// The first message.
+        #[prost(message, tag = "1")]
+        Start(super::RelayTransfer),
+        #[prost(bytes, tag = "2")]
+        Data(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayVolumeOutput {
+    #[prost(oneof = "relay_volume_output::Message", tags = "1, 2")]
+    pub message: ::core::option::Option<relay_volume_output::Message>,
+}
+/// Nested message and enum types in `RelayVolumeOutput`.
+pub mod relay_volume_output {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Message {
+        #[prost(bytes, tag = "1")]
+        Data(::prost::bytes::Bytes),
+        /// The last message. A stream that ends without it is incomplete.
+        #[prost(message, tag = "2")]
+        End(super::RelayVolumeEnd),
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayVolumeEnd {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayUnpackedArchive {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayCopiedVolume {
+    /// The copy's id.
+    #[prost(string, tag = "1")]
+    pub copy: ::prost::alloc::string::String,
+    /// The volume's name in revisions.
+    #[prost(string, tag = "2")]
+    pub volume: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayDump {
+    #[prost(message, optional, tag = "1")]
+    pub backup: ::core::option::Option<VolumeBackup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayListBackups {
+    /// Patterns of deployments; empty for all.
+    #[prost(string, repeated, tag = "1")]
+    pub deployments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Lists the backups in the bucket instead of those on the receiver's disks.
+    #[prost(bool, tag = "2")]
+    pub in_bucket: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayBackupList {
+    #[prost(message, repeated, tag = "1")]
+    pub backups: ::prost::alloc::vec::Vec<VolumeBackup>,
+    /// The reasons why the list may be incomplete.
+    #[prost(string, repeated, tag = "2")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayRepositoryDirectory {
+    /// The repository's path on the receiver.
+    #[prost(string, tag = "1")]
+    pub repository: ::prost::alloc::string::String,
+    /// A path within the repository.
+    #[prost(string, tag = "2")]
+    pub directory: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayRepositoryListing {
+    /// The size of each file in bytes, by its name.
+    #[prost(btree_map = "string, uint64", tag = "1")]
+    pub files: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayRepositoryFile {
+    /// The repository's path on the receiver.
+    #[prost(string, tag = "1")]
+    pub repository: ::prost::alloc::string::String,
+    /// A path within the repository.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// Absent for the whole file.
+    #[prost(message, optional, tag = "3")]
+    pub range: ::core::option::Option<RelayByteRange>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayByteRange {
+    #[prost(uint64, tag = "1")]
+    pub start: u64,
+    /// The offset after the last byte.
+    #[prost(uint64, tag = "2")]
+    pub end: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayTestTargets {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayTestedTargets {
+    /// The paths or URLs of the targets, which all work.
+    #[prost(string, repeated, tag = "1")]
+    pub targets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod internal_client {
@@ -2398,7 +2542,7 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "Volumes"));
             self.inner.unary(req, path, codec).await
         }
-        /// Exchanges the data of volumes. The first chunk is the request, in JSON.
+        /// The form that the calls about the data of volumes have in 0.1.2. The first chunk is the request, in JSON.
         pub async fn volume_data(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::VolumeChunk>,
@@ -2658,6 +2802,294 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "Images"));
             self.inner.unary(req, path, codec).await
         }
+        /// Checks that the receiver can be the source of a planned transfer, and estimates the transfer's cost.
+        pub async fn measure_transfer(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayPlannedTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTransferEstimate>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/MeasureTransfer",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "MeasureTransfer"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks that the receiver can be the target of a planned transfer.
+        pub async fn check_transfer_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayPlannedTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayAcceptedTransfer>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/CheckTransferTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "CheckTransferTarget"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the progress of the receiver's part in a transfer.
+        pub async fn read_transfer_progress(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTransferProgress>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ReadTransferProgress",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ReadTransferProgress"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Fills the copy of a transfer. In both directions, each `data` is one message of the wire format of copies.
+        pub async fn fill_copy(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::RelayVolumeInput>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayVolumeOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/FillCopy");
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "FillCopy"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Fills the copy of an import from a tar archive.
+        pub async fn unpack_archive(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::RelayVolumeInput>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayUnpackedArchive>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/UnpackArchive",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "UnpackArchive"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// Returns a volume of a copy as a tar archive.
+        pub async fn pack_volume(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayCopiedVolume>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayVolumeOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/PackVolume");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "PackVolume"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Runs the dump command of a transfer, and returns its output.
+        pub async fn run_dump(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayVolumeOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/RunDump");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "RunDump"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Returns the content of a backup that is a dump.
+        pub async fn read_dump(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayDump>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayVolumeOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/jaco.v1.Relay/ReadDump");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "ReadDump"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Lists the backups on the receiver's disks, or in the bucket.
+        pub async fn list_volume_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayListBackups>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayBackupList>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ListVolumeBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ListVolumeBackups"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists a directory of a repository on the receiver.
+        pub async fn list_repository(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayRepositoryDirectory>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayRepositoryListing>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ListRepository",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ListRepository"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns a file of a repository on the receiver. A missing file is the error `content_missing`.
+        pub async fn read_repository(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayRepositoryFile>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::RelayVolumeOutput>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ReadRepository",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ReadRepository"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Writes, reads, lists and deletes a file at each target of backups.
+        pub async fn test_backup_targets(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayTestTargets>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTestedTargets>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/TestBackupTargets",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "TestBackupTargets"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2789,7 +3221,7 @@ pub mod relay_server {
             >
             + std::marker::Send
             + 'static;
-        /// Exchanges the data of volumes. The first chunk is the request, in JSON.
+        /// The form that the calls about the data of volumes have in 0.1.2. The first chunk is the request, in JSON.
         async fn volume_data(
             &self,
             request: tonic::Request<tonic::Streaming<super::VolumeChunk>>,
@@ -2876,6 +3308,117 @@ pub mod relay_server {
             &self,
             request: tonic::Request<super::RelayImages>,
         ) -> std::result::Result<tonic::Response<super::RelayImageList>, tonic::Status>;
+        /// Checks that the receiver can be the source of a planned transfer, and estimates the transfer's cost.
+        async fn measure_transfer(
+            &self,
+            request: tonic::Request<super::RelayPlannedTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTransferEstimate>,
+            tonic::Status,
+        >;
+        /// Checks that the receiver can be the target of a planned transfer.
+        async fn check_transfer_target(
+            &self,
+            request: tonic::Request<super::RelayPlannedTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayAcceptedTransfer>,
+            tonic::Status,
+        >;
+        /// Returns the progress of the receiver's part in a transfer.
+        async fn read_transfer_progress(
+            &self,
+            request: tonic::Request<super::RelayTransfer>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTransferProgress>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the FillCopy method.
+        type FillCopyStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayVolumeOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Fills the copy of a transfer. In both directions, each `data` is one message of the wire format of copies.
+        async fn fill_copy(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::RelayVolumeInput>>,
+        ) -> std::result::Result<tonic::Response<Self::FillCopyStream>, tonic::Status>;
+        /// Fills the copy of an import from a tar archive.
+        async fn unpack_archive(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::RelayVolumeInput>>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayUnpackedArchive>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the PackVolume method.
+        type PackVolumeStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayVolumeOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns a volume of a copy as a tar archive.
+        async fn pack_volume(
+            &self,
+            request: tonic::Request<super::RelayCopiedVolume>,
+        ) -> std::result::Result<tonic::Response<Self::PackVolumeStream>, tonic::Status>;
+        /// Server streaming response type for the RunDump method.
+        type RunDumpStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayVolumeOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs the dump command of a transfer, and returns its output.
+        async fn run_dump(
+            &self,
+            request: tonic::Request<super::RelayTransfer>,
+        ) -> std::result::Result<tonic::Response<Self::RunDumpStream>, tonic::Status>;
+        /// Server streaming response type for the ReadDump method.
+        type ReadDumpStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayVolumeOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns the content of a backup that is a dump.
+        async fn read_dump(
+            &self,
+            request: tonic::Request<super::RelayDump>,
+        ) -> std::result::Result<tonic::Response<Self::ReadDumpStream>, tonic::Status>;
+        /// Lists the backups on the receiver's disks, or in the bucket.
+        async fn list_volume_backups(
+            &self,
+            request: tonic::Request<super::RelayListBackups>,
+        ) -> std::result::Result<tonic::Response<super::RelayBackupList>, tonic::Status>;
+        /// Lists a directory of a repository on the receiver.
+        async fn list_repository(
+            &self,
+            request: tonic::Request<super::RelayRepositoryDirectory>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayRepositoryListing>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the ReadRepository method.
+        type ReadRepositoryStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::RelayVolumeOutput, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Returns a file of a repository on the receiver. A missing file is the error `content_missing`.
+        async fn read_repository(
+            &self,
+            request: tonic::Request<super::RelayRepositoryFile>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ReadRepositoryStream>,
+            tonic::Status,
+        >;
+        /// Writes, reads, lists and deletes a file at each target of backups.
+        async fn test_backup_targets(
+            &self,
+            request: tonic::Request<super::RelayTestTargets>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayTestedTargets>,
+            tonic::Status,
+        >;
     }
     /// Forwards requests of operators to the node that must carry them out. The node that received the request has
     /// authorized it and written the audit event.
@@ -4134,6 +4677,549 @@ pub mod relay_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImagesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/MeasureTransfer" => {
+                    #[allow(non_camel_case_types)]
+                    struct MeasureTransferSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::UnaryService<super::RelayPlannedTransfer>
+                    for MeasureTransferSvc<T> {
+                        type Response = super::RelayTransferEstimate;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayPlannedTransfer>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::measure_transfer(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MeasureTransferSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/CheckTransferTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckTransferTargetSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::UnaryService<super::RelayPlannedTransfer>
+                    for CheckTransferTargetSvc<T> {
+                        type Response = super::RelayAcceptedTransfer;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayPlannedTransfer>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::check_transfer_target(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckTransferTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ReadTransferProgress" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadTransferProgressSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayTransfer>
+                    for ReadTransferProgressSvc<T> {
+                        type Response = super::RelayTransferProgress;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayTransfer>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::read_transfer_progress(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadTransferProgressSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/FillCopy" => {
+                    #[allow(non_camel_case_types)]
+                    struct FillCopySvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::StreamingService<super::RelayVolumeInput>
+                    for FillCopySvc<T> {
+                        type Response = super::RelayVolumeOutput;
+                        type ResponseStream = T::FillCopyStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::RelayVolumeInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::fill_copy(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FillCopySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/UnpackArchive" => {
+                    #[allow(non_camel_case_types)]
+                    struct UnpackArchiveSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ClientStreamingService<super::RelayVolumeInput>
+                    for UnpackArchiveSvc<T> {
+                        type Response = super::RelayUnpackedArchive;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::RelayVolumeInput>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::unpack_archive(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UnpackArchiveSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/PackVolume" => {
+                    #[allow(non_camel_case_types)]
+                    struct PackVolumeSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ServerStreamingService<super::RelayCopiedVolume>
+                    for PackVolumeSvc<T> {
+                        type Response = super::RelayVolumeOutput;
+                        type ResponseStream = T::PackVolumeStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayCopiedVolume>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::pack_volume(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PackVolumeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/RunDump" => {
+                    #[allow(non_camel_case_types)]
+                    struct RunDumpSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ServerStreamingService<super::RelayTransfer>
+                    for RunDumpSvc<T> {
+                        type Response = super::RelayVolumeOutput;
+                        type ResponseStream = T::RunDumpStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayTransfer>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::run_dump(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunDumpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ReadDump" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadDumpSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ServerStreamingService<super::RelayDump>
+                    for ReadDumpSvc<T> {
+                        type Response = super::RelayVolumeOutput;
+                        type ResponseStream = T::ReadDumpStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayDump>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::read_dump(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadDumpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ListVolumeBackups" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListVolumeBackupsSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayListBackups>
+                    for ListVolumeBackupsSvc<T> {
+                        type Response = super::RelayBackupList;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayListBackups>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::list_volume_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListVolumeBackupsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ListRepository" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListRepositorySvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::UnaryService<super::RelayRepositoryDirectory>
+                    for ListRepositorySvc<T> {
+                        type Response = super::RelayRepositoryListing;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayRepositoryDirectory>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::list_repository(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListRepositorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ReadRepository" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadRepositorySvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::ServerStreamingService<super::RelayRepositoryFile>
+                    for ReadRepositorySvc<T> {
+                        type Response = super::RelayVolumeOutput;
+                        type ResponseStream = T::ReadRepositoryStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayRepositoryFile>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::read_repository(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadRepositorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/TestBackupTargets" => {
+                    #[allow(non_camel_case_types)]
+                    struct TestBackupTargetsSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayTestTargets>
+                    for TestBackupTargetsSvc<T> {
+                        type Response = super::RelayTestedTargets;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayTestTargets>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::test_backup_targets(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TestBackupTargetsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

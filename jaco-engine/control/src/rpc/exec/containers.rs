@@ -24,7 +24,7 @@ use crate::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
     rpc::OwnImages,
-    rpc::OwnVolumeData,
+    rpc::VolumeData,
 };
 
 /// Input for a running command.
@@ -156,7 +156,7 @@ pub trait Containers: Send + Sync {
         Ok(paths)
     }
     /// Returns the data of the node's volumes, once the node is a member.
-    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+    fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {
         None
     }
     /// Lists the volumes of the node.

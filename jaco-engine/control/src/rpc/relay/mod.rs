@@ -20,6 +20,7 @@ use tonic::{Code, Status, transport::Channel};
 pub use peers::JoinedPeers;
 pub(super) use pipe::{MessageSender, pass_back, pass_on};
 pub(crate) use service::RelayService;
+pub(super) use service::no_start;
 
 /// Provides connections to other members.
 pub trait Peers: Send + Sync {

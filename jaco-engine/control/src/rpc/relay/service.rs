@@ -29,7 +29,10 @@ use crate::{
         tasks::attach::attach,
         transport::stream::Answers,
         upgrades,
-        volumes::{data, inventories},
+        volumes::{
+            data::{self, server::VolumeDataServer},
+            inventories,
+        },
     },
 };
 
@@ -62,6 +65,12 @@ impl RelayService {
         Ok(membership)
     }
 
+    /// Returns the handler of calls about the data of volumes, if the caller is a member.
+    fn admit_to_volumes<T>(&self, request: &Request<T>) -> Result<VolumeDataServer<'_>, ApiError> {
+        self.member(request)?;
+        VolumeDataServer::new(&self.0)
+    }
+
     async fn admit(
         &self,
         membership: &Membership,
@@ -78,7 +87,7 @@ impl RelayService {
     }
 }
 
-fn no_start() -> ApiError {
+pub(in crate::rpc) fn no_start() -> ApiError {
     ApiError::new(ErrorCode::VersionMismatch, "the first message is not a start message")
 }
 
@@ -92,6 +101,11 @@ impl relay_server::Relay for RelayService {
     type UsageStream = Answers<pb::UsageReport>;
     type ContentStream = Answers<pb::ContentPiece>;
     type VolumeDataStream = Answers<pb::VolumeChunk>;
+    type FillCopyStream = Answers<pb::RelayVolumeOutput>;
+    type PackVolumeStream = Answers<pb::RelayVolumeOutput>;
+    type RunDumpStream = Answers<pb::RelayVolumeOutput>;
+    type ReadDumpStream = Answers<pb::RelayVolumeOutput>;
+    type ReadRepositoryStream = Answers<pb::RelayVolumeOutput>;
     type SendImageStream = Answers<pb::ImagePiece>;
 
     async fn run(
@@ -285,7 +299,91 @@ impl relay_server::Relay for RelayService {
         request: Request<Streaming<pb::VolumeChunk>>,
     ) -> Result<Response<Self::VolumeDataStream>, Status> {
         self.member(&request)?;
-        Ok(data::answer(&self.0, request.into_inner()).await?)
+        Ok(data::compat::serve_json_call(&self.0, request.into_inner()).await?)
+    }
+
+    async fn measure_transfer(
+        &self,
+        request: Request<pb::RelayPlannedTransfer>,
+    ) -> Result<Response<pb::RelayTransferEstimate>, Status> {
+        Ok(self.admit_to_volumes(&request)?.measure(request.into_inner()).await?)
+    }
+
+    async fn check_transfer_target(
+        &self,
+        request: Request<pb::RelayPlannedTransfer>,
+    ) -> Result<Response<pb::RelayAcceptedTransfer>, Status> {
+        Ok(self.admit_to_volumes(&request)?.check_target(request.into_inner()).await?)
+    }
+
+    async fn read_transfer_progress(
+        &self,
+        request: Request<pb::RelayTransfer>,
+    ) -> Result<Response<pb::RelayTransferProgress>, Status> {
+        Ok(self.admit_to_volumes(&request)?.read_progress(request.into_inner()).await?)
+    }
+
+    async fn fill_copy(
+        &self,
+        request: Request<Streaming<pb::RelayVolumeInput>>,
+    ) -> Result<Response<Self::FillCopyStream>, Status> {
+        Ok(self.admit_to_volumes(&request)?.fill_copy(request.into_inner()).await?)
+    }
+
+    async fn unpack_archive(
+        &self,
+        request: Request<Streaming<pb::RelayVolumeInput>>,
+    ) -> Result<Response<pb::RelayUnpackedArchive>, Status> {
+        Ok(self.admit_to_volumes(&request)?.unpack_archive(request.into_inner()).await?)
+    }
+
+    async fn pack_volume(
+        &self,
+        request: Request<pb::RelayCopiedVolume>,
+    ) -> Result<Response<Self::PackVolumeStream>, Status> {
+        Ok(self.admit_to_volumes(&request)?.pack_volume(request.into_inner()).await?)
+    }
+
+    async fn run_dump(
+        &self,
+        request: Request<pb::RelayTransfer>,
+    ) -> Result<Response<Self::RunDumpStream>, Status> {
+        Ok(self.admit_to_volumes(&request)?.run_dump(request.into_inner()).await?)
+    }
+
+    async fn read_dump(
+        &self,
+        request: Request<pb::RelayDump>,
+    ) -> Result<Response<Self::ReadDumpStream>, Status> {
+        Ok(self.admit_to_volumes(&request)?.read_dump(request.into_inner()).await?)
+    }
+
+    async fn list_volume_backups(
+        &self,
+        request: Request<pb::RelayListBackups>,
+    ) -> Result<Response<pb::RelayBackupList>, Status> {
+        Ok(self.admit_to_volumes(&request)?.list_backups(request.into_inner()).await?)
+    }
+
+    async fn list_repository(
+        &self,
+        request: Request<pb::RelayRepositoryDirectory>,
+    ) -> Result<Response<pb::RelayRepositoryListing>, Status> {
+        Ok(self.admit_to_volumes(&request)?.list_repository(request.into_inner()).await?)
+    }
+
+    async fn read_repository(
+        &self,
+        request: Request<pb::RelayRepositoryFile>,
+    ) -> Result<Response<Self::ReadRepositoryStream>, Status> {
+        Ok(self.admit_to_volumes(&request)?.read_repository(request.into_inner()).await?)
+    }
+
+    async fn test_backup_targets(
+        &self,
+        request: Request<pb::RelayTestTargets>,
+    ) -> Result<Response<pb::RelayTestedTargets>, Status> {
+        Ok(self.admit_to_volumes(&request)?.test_targets().await?)
     }
 
     async fn led_away(

@@ -9,9 +9,8 @@ use jaco_api::{
         BackupTarget, DeploymentName, Node, Principal, Timestamp, VolumeBackup, VolumeBackupList,
     },
 };
-use serde::de::DeserializeOwned;
 
-use super::data::{VolumeDataRequest, ask_about_volumes};
+use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
     admission::{VisibleDeployments, permit_change, permit_volumes},
     rpc::{Api, nodes::ask::with_time_limit},
@@ -21,16 +20,27 @@ use crate::{
 /// The time in which a node has reached a store, or has given up.
 const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 
-async fn ask<T: DeserializeOwned>(
-    api: &Arc<Api>,
-    state: &State,
-    node: &Node,
-    request: VolumeDataRequest,
-) -> Result<T, ApiError> {
+/// Returns the data of a node, unless the node is known to be down.
+fn reach(api: &Arc<Api>, state: &State, node: &Node) -> Result<Arc<dyn VolumeData>, ApiError> {
     if state.is_down(&node.name) {
         return Err(ApiError::new(ErrorCode::NodeUnreachable, format!("{} is down", node.name)));
     }
-    with_time_limit(STORE_TIMEOUT, node, ask_about_volumes(api, &node.name, request)).await
+    reach_volume_data(api, &node.name)
+}
+
+async fn list_on_node(
+    api: &Arc<Api>,
+    state: &State,
+    node: &Node,
+    query: &BackupListQuery,
+) -> Result<VolumeBackupList, ApiError> {
+    let data = reach(api, state, node)?;
+    with_time_limit(STORE_TIMEOUT, node, data.list_backups(query)).await
+}
+
+async fn test_on_node(api: &Arc<Api>, state: &State, node: &Node) -> Result<Vec<String>, ApiError> {
+    let data = reach(api, state, node)?;
+    with_time_limit(STORE_TIMEOUT, node, data.test_targets()).await
 }
 
 /// Returns the owner of a volume, and the name that it has in backups even if its id has changed.
@@ -65,19 +75,20 @@ pub(super) async fn list(
         None => who.deployments.clone(),
     };
     let has_bucket = matches!(state.backup_settings().volume_target, Some(BackupTarget::Bucket(_)));
+    let on_disks = BackupListQuery { deployments: deployments.clone(), in_bucket: false };
+    let in_bucket = BackupListQuery { deployments, in_bucket: true };
+
     let mut requests = Vec::new();
     for node in state.nodes() {
-        let request = |in_bucket| {
-            ask::<VolumeBackupList>(
-                api,
-                state,
-                node,
-                VolumeDataRequest::ListBackups { deployments: deployments.clone(), in_bucket },
-            )
-        };
-        requests.extend((!has_bucket || !state.is_down(&node.name)).then(|| request(false)));
-        requests.extend((has_bucket && node.name == api.node).then(|| request(true)));
+        // With a bucket, a node that is down has at most old backups, which is not worth a warning.
+        if !has_bucket || !state.is_down(&node.name) {
+            requests.push(list_on_node(api, state, node, &on_disks));
+        }
+        if has_bucket && node.name == api.node {
+            requests.push(list_on_node(api, state, node, &in_bucket));
+        }
     }
+
     let mut all = VolumeBackupList::default();
     for response in join_all(requests).await {
         match response {
@@ -144,9 +155,7 @@ pub(super) async fn choose(
 /// Makes all nodes that are up try the targets, and returns these.
 pub(super) async fn test_targets(api: &Arc<Api>, state: &State) -> Result<Vec<String>, ApiError> {
     let nodes = state.nodes().filter(|node| !state.is_down(&node.name));
-    let requests: Vec<_> = nodes
-        .map(|node| ask::<Vec<String>>(api, state, node, VolumeDataRequest::TestTargets))
-        .collect();
+    let requests: Vec<_> = nodes.map(|node| test_on_node(api, state, node)).collect();
     let results: Result<Vec<_>, _> = join_all(requests).await.into_iter().collect();
     let mut targets =
         results.map_err(|error| ApiError::new(ErrorCode::BackupFailed, error.message))?.concat();

@@ -7,11 +7,7 @@ use jaco_api::{
     pb,
 };
 
-use super::{
-    backups,
-    data::{VolumeDataRequest, ask_about_volumes},
-    transfers::TransferService,
-};
+use super::{backups, data::reach_volume_data, transfers::TransferService};
 use crate::{
     admission::{TransferPlanner, permit_unlimited, permit_volumes},
     state::VolumeRecord,
@@ -124,27 +120,22 @@ impl TransferService {
         let first = alternatives.first().expect("a plan has a target");
         let mut measured = first.clone();
         if !first.kind.is_recovery() && first.kind != TransferKind::Dump {
-            measured = ask_about_volumes(
-                &self.0,
-                &first.from,
-                VolumeDataRequest::Measure(Box::new(measured)),
-            )
-            .await?;
+            let estimate = reach_volume_data(&self.0, &first.from)?.measure(first).await?;
+            estimate.apply_to(&mut measured);
         }
+
         let mut errors = Vec::new();
         for alternative in alternatives {
             measured.to = alternative.to;
-            match ask_about_volumes::<VolumeTransfer>(
-                &self.0,
-                &measured.to,
-                VolumeDataRequest::CheckTarget(Box::new(measured.clone())),
-            )
-            .await
-            {
-                Ok(accepted) => return Ok(accepted),
+            match self.check_target(&measured).await {
+                Ok(()) => return Ok(measured),
                 Err(error) => errors.push(error),
             }
         }
         Err(errors.swap_remove(0))
+    }
+
+    async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {
+        reach_volume_data(&self.0, &planned.to)?.check_target(planned).await
     }
 }

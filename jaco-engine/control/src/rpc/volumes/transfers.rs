@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
+use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{AuditKind, CopyRole, Principal, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer},
@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     backups,
-    data::{self, VolumeDataRequest, ask_about_volumes, open_volume_data},
+    data::{self, reach_volume_data},
     find_optional,
 };
 use crate::{
@@ -145,8 +145,8 @@ impl VolumeTransfers for TransferService {
         let (membership, state) = self.0.state()?;
         let (copy, volume) = find_copied(&state, &who, &request.copy, &request.volume)?;
         audit_download(&membership, &who, volume, ("copy", &copy.id)).await?;
-        let pack = VolumeDataRequest::Pack { copy: copy.id.clone(), volume: volume.name.clone() };
-        let archive = open_volume_data(&self.0, &copy.node, pack, stream::empty().boxed()).await?;
+        let holder = reach_volume_data(&self.0, &copy.node)?;
+        let archive = holder.pack_volume(&copy.id, &volume.name).await?;
         if copy.role == CopyRole::Temporary {
             // The node keeps its files while they are open.
             membership
@@ -165,15 +165,7 @@ impl VolumeTransfers for TransferService {
         let (_, state) = self.0.state()?;
         let id = input.try_next().await?.unwrap_or_default();
         let transfer = find_transfer(&state, &who, &String::from_utf8_lossy(&id))?;
-        open_volume_data(
-            &self.0,
-            &transfer.to,
-            VolumeDataRequest::Unpack(transfer.id.clone()),
-            input,
-        )
-        .await?
-        .try_next()
-        .await?;
+        reach_volume_data(&self.0, &transfer.to)?.unpack_archive(&transfer.id, input).await?;
         Ok(Response::new(pb::UploadVolumeResponse {}))
     }
 
@@ -207,13 +199,7 @@ impl VolumeTransfers for TransferService {
             audit_download(&membership, &who, &stored.volume, ("backup", &dump.id)).await?;
         }
         let node = dump.node.clone().unwrap_or_else(|| self.0.node.clone());
-        let output = open_volume_data(
-            &self.0,
-            &node,
-            VolumeDataRequest::ReadDump(Box::new(dump)),
-            stream::empty().boxed(),
-        )
-        .await?;
+        let output = reach_volume_data(&self.0, &node)?.read_dump(&dump).await?;
         Ok(data::respond(&self.0, output))
     }
 
@@ -284,16 +270,9 @@ impl TransferService {
         } else {
             transfer.interrupted_volumes().0
         };
-        if let Ok(Ok(reported)) = tokio::time::timeout(
-            PROGRESS_TIMEOUT,
-            ask_about_volumes::<VolumeTransfer>(
-                &self.0,
-                node,
-                VolumeDataRequest::Progress(transfer.id.clone()),
-            ),
-        )
-        .await
-        {
+        let Ok(data) = reach_volume_data(&self.0, node) else { return };
+        let asked = tokio::time::timeout(PROGRESS_TIMEOUT, data.read_progress(&transfer.id)).await;
+        if let Ok(Ok(reported)) = asked {
             transfer.sent_bytes = reported.sent_bytes;
             transfer.reason = reported.reason;
         }

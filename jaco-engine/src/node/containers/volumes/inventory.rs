@@ -12,7 +12,7 @@ use jaco_runtime::{
 use crate::{
     admission::{ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery},
     contents::ContentStore,
-    rpc::{Membership, OwnVolumeData},
+    rpc::{Membership, VolumeData},
     state::{State, is_host_path},
 };
 
@@ -25,7 +25,7 @@ pub(crate) struct NodeVolumes {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
     pub(crate) files: Arc<VolumeFiles>,
     pub(crate) contents: Arc<ContentStore>,
-    pub(crate) transfers: Arc<dyn OwnVolumeData>,
+    pub(crate) transfers: Arc<dyn VolumeData>,
 }
 
 impl NodeVolumes {

@@ -16,7 +16,7 @@ use jaco_engine::{
     contents::ContentStore,
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, Membership,
-        OwnVolumeData, RunningCommand,
+        RunningCommand, VolumeData,
     },
 };
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::label};
@@ -27,7 +27,7 @@ pub(in crate::world) struct RelayedStorage {
     pub(in crate::world) membership: Arc<Membership>,
     pub(in crate::world) runtime: Arc<dyn ContainerRuntime>,
     pub(in crate::world) contents: Arc<ContentStore>,
-    pub(in crate::world) data: Arc<dyn OwnVolumeData>,
+    pub(in crate::world) data: Arc<dyn VolumeData>,
 }
 
 impl RelayedStorage {
@@ -65,7 +65,7 @@ impl Containers for RelayedStorage {
             json!({ "volumes": volumes, "mounts_subpaths": self.runtime.mounts_subpaths() });
         Ok(serde_json::from_value(inventory).expect("nodes exchange inventories in this format"))
     }
-    fn volume_data(&self) -> Option<Arc<dyn OwnVolumeData>> {
+    fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {
         Some(Arc::clone(&self.data))
     }
 

@@ -1,6 +1,7 @@
 //! Adds data to the simulation: tokens for the storage of the hosts, manifests that mount it, and a record of the commands
 //! that may change it.
 
+pub(super) mod breakable;
 pub mod commands;
 pub(super) mod inventory;
 pub mod manifest;
