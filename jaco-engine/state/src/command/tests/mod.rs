@@ -11,6 +11,7 @@ mod report;
 mod rollout;
 mod subnet;
 mod token;
+mod transfers;
 mod volumes;
 
 use jaco_model::{

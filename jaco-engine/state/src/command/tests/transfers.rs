@@ -1,0 +1,276 @@
+//! Tests the table of the phases of transfers.
+
+use jaco_model::{
+    error::ErrorCode,
+    model::{
+        CopyRole, NodeCondition, Span,
+        TransferKind::{self, *},
+        TransferPhase::{self, *},
+        VolumeCopy, VolumeRef, VolumeTransfer,
+    },
+};
+
+use super::refused;
+use crate::{
+    command::{AdvanceTransfer, Command, Outcome, StartTransfer, TransferEvent},
+    testing::world::{World, name, stateful},
+};
+
+const DATA: &str = "shop_data";
+
+/// The events by which each kind succeeds, each with the phase to which it leads.
+#[rustfmt::skip]
+const PATHS: &[(TransferKind, &[(&str, TransferPhase)])] = &[
+    (Move, &[("begin", Copying), ("stop", Stopped), ("resume", Copying), ("stop", Stopped),
+             ("copied", Installing), ("installed", Retiring), ("retired", Done)]),
+    (Copy, &[("begin", Copying), ("stop", Stopped), ("resume", Copying), ("copied", Done)]),
+    (Export, &[("begin", Copying), ("copied", Done)]),
+    (Clone, &[("begin", Copying), ("copied", Ready), ("stop", Installing), ("installed", Done)]),
+    (Import, &[("begin", Copying), ("copied", Ready), ("stop", Installing), ("installed", Done)]),
+    (Backup, &[("begin", Copying), ("copied", Archiving), ("archived", Done)]),
+    (Dump, &[("begin", Archiving), ("archived", Done)]),
+    (Restore, &[("begin", Copying), ("extracted", Ready), ("stop", Stopped), ("halted", Installing),
+                ("installed", Retiring), ("retired", Done)]),
+    (Failover, &[("begin", Installing), ("installed", Retiring), ("retired", Done)]),
+];
+
+/// The events that a node may report in a phase.
+fn list_accepted(kind: TransferKind, phase: TransferPhase) -> &'static [&'static str] {
+    match phase {
+        Queued => &["begin", "fail"],
+        Copying if kind == Move => &["stop", "extracted", "fail"],
+        Copying => &["stop", "copied", "extracted", "fail"],
+        Stopped if kind == Move => &["resume", "copied", "halted", "fail"],
+        Stopped => &["resume", "halted", "fail"],
+        Archiving => &["archived", "fail"],
+        Ready => &["stop", "fail"],
+        Installing => &["installed", "fail"],
+        Retiring => &["retired"],
+        _ => &[],
+    }
+}
+
+fn list_events() -> Vec<(&'static str, TransferEvent)> {
+    vec![
+        ("begin", TransferEvent::Begin),
+        ("stop", TransferEvent::Stop),
+        ("resume", TransferEvent::Resume),
+        ("copied", TransferEvent::Copied { age: Span(0), pause: Span(0), bytes: 1 }),
+        ("archived", TransferEvent::Archived { backup: Box::default(), warning: None }),
+        ("extracted", TransferEvent::Extracted(None)),
+        ("halted", TransferEvent::Halted),
+        ("installed", TransferEvent::Installed),
+        ("retired", TransferEvent::Retired),
+        ("fail", TransferEvent::Fail("broken".to_owned())),
+    ]
+}
+
+fn event(wanted: &str) -> TransferEvent {
+    list_events().into_iter().find(|(name, _)| *name == wanted).expect("a known event").1
+}
+
+/// A cluster whose service `shop/db` runs on `a`, and a transfer of its volume.
+#[derive(Debug, Clone)]
+struct TransferFixture {
+    world: World,
+    id: String,
+}
+
+impl TransferFixture {
+    fn new(kind: TransferKind) -> Self {
+        let mut world = World::with_current_version(&["a", "b"]);
+        world.deploy("shop", &[("db", stateful(1, DATA), "db:1")]);
+        world.settle(&[]);
+
+        let mut fixture = Self { world, id: String::new() };
+        if kind == Failover {
+            assert_eq!(fixture.start(Copy, "standing"), Outcome::Done);
+            fixture.pass(&["begin", "copied"]);
+            fixture.world.node_condition("a", NodeCondition::Down);
+            fixture.world.pass_time(Span::secs(60));
+        }
+        assert_eq!(fixture.start(kind, "first"), Outcome::Done);
+        fixture
+    }
+
+    /// Proposes a transfer, which becomes the one that the fixture follows.
+    fn start(&mut self, kind: TransferKind, seed: &str) -> Outcome {
+        let state = self.world.state();
+        let volume = state.volume_ref(state.live_volume(DATA, &name("a")).expect("the volume"));
+        let to = if matches!(kind, Export | Import) { "a" } else { "b" };
+        let mut transfer =
+            VolumeTransfer::new(seed, kind, vec![volume.clone()], name("a"), name(to));
+
+        match kind {
+            Import => transfer.destination = Some(volume),
+            Clone => {
+                let id = "drill/data".to_owned();
+                let destination = VolumeRef { id, name: "drill".into(), deployment: name("drill") };
+                transfer.destination = Some(destination);
+            }
+            Failover => transfer.copy = self.list_copies()[0].id.clone(),
+            _ => {}
+        }
+        self.id = transfer.id.clone();
+        self.world.command(Command::StartTransfer(Box::new(StartTransfer(transfer))))
+    }
+
+    fn row(&self) -> &VolumeTransfer {
+        self.world.state().transfer(&self.id).expect("the transfer has a row")
+    }
+
+    /// Returns the phase. Only the update of a standing copy loses its row when it ends.
+    fn phase(&self) -> Option<TransferPhase> {
+        self.world.state().transfer(&self.id).map(|row| row.phase)
+    }
+
+    fn submit(&mut self, step: Option<u32>, event: TransferEvent) -> Outcome {
+        let advance = AdvanceTransfer { id: self.id.clone(), step, event };
+        self.world.command(Command::AdvanceTransfer(advance))
+    }
+
+    fn report(&mut self, event: TransferEvent) -> Outcome {
+        self.submit(Some(self.row().step), event)
+    }
+
+    fn pass(&mut self, events: &[&str]) {
+        for name in events {
+            assert_eq!(self.report(event(name)), Outcome::Done, "{name}");
+        }
+    }
+
+    fn list_copies(&self) -> Vec<&VolumeCopy> {
+        self.world.state().copies().collect()
+    }
+
+    /// Returns the node of the service's replica, and whether a transfer holds it.
+    fn locate_replica(&self) -> (String, bool) {
+        let state = self.world.state();
+        let replica = state.replica(&name("shop.db.1")).expect("the replica");
+        (state.node_name(replica.node).to_string(), state.holding_transfer(replica).is_some())
+    }
+}
+
+/// Lists each kind in each phase of its path, before the event that continues the path.
+fn list_open_transfers() -> Vec<(TransferFixture, &'static str)> {
+    let mut open = Vec::new();
+    for &(kind, path) in PATHS {
+        let mut fixture = TransferFixture::new(kind);
+        for &(event, _) in path {
+            open.push((fixture.clone(), event));
+            fixture.pass(&[event]);
+        }
+    }
+    open
+}
+
+#[test]
+fn each_kind_passes_through_its_phases() {
+    for &(kind, path) in PATHS {
+        let mut fixture = TransferFixture::new(kind);
+        assert_eq!(fixture.phase(), Some(Queued));
+
+        for &(event, phase) in path {
+            fixture.pass(&[event]);
+            let expected = if kind == Copy && phase == Done { None } else { Some(phase) };
+            assert_eq!(fixture.phase(), expected, "{kind} after {event}");
+        }
+
+        let node = if matches!(kind, Move | Restore | Failover) { "b" } else { "a" };
+        assert_eq!(fixture.locate_replica(), (node.to_owned(), false), "{kind}");
+    }
+}
+
+#[test]
+fn each_phase_accepts_only_its_events() {
+    for (fixture, _) in list_open_transfers() {
+        let row = fixture.row();
+
+        let mut accepted = Vec::new();
+        for (name, event) in list_events() {
+            match fixture.clone().report(event) {
+                Outcome::Done => accepted.push(name),
+                other => assert_eq!(refused(&other), ErrorCode::Conflict, "{name}"),
+            }
+        }
+        assert_eq!(accepted, list_accepted(row.kind, row.phase), "{} in {}", row.kind, row.phase);
+    }
+}
+
+#[test]
+fn a_report_about_another_step_changes_nothing() {
+    for (mut fixture, next) in list_open_transfers() {
+        let before = fixture.row().clone();
+        for name in [next, "fail"] {
+            let outcome = fixture.submit(Some(before.step.wrapping_sub(1)), event(name));
+            assert_eq!(refused(&outcome), ErrorCode::Conflict);
+        }
+        assert_eq!(*fixture.row(), before);
+    }
+}
+
+#[test]
+fn a_transfer_can_be_cancelled_until_its_target_may_have_replaced_data() {
+    for (mut fixture, _) in list_open_transfers() {
+        let VolumeTransfer { kind, phase, .. } = *fixture.row();
+        let is_too_late = phase == Retiring || (phase == Installing && kind != Move);
+
+        let outcome = fixture.submit(None, event("fail"));
+        if is_too_late {
+            assert_eq!(refused(&outcome), ErrorCode::Conflict, "{kind} in {phase}");
+            continue;
+        }
+
+        let expected = if kind == Copy { None } else { Some(Failed) };
+        assert_eq!(fixture.phase(), expected, "{kind} in {phase}");
+        assert_eq!(fixture.locate_replica(), ("a".to_owned(), false), "{kind} in {phase}");
+        assert!(fixture.list_copies().iter().all(|copy| copy.role == CopyRole::Standing));
+    }
+}
+
+#[test]
+fn replicas_are_held_from_the_stop_until_the_switch() {
+    for (fixture, _) in list_open_transfers() {
+        let VolumeTransfer { kind, phase, .. } = *fixture.row();
+        // The destination of the clone has no services.
+        let expected = matches!(phase, Stopped | Installing) && kind != Clone;
+
+        let (_, is_held) = fixture.locate_replica();
+        assert_eq!(is_held, expected, "{kind} in {phase}");
+    }
+}
+
+#[test]
+fn only_the_data_that_a_failover_leaves_behind_never_expires() {
+    for &(kind, path) in PATHS.iter().filter(|(kind, _)| matches!(kind, Move | Restore | Failover))
+    {
+        let mut fixture = TransferFixture::new(kind);
+        for (event, _) in path {
+            fixture.pass(&[event]);
+        }
+
+        let [copy] = fixture.list_copies()[..] else { panic!("{kind} leaves other copies") };
+        let role = if kind == Failover { CopyRole::Diverged } else { CopyRole::Previous };
+        assert_eq!((copy.node.as_str(), copy.role), ("a", role), "{kind}");
+        assert_eq!(copy.expires_at.is_none(), kind == Failover, "{kind}");
+    }
+}
+
+#[test]
+fn a_transfer_queues_behind_another_one_unless_that_is_a_move() {
+    let mut fixture = TransferFixture::new(Backup);
+    fixture.pass(&["begin"]);
+    assert_eq!(fixture.start(Export, "second"), Outcome::Done);
+    assert_eq!(refused(&fixture.report(event("begin"))), ErrorCode::Conflict);
+
+    let mut fixture = TransferFixture::new(Move);
+    assert_eq!(refused(&fixture.start(Export, "second")), ErrorCode::Conflict);
+}
+
+#[test]
+fn a_failover_is_given_up_if_its_source_has_returned() {
+    let mut fixture = TransferFixture::new(Failover);
+    fixture.world.node_condition("a", NodeCondition::Ready);
+
+    assert_eq!(refused(&fixture.report(event("begin"))), ErrorCode::TransferFailed);
+}
