@@ -2,7 +2,7 @@
 
 use jaco_model::model::{CopyRole, NodeName, Timestamp, VolumeBackup, VolumeTransfer};
 
-use crate::state::Transaction;
+use crate::state::{State, Transaction, VolumeRecord};
 
 pub(super) fn record_success(
     tx: &mut Transaction<'_>,
@@ -21,21 +21,27 @@ pub(super) fn record_success(
             status.count += 1;
         });
     }
+
+    // A standing copy stays, so that the next backup sends only changes.
     tx.update_copies(|copy| copy.id != transfer.copy || copy.role != CopyRole::Temporary);
 }
 
 pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
+    if !transfer.kind.is_backup() {
+        return;
+    }
+
     let now = tx.at();
-    for volume in
-        tx.view().archived_volumes(transfer).into_iter().filter(|_| transfer.kind.is_backup())
-    {
+    for volume in tx.view().archived_volumes(transfer) {
         tx.update_backup_status(volume, |status| {
-            (status.attempted_at, status.error) = (now, transfer.reason.clone())
+            status.attempted_at = now;
+            status.error = transfer.reason.clone();
         });
     }
 }
 
-/// Handles a node that leaves: the backups on it are due again, and the services of its volumes wait for theirs.
+/// Handles a node that leaves: the backups on it are due again, and the services of its volumes
+/// wait for theirs.
 pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
     let state = tx.view().clone();
     for status in state.backup_statuses().filter(|status| status.node.as_ref() == Some(node)) {
@@ -46,21 +52,23 @@ pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
             status.warning = Some(format!("its last backup has left the cluster with {node}"));
         });
     }
-    for record in
-        state.node_named(node).into_iter().flat_map(|node| state.local_volumes_on(node.id))
-    {
-        // A restored cluster does not know the backups that are newer than its own.
-        let has_backup =
-            state.backup_status(&record.volume.name).is_some_and(|status| status.count > 0)
-                || (state.is_former_member(record.volume.node)
-                    && state.backup_policy(&state.volume_ref(record)).schedule.is_some());
-        if has_backup {
-            let services = state
-                .dependants_of_volume(record)
-                .map(|(deployment, service, _)| format!("{deployment}/{service}"));
-            tx.update_backup_status(&state.volume_ref(record), |status| {
-                status.awaited_by = services.collect()
-            });
-        }
+
+    let Some(node) = state.node_named(node) else { return };
+    for record in state.local_volumes_on(node.id).filter(|record| may_have_backup(&state, record)) {
+        let services = state
+            .dependants_of_volume(record)
+            .map(|(deployment, service, _)| format!("{deployment}/{service}"))
+            .collect();
+        tx.update_backup_status(&state.volume_ref(record), |status| status.awaited_by = services);
     }
+}
+
+fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
+    if state.backup_status(&record.volume.name).is_some_and(|status| status.count > 0) {
+        return true;
+    }
+
+    // A restored cluster does not know the backups that are newer than its own.
+    state.is_former_member(record.volume.node)
+        && state.backup_policy(&state.volume_ref(record)).schedule.is_some()
 }

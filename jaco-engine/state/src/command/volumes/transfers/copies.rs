@@ -26,16 +26,20 @@ pub struct RemoveCopy {
 
 impl RemoveCopy {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        let uses = |t: &&VolumeTransfer| {
-            t.is_undecided() && (t.copy == self.id || t.source_copy.as_ref() == Some(&self.id))
+        let uses_copy = |transfer: &&VolumeTransfer| {
+            transfer.is_undecided()
+                && (transfer.copy == self.id || transfer.source_copy.as_ref() == Some(&self.id))
         };
-        if let Some(transfer) = tx.view().transfers().find(uses) {
+        if let Some(transfer) = tx.view().transfers().find(uses_copy) {
             return Err(super::refuse_busy(transfer));
         }
-        let audited = tx.view().copy(&self.id).filter(|copy| copy.role != CopyRole::Temporary);
-        for VolumeRef { id, deployment, .. } in
-            audited.map(|copy| copy.volumes.clone()).unwrap_or_default()
-        {
+
+        // A temporary copy is a detail of its transfer, which is audited itself.
+        let audited = match tx.view().copy(&self.id) {
+            Some(copy) if copy.role != CopyRole::Temporary => copy.volumes.clone(),
+            _ => Vec::new(),
+        };
+        for VolumeRef { id, deployment, .. } in audited {
             tx.audit(
                 AuditKind::Delete,
                 payload([
@@ -45,6 +49,7 @@ impl RemoveCopy {
                 ]),
             );
         }
+
         tx.update_copies(|copy| copy.id != self.id);
         Ok(Outcome::Done)
     }
@@ -52,15 +57,15 @@ impl RemoveCopy {
 
 /// Chooses the copy that a transfer writes.
 pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
-    let updates =
+    let updates_standing_copy =
         matches!(transfer.kind, TransferKind::Move | TransferKind::Copy | TransferKind::Backup);
-    if let Some(standing) = tx
-        .view()
-        .standing_copies(&transfer.volumes)
-        .find(|copy| updates && copy.node == transfer.to)
-    {
-        return transfer.copy.clone_from(&standing.id);
+    let standing =
+        tx.view().standing_copies(&transfer.volumes).find(|copy| copy.node == transfer.to);
+    if updates_standing_copy && let Some(standing) = standing {
+        transfer.copy = standing.id.clone();
+        return;
     }
+
     let stays = transfer.kind == TransferKind::Copy
         || (transfer.kind == TransferKind::Backup
             && tx.view().wants_standing_copy(&transfer.volumes));
@@ -74,12 +79,15 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
     let own = tx.view().copy(&transfer.copy);
     let is_standing = own.is_some_and(|copy| copy.role == CopyRole::Standing);
     let fails_over = own.is_some_and(|copy| tx.view().failover_policy(copy).is_some());
+
     tx.update_copies(|copy| {
         if copy.id != transfer.copy {
             let overlaps =
                 transfer.volumes.iter().any(|volume| copy.find_volume(&volume.name).is_some());
-            return !(overlaps && is_standing && copy.role == CopyRole::Standing);
+            let is_superseded = overlaps && is_standing && copy.role == CopyRole::Standing;
+            return !is_superseded;
         }
+
         copy.attempted_at = now;
         copy.consistency = transfer.consistency;
         copy.error = None;
@@ -95,12 +103,16 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
 pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     let now = tx.at();
     tx.update_copies(|copy| {
-        if copy.id == transfer.copy && transfer.kind == TransferKind::Copy {
+        if copy.id != transfer.copy {
+            return true;
+        }
+
+        // The row of the transfer is removed, so the copy keeps its result.
+        if transfer.kind == TransferKind::Copy {
             copy.attempted_at = now;
             copy.error = transfer.reason.clone();
         }
-        copy.id != transfer.copy
-            || (copy.role != CopyRole::Temporary && transfer.phase != TransferPhase::Installing)
+        copy.role != CopyRole::Temporary && transfer.phase != TransferPhase::Installing
     });
 }
 
@@ -111,15 +123,18 @@ pub(super) fn keep_previous(
     node: &NodeName,
     volumes: &[VolumeRef],
 ) {
+    if volumes.is_empty() {
+        return;
+    }
+
     let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, volumes);
     copy.taken_at = Some(transfer.changed_at);
     copy.attempted_at = tx.at();
-    copy.expires_at = Some(tx.at().after(PREVIOUS_LIFETIME));
     if transfer.kind == TransferKind::Failover {
+        // It has writes that exist nowhere else, so it never expires.
         copy.role = CopyRole::Diverged;
-        copy.expires_at = None;
+    } else {
+        copy.expires_at = Some(tx.at().after(PREVIOUS_LIFETIME));
     }
-    if !volumes.is_empty() {
-        tx.put_copy(copy);
-    }
+    tx.put_copy(copy);
 }

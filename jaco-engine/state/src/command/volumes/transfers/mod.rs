@@ -3,6 +3,7 @@
 mod backups;
 mod codec;
 pub(in crate::command) mod copies;
+mod phases;
 mod recovery;
 mod switch;
 
@@ -17,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     command::{Outcome, rejection::Rejection},
-    state::{Transaction, payload},
+    state::{State, Transaction, payload},
 };
 
 /// The number of ended transfers that the state keeps, and of those that a volume may have queued.
@@ -38,7 +39,8 @@ pub struct AdvanceTransfer {
     pub event: TransferEvent,
 }
 
-/// A request or a report of a transfer's node.
+/// A request or a report of a transfer's node. The log contains it as JSON, so the names of its
+/// variants and fields are a stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferEvent {
@@ -64,7 +66,8 @@ pub enum TransferEvent {
         /// A problem with older backups.
         warning: Option<String>,
     },
-    /// The target has filled the copy from a backup. Contains a warning about the files that it has left out.
+    /// The target has filled the copy from a backup. Contains a warning about the files that it has
+    /// left out.
     Extracted(Option<String>),
     /// The services whose data a restore replaces have stopped, or their node is down.
     Halted,
@@ -79,19 +82,15 @@ pub enum TransferEvent {
 impl StartTransfer {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let mut transfer = self.0.clone();
+        // The id derives from the request, so this is a repeated one.
         if tx.view().transfer(&transfer.id).is_some() {
             return Ok(Outcome::Done);
         }
+
         switch::check_source(tx.view(), &transfer)?;
         recovery::end_stranded_transfers(tx, &transfer);
-        let others: Vec<_> =
-            tx.view().transfers().filter(|t| t.is_undecided() && t.overlaps(&transfer)).collect();
-        if let Some(other) = others
-            .iter()
-            .find(|other| other.kind == TransferKind::Move || others.len() >= MAX_LISTED_TRANSFERS)
-        {
-            return Err(refuse_busy(other));
-        }
+        check_queue(tx.view(), &transfer)?;
+
         transfer.started_at = tx.at();
         transfer.changed_at = tx.at();
         transfer.reason = None;
@@ -101,113 +100,57 @@ impl StartTransfer {
     }
 }
 
+/// Refuses a transfer behind a move, which is about to take its volumes away, or in a full queue.
+fn check_queue(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
+    let earlier: Vec<_> = state
+        .transfers()
+        .filter(|other| other.is_undecided() && other.overlaps(transfer))
+        .collect();
+    let is_full = earlier.len() >= MAX_LISTED_TRANSFERS;
+
+    match earlier.iter().find(|other| is_full || other.kind == TransferKind::Move) {
+        Some(other) => Err(refuse_busy(other)),
+        None => Ok(()),
+    }
+}
+
 pub(super) fn refuse_busy(transfer: &VolumeTransfer) -> Rejection {
-    Rejection::conflict(format!(
-        "the {} of {} has not ended",
-        transfer.kind,
-        VolumeRef::join(&transfer.volumes)
-    ))
-    .hint(format!(
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let hint = format!(
         "wait for it with `jaco volume transfers --wait`, or run `jaco volume cancel {}`",
         transfer.id
-    ))
+    );
+    Rejection::conflict(format!("the {} of {volumes} has not ended", transfer.kind)).hint(hint)
 }
 
 impl AdvanceTransfer {
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        use {TransferEvent as Event, TransferPhase::*};
-        let current =
-            tx.view().transfer(&self.id).filter(|t| self.step.is_none_or(|step| step == t.step));
-        let mut transfer =
-            current.cloned().ok_or_else(|| Rejection::conflict("the transfer has changed"))?;
-        let is_move = transfer.kind == TransferKind::Move;
-        let phase = match (transfer.phase, &self.event) {
-            (Queued, Event::Begin) if tx.view().find_earlier_transfer(&transfer).is_none() => {
-                switch::check_source(tx.view(), &transfer)?;
-                match transfer.kind {
-                    TransferKind::Dump => Archiving,
-                    TransferKind::Failover => {
-                        recovery::begin_failover(tx, &mut transfer).map(|()| Installing)?
-                    }
-                    _ => {
-                        copies::provide(tx, &mut transfer);
-                        Copying
-                    }
-                }
-            }
-            (Copying, Event::Stop) => {
-                if is_move {
-                    switch::check_target(tx.view(), &transfer)?;
-                }
-                switch::stop_replicas(tx, &transfer).map(|()| Stopped)?
-            }
-            (Stopped, Event::Resume) => Copying,
-            (phase, Event::Copied { age, pause, bytes })
-                if phase == if is_move { Stopped } else { Copying } =>
-            {
-                switch::check_source(tx.view(), &transfer)?;
-                transfer.pause = *pause;
-                transfer.sent_bytes = *bytes;
-                copies::complete(tx, &transfer, *age);
-                match transfer.destination {
-                    Some(_) => Ready,
-                    None if is_move => {
-                        switch::check_target(tx.view(), &transfer).map(|_| Installing)?
-                    }
-                    None if transfer.kind == TransferKind::Backup => Archiving,
-                    None => Done,
-                }
-            }
-            (Archiving, Event::Archived { backup, warning }) => {
-                transfer.backup = Some(backup.clone());
-                transfer.reason = warning.clone();
-                backups::record_success(tx, &transfer, backup);
-                Done
-            }
-            (Copying, Event::Extracted(warning)) => {
-                transfer.reason = warning.clone();
-                transfer.sent_bytes = transfer.total_bytes;
-                Ready
-            }
-            (Ready, Event::Stop) if transfer.kind == TransferKind::Restore => {
-                recovery::stop_replicas(tx, &transfer).map(|()| Stopped)?
-            }
-            (Stopped, Event::Halted) => Installing,
-            (Installing, Event::Installed) if transfer.kind.is_recovery() => {
-                recovery::switch(tx, &transfer)?
-            }
-            (Ready, Event::Stop) => switch::check_destination(tx.view(), &transfer)
-                .and_then(|()| switch::stop_replicas(tx, &transfer))
-                .map(|()| Installing)?,
-            (Installing, Event::Installed) if is_move => {
-                let to = switch::check_target(tx.view(), &transfer)?;
-                switch::move_group(tx, &transfer, to).map(|()| Retiring)?
-            }
-            (Installing, Event::Installed) => {
-                switch::record_filled(tx, &transfer, transfer.destination.as_slice())
-                    .map(|()| Done)?
-            }
-            (Retiring, Event::Retired) => switch::retire(tx, &transfer).map(|()| Done)?,
-            // Only the node knows whether it has begun to exchange the data of a volume.
-            (phase, Event::Fail(reason))
-                if transfer.is_undecided()
-                    && (phase != Installing || is_move || self.step.is_some()) =>
-            {
-                fail(tx, transfer, reason);
-                return Ok(Outcome::Done);
-            }
-            (phase, _) => {
-                return Err(Rejection::conflict(format!(
-                    "transfer {} is already {phase}",
-                    self.id
-                )));
-            }
+        let is_current = |row: &&VolumeTransfer| self.step.is_none_or(|step| step == row.step);
+        let Some(mut transfer) = tx.view().transfer(&self.id).filter(is_current).cloned() else {
+            return Err(Rejection::conflict("the transfer has changed"));
         };
-        enter(tx, transfer, phase);
+
+        match &self.event {
+            TransferEvent::Fail(reason) if self.may_fail(&transfer) => fail(tx, transfer, reason),
+            event => {
+                let phase = phases::apply_event(tx, &mut transfer, event)?;
+                enter(tx, transfer, phase);
+            }
+        }
         Ok(Outcome::Done)
+    }
+
+    fn may_fail(&self, transfer: &VolumeTransfer) -> bool {
+        // Only the target knows whether it has begun to exchange the data of a volume. A move
+        // exchanges none, because its source keeps the data until the switch.
+        let is_exchanging =
+            transfer.phase == TransferPhase::Installing && transfer.kind != TransferKind::Move;
+        let is_cancellation = self.step.is_none();
+        transfer.is_undecided() && !(is_exchanging && is_cancellation)
     }
 }
 
+/// Returns a rejection after which the node gives the transfer up. After a conflict, it may retry.
 fn reject(message: String) -> Rejection {
     Rejection::new(ErrorCode::TransferFailed, message)
 }
@@ -216,7 +159,7 @@ fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
     transfer.reason = Some(reason.to_owned());
     copies::abandon(tx, &transfer);
     backups::record_failure(tx, &transfer);
-    if (transfer.kind, transfer.phase) == (TransferKind::Move, TransferPhase::Installing) {
+    if transfer.kind == TransferKind::Move && transfer.phase == TransferPhase::Installing {
         switch::record_leftovers(tx, &transfer);
     }
     enter(tx, transfer, TransferPhase::Failed);
@@ -225,7 +168,8 @@ fn fail(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, reason: &str) {
 fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: TransferPhase) {
     transfer.phase = phase;
     transfer.changed_at = tx.at();
-    transfer.step = transfer.step + 1;
+    transfer.step += 1;
+
     // The source of a recovery may never return.
     if transfer.has_succeeded() && !transfer.has_ended() {
         audit(tx, &transfer, "switched");
@@ -233,32 +177,39 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: Transfer
     if transfer.has_ended() {
         // The row of a standing copy has the result.
         if transfer.kind == TransferKind::Copy {
-            return tx.remove_transfer(&transfer.id);
+            tx.remove_transfer(&transfer.id);
+            return;
         }
         audit(tx, &transfer, phase.as_str());
-        let mut ended: Vec<_> = tx
-            .view()
-            .transfers()
-            .filter(|t| t.has_ended())
-            .map(|t| (t.changed_at, t.id.clone()))
-            .collect();
-        ended.sort();
-        ended
-            .iter()
-            .rev()
-            .skip(MAX_LISTED_TRANSFERS - 1)
-            .for_each(|(_, id)| tx.remove_transfer(id));
+        forget_oldest_ended(tx);
     }
     tx.put_transfer(transfer);
 }
 
-/// Ends the transfers of a node that leaves the cluster, and forgets its copies.
-pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
-    let open = tx
+/// Makes room for one more ended transfer.
+fn forget_oldest_ended(tx: &mut Transaction<'_>) {
+    let mut ended: Vec<_> = tx
         .view()
         .transfers()
-        .filter(|t| !t.has_ended() && (t.to == *node || t.interrupted_volumes().0 == node));
-    for mut transfer in open.cloned().collect::<Vec<_>>() {
+        .filter(|transfer| transfer.has_ended())
+        .map(|transfer| (transfer.changed_at, transfer.id.clone()))
+        .collect();
+    ended.sort();
+
+    for (_, id) in ended.iter().rev().skip(MAX_LISTED_TRANSFERS - 1) {
+        tx.remove_transfer(id);
+    }
+}
+
+/// Ends the transfers of a node that leaves the cluster, and forgets its copies.
+pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
+    let needs_node = |transfer: &&VolumeTransfer| {
+        let (interrupted, _) = transfer.interrupted_volumes();
+        !transfer.has_ended() && (transfer.to == *node || interrupted == node)
+    };
+    let open: Vec<_> = tx.view().transfers().filter(needs_node).cloned().collect();
+
+    for mut transfer in open {
         let is_taking_over = transfer.kind.is_recovery()
             && transfer.phase == TransferPhase::Installing
             && transfer.to != *node;
@@ -269,9 +220,11 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
         } else if transfer.is_undecided() {
             fail(tx, transfer, &format!("{node} was removed"));
         } else if transfer.from == *node {
+            // There is nothing left to retire.
             enter(tx, transfer, TransferPhase::Done);
         }
     }
+
     tx.update_copies(|copy| copy.node != *node);
     backups::forget_node(tx, node);
 }

@@ -1,6 +1,6 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{ReplicaId, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -9,14 +9,17 @@ use crate::{
     state::{ReplicaVolume, Transaction},
 };
 
-/// Ends the transfers that a recovery would otherwise wait for, because they wait for its lost source or read its copy.
+/// Ends the transfers that a recovery would otherwise wait for, because they wait for its lost
+/// source or read its copy.
 pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &VolumeTransfer) {
     let state = tx.view().clone();
     let lost = &recovery.from;
     if !recovery.kind.is_recovery() || !state.is_down(lost) {
         return;
     }
-    for other in state.transfers().filter(|t| t.is_undecided() && t.overlaps(recovery)) {
+
+    let is_in_the_way = |other: &&VolumeTransfer| other.is_undecided() && other.overlaps(recovery);
+    for other in state.transfers().filter(is_in_the_way) {
         let continues = other.kind.is_recovery() || other.phase == TransferPhase::Installing;
         if other.to == *lost || !continues {
             fail(tx, other.clone(), &format!("{lost} is down"));
@@ -38,19 +41,23 @@ pub(super) fn begin_failover(
     if tx.at().since(source.condition_since) < FENCE_MARGIN {
         return Err(Rejection::conflict(format!("waiting for {from} to stop its containers")));
     }
+
     let copy =
         state.copy(&transfer.copy).ok_or_else(|| reject("its copy was removed".to_owned()))?;
+    // Planning again checks the copy and the target, and describes the loss as it is now.
     transfer.reason = plan_failover(state, copy, "").map_err(reject)?.reason;
     stop_replicas(tx, transfer)
 }
 
-/// Holds the replicas of a recovery. Runs and tasks are removed instead, because they must not start twice.
+/// Holds the replicas of a recovery. Runs and tasks are removed instead, because they must not
+/// start twice.
 pub(super) fn stop_replicas(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
 ) -> Result<(), Rejection> {
     switch::check_source(tx.view(), transfer)?;
     switch::check_obstacle(tx.view(), transfer)?;
+
     for replica in tx.view().interrupted_replicas(transfer) {
         switch::remove_run(tx, &replica)?;
     }
@@ -65,34 +72,46 @@ pub(super) fn switch(
     let to = switch::find_node(tx.view(), &transfer.to)?;
     let moves = transfer.from != transfer.to;
     if moves {
+        // The data is already installed, so the target must repeat its report, and not give up.
         switch::move_group(tx, transfer, to)
             .map_err(|refusal| Rejection::conflict(refusal.error.message))?;
     }
-    for VolumeRef { id, name, deployment } in &transfer.volumes {
-        // The id of an anonymous volume, such as `shop/db.1:/data`, has its last replica and its path.
-        let anonymous = id.split_once(':').and_then(|(owner, path)| {
-            Some((owner.replace('/', ".").parse::<ReplicaId>().ok()?, path))
-        });
-        let Some((replica, path)) = anonymous.filter(|_| tx.view().is_awaited_volume(name)) else {
-            continue;
-        };
-        // The scheduler creates the waiting replicas again, beside the volume.
-        let state = tx.view().clone();
-        let waiting = state
-            .replicas_of_service(deployment, &replica.service)
-            .filter(|r| r.starting_at.is_none());
-        waiting.for_each(|waiting| placing::remove(tx, waiting));
-        let row = ReplicaVolume {
-            replica: replica.clone(),
-            path: path.to_owned(),
-            name: name.clone(),
-            node: to,
-        };
-        tx.put_replica_volumes(
-            &replica,
-            state.volumes_of_replica(&replica).cloned().chain([row]).collect(),
-        );
+
+    for volume in &transfer.volumes {
+        if tx.view().is_awaited_volume(&volume.name) {
+            attach_anonymous_volume(tx, volume, to);
+        }
     }
     switch::record_filled(tx, transfer, &transfer.volumes)?;
     Ok(if moves { TransferPhase::Retiring } else { TransferPhase::Done })
+}
+
+/// Gives a restored volume back to its replica, if it is an anonymous one.
+fn attach_anonymous_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, node: NodeId) {
+    let Some((replica, path)) = parse_anonymous_id(&volume.id) else { return };
+
+    // The scheduler creates the waiting replicas again, beside the volume.
+    let state = tx.view().clone();
+    for waiting in state.replicas_of_service(&volume.deployment, &replica.service) {
+        if waiting.starting_at.is_none() {
+            placing::remove(tx, waiting);
+        }
+    }
+
+    let mut rows: Vec<_> = state.volumes_of_replica(&replica).cloned().collect();
+    rows.push(ReplicaVolume {
+        replica: replica.clone(),
+        path: path.to_owned(),
+        name: volume.name.clone(),
+        node,
+    });
+    tx.put_replica_volumes(&replica, rows);
+}
+
+/// Returns the replica and the mount path in the id of an anonymous volume, such as
+/// `shop/db.1:/data`. The volume's row has gone with its node, and backups record only the id.
+fn parse_anonymous_id(id: &str) -> Option<(ReplicaId, &str)> {
+    let (owner, path) = id.split_once(':')?;
+    let replica = owner.replace('/', ".").parse().ok()?;
+    Some((replica, path))
 }

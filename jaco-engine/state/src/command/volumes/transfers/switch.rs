@@ -1,7 +1,8 @@
 //! Stops the replicas of a transfer, and switches them to its copy.
 //!
-//! A replica keeps its id throughout. It gets a new generation, which waits while the transfer holds it. If the transfer fails,
-//! the replica therefore starts in place, even on a node that takes no new replicas.
+//! A replica keeps its id throughout. It gets a new generation, which waits while the transfer
+//! holds it. If the transfer fails, the replica therefore starts in place, even on a node that
+//! takes no new replicas.
 
 use std::sync::Arc;
 
@@ -23,18 +24,28 @@ pub(super) fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Reject
 
 /// Checks that the source of a transfer is what it was at the request.
 pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    find_node(state, &transfer.from).and(find_node(state, &transfer.to))?;
-    let is_there = |volume: &&VolumeRef| match &transfer.source_copy {
-        Some(copy) => state.copy(copy).is_some(),
-        None => {
-            transfer.kind == TransferKind::Import
-                || (transfer.kind == TransferKind::Restore && state.volume(&volume.name).is_none())
-                || state.live_volume(&volume.name, &transfer.from).is_some()
+    find_node(state, &transfer.from)?;
+    find_node(state, &transfer.to)?;
+
+    for volume in &transfer.volumes {
+        if !is_on_source(state, transfer, volume) {
+            return Err(reject(format!("{} is no longer on {}", volume.id, transfer.from)));
         }
-    };
-    transfer.volumes.iter().find(|volume| !is_there(volume)).map_or(Ok(()), |volume| {
-        Err(reject(format!("{} is no longer on {}", volume.id, transfer.from)))
-    })
+    }
+    Ok(())
+}
+
+fn is_on_source(state: &State, transfer: &VolumeTransfer, volume: &VolumeRef) -> bool {
+    if let Some(copy) = &transfer.source_copy {
+        return state.copy(copy).is_some();
+    }
+
+    // An import reads no volume, and a restore may create one.
+    match transfer.kind {
+        TransferKind::Import => true,
+        TransferKind::Restore if state.volume(&volume.name).is_none() => true,
+        _ => state.live_volume(&volume.name, &transfer.from).is_some(),
+    }
 }
 
 /// Checks that the group of a move is unchanged, and may still run on the target.
@@ -46,6 +57,7 @@ pub(super) fn check_target(state: &State, transfer: &VolumeTransfer) -> Result<N
     let (Some(group), Some(to)) = (group, state.node_named(&transfer.to)) else {
         return Err(reject("the volumes of its services have changed".to_owned()));
     };
+
     match refuse_target(state, &group, to) {
         // The node may have just restarted, so the report is repeated.
         Some(reason) if to.status != NodeStatus::Ready => Err(Rejection::conflict(reason)),
@@ -60,27 +72,33 @@ fn is_elsewhere(state: &State, volume: &VolumeRef, node: &NodeName) -> bool {
 
 /// Checks that the volume which a transfer replaces has not appeared elsewhere.
 pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    transfer
-        .destination
-        .iter()
-        .find(|volume| is_elsewhere(state, volume, &transfer.to))
-        .map_or(Ok(()), |volume| {
+    match &transfer.destination {
+        Some(volume) if is_elsewhere(state, volume, &transfer.to) => {
             Err(reject(format!("{} is no longer on {}", volume.id, transfer.to)))
-        })
+        }
+        _ => Ok(()),
+    }
 }
 
 pub(super) fn check_obstacle(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    state.find_stop_obstacle(transfer).map_or(Ok(()), |obstacle| Err(Rejection::conflict(obstacle)))
+    match state.find_stop_obstacle(transfer) {
+        Some(obstacle) => Err(Rejection::conflict(obstacle)),
+        None => Ok(()),
+    }
 }
 
+/// Gives each running replica of a transfer a new generation, which the transfer holds.
 pub(super) fn stop_replicas(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
 ) -> Result<(), Rejection> {
     check_obstacle(tx.view(), transfer)?;
+
     let mut replicas = tx.view().interrupted_replicas(transfer);
     replicas.retain(|replica| replica.intent == Intent::Run && !tx.view().stays_ended(replica));
+    // A sidecar refers to the new generation of its main replica.
     replicas.sort_by_key(|replica| replica.beside.is_some());
+
     for old in replicas {
         let generation = tx.view().next_generation(old.generation);
         let at = tx.at();
@@ -103,14 +121,15 @@ pub(super) fn stop_replicas(
     Ok(())
 }
 
-/// Returns the row that a volume gets on the target. A directory of a host becomes a volume of the engine there.
+/// Returns the row that a volume gets on the target. A directory of a host becomes a volume of the
+/// engine there.
 fn relocate(record: &VolumeRecord, node: NodeId) -> VolumeRecord {
     let external = record.volume.external && !is_host_path(&record.volume.name);
     let volume = Arc::new(Volume { node, external, ..Volume::clone(&record.volume) });
     VolumeRecord { volume, confirmed: true, spare: false, ..record.clone() }
 }
 
-/// Puts volumes and replicas on the target. The source's volumes are spares until it has set them aside.
+/// Puts volumes and replicas on the target.
 pub(super) fn move_group(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
@@ -118,31 +137,18 @@ pub(super) fn move_group(
 ) -> Result<(), Rejection> {
     let replicas = tx.view().interrupted_replicas(transfer);
     forget_ended_runs(tx, transfer)?;
-    for VolumeRef { name, deployment, .. } in &transfer.volumes {
-        let Some(old) = tx.view().live_volume(name, &transfer.from) else { continue };
-        let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
-        let users: Vec<_> = tx.view().volume_users(&old).map(|(user, ..)| user.clone()).collect();
-        let anonymous = tx
-            .view()
-            .anonymous_volumes_of(deployment)
-            .filter(|row| row.name == *name && row.node == old.volume.node);
-        for id in anonymous.map(|row| row.replica.clone()).collect::<Vec<_>>() {
-            let moved = |row: &ReplicaVolume| ReplicaVolume {
-                node: if row.name == *name { to } else { row.node },
-                ..row.clone()
-            };
-            tx.put_replica_volumes(&id, tx.view().volumes_of_replica(&id).map(moved).collect());
-        }
-        tx.put_volume_record(relocate(&old, to));
-        tx.put_volume_record(VolumeRecord { spare: true, ..old });
-        tx.outdate_plans(users);
+
+    for volume in &transfer.volumes {
+        move_volume(tx, volume, &transfer.from, to);
     }
+
     for replica in replicas.iter().filter(|replica| replica.intent == Intent::Run) {
         if let Some(planned) = tx.view().service_of(replica).cloned() {
             subnet::provide(tx, &replica.id.deployment, &planned.schedule, to)
                 .map_err(|refusal| reject(refusal.error.message))?;
             placing::bind_added_volumes(tx, &replica.id.deployment, &planned, to);
         }
+
         let observed = if tx.view().stays_ended(replica) {
             replica.observed.clone()
         } else {
@@ -155,17 +161,45 @@ pub(super) fn move_group(
             ..Replica::clone(replica)
         });
     }
+
     consume_copy(tx, transfer);
     Ok(())
 }
 
-/// Deletes the ended runs that mount the source's volumes. Their containers would keep these volumes in the engine, and a cluster
-/// that is restored from an older backup would start on them, although they are empty.
+/// Records a volume on the target. The source's volume is a spare until it has been set aside.
+fn move_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, from: &NodeName, to: NodeId) {
+    let Some(old) = tx.view().live_volume(&volume.name, from) else { return };
+    let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
+    let users: Vec<_> = tx.view().volume_users(&old).map(|(user, ..)| user.clone()).collect();
+
+    // An anonymous volume is also recorded with its replica.
+    let owners: Vec<_> = tx
+        .view()
+        .anonymous_volumes_of(&volume.deployment)
+        .filter(|row| row.name == volume.name && row.node == old.volume.node)
+        .map(|row| row.replica.clone())
+        .collect();
+    for owner in owners {
+        let mut rows: Vec<ReplicaVolume> = tx.view().volumes_of_replica(&owner).cloned().collect();
+        for row in rows.iter_mut().filter(|row| row.name == volume.name) {
+            row.node = to;
+        }
+        tx.put_replica_volumes(&owner, rows);
+    }
+
+    tx.put_volume_record(relocate(&old, to));
+    tx.put_volume_record(VolumeRecord { spare: true, ..old });
+    tx.outdate_plans(users);
+}
+
+/// Deletes the ended runs that mount the source's volumes. Their containers would keep these
+/// volumes in the engine, and a cluster that is restored from an older backup would start on them,
+/// although they are empty.
 fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
     let state = tx.view().clone();
     for replica in state.replicas_on(find_node(&state, &transfer.from)?) {
         let id = &replica.id;
-        let mounts = |v: &VolumeRef| state.mounts_volume(replica, &v.name);
+        let mounts = |volume: &VolumeRef| state.mounts_volume(replica, &volume.name);
         if let Some(tick) = replica.tick
             && replica.has_ended()
             && transfer.volumes.iter().any(mounts)
@@ -180,9 +214,11 @@ fn forget_ended_runs(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Res
 
 /// Removes a replica if it is an open run or a task.
 pub(super) fn remove_run(tx: &mut Transaction<'_>, replica: &Replica) -> Result<(), Rejection> {
-    let (id, state, Some(tick)) = (&replica.id, tx.view().clone(), replica.tick) else {
-        return Ok(());
-    };
+    let Some(tick) = replica.tick else { return Ok(()) };
+    let id = &replica.id;
+    let state = tx.view().clone();
+
+    // A scheduled run stays in the history of its service.
     if state.task(id).is_none()
         && replica.intent == Intent::Run
         && state.deployment(&id.deployment).is_some_and(|row| state.is_kept_run(row, replica))
@@ -201,46 +237,53 @@ pub(super) fn record_filled(
 ) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.to)?;
     let mut replaced = Vec::new();
-    for volume @ VolumeRef { id, name, deployment } in volumes {
+    for volume in volumes {
+        let name = &volume.name;
         let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
-        if old.as_ref().is_some_and(|old| !old.location().starts_with('/'))
-            && !tx.view().is_awaited_volume(name)
-        {
+
+        // A directory of a host stays in place, and a volume that was given up has no data.
+        let was_in_engine = old.as_ref().is_some_and(|old| !old.location().starts_with('/'));
+        if was_in_engine && !tx.view().is_awaited_volume(name) {
             replaced.push(volume.clone());
         }
-        let key = id.split_once('/').unwrap_or_default().1.to_owned();
-        let mut record = relocate(
-            &old.unwrap_or_else(|| VolumeRecord {
-                key,
-                ..VolumeRecord::new(name, node, deployment, false)
-            }),
-            node,
-        );
+
+        let old = old.unwrap_or_else(|| describe_new_volume(volume, node));
+        let mut record = relocate(&old, node);
         record.spare = is_elsewhere(tx.view(), volume, &transfer.to);
         data_loss::forget_loss(tx, &record);
         tx.put_volume_record(record);
     }
+
     // A recovery that changes the node leaves the previous data on its source.
-    if transfer.interrupted_volumes().0 == &transfer.to {
+    let (previous_node, _) = transfer.interrupted_volumes();
+    if *previous_node == transfer.to {
         copies::keep_previous(tx, transfer, &transfer.to, &replaced);
     }
     consume_copy(tx, transfer);
     Ok(())
 }
 
-/// Removes the row of an installed copy, and frees services from the hosts whose directories it has replaced.
+fn describe_new_volume(volume: &VolumeRef, node: NodeId) -> VolumeRecord {
+    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    let record = VolumeRecord::new(&volume.name, node, &volume.deployment, false);
+    VolumeRecord { key: key.to_owned(), ..record }
+}
+
+/// Removes the row of an installed copy, and frees services from the hosts whose directories it has
+/// replaced.
 fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     tx.update_copies(|copy| copy.id != transfer.copy);
     if !transfer.all_volumes().any(|volume| is_host_path(&volume.name)) {
         return;
     }
+
     let state = tx.view().clone();
     for deployment in state.deployments() {
         for old in state.revisions(&deployment.name) {
             let mut new = Revision::clone(old);
-            new.services.values_mut().for_each(|service| {
-                unbind_from_paths(&mut service.schedule, |name| state.is_replaced_path(name))
-            });
+            for service in new.services.values_mut() {
+                unbind_from_paths(&mut service.schedule, |name| state.is_replaced_path(name));
+            }
             if new != **old {
                 tx.put_revision(&deployment.name, new);
             }
@@ -248,14 +291,18 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     }
 }
 
-/// Replaces the source's rows with a copy. Volumes that JACO has not created stay in place as spares.
+/// Replaces the source's rows with a copy. Volumes that JACO has not created stay in place as
+/// spares.
 pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.from)?;
     let mut volumes = transfer.volumes.clone();
     volumes.retain(|volume| {
         tx.view().volume_record(&volume.name, node).is_some_and(|record| record.may_retire())
     });
-    volumes.iter().for_each(|volume| tx.remove_volume(&volume.name, node));
+
+    for volume in &volumes {
+        tx.remove_volume(&volume.name, node);
+    }
     copies::keep_previous(tx, transfer, &transfer.from, &volumes);
     Ok(())
 }
@@ -264,8 +311,8 @@ pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Res
 pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     let Ok(to) = find_node(tx.view(), &transfer.to) else { return };
     for VolumeRef { name, .. } in &transfer.volumes {
-        if let (Some(record), None) =
-            (tx.view().live_volume(name, &transfer.from), tx.view().volume_record(name, to))
+        if let Some(record) = tx.view().live_volume(name, &transfer.from)
+            && tx.view().volume_record(name, to).is_none()
         {
             tx.put_volume_record(VolumeRecord {
                 spare: true,

@@ -1,0 +1,139 @@
+//! The table of phases: which event a transfer accepts in which phase, and where that leads.
+//!
+//! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
+
+use jaco_model::model::{TransferKind, TransferPhase, VolumeTransfer};
+
+use super::{TransferEvent, backups, copies, recovery, switch};
+use crate::{command::rejection::Rejection, state::Transaction};
+
+/// Applies the effects of an event, and returns the next phase.
+pub(super) fn apply_event(
+    tx: &mut Transaction<'_>,
+    transfer: &mut VolumeTransfer,
+    event: &TransferEvent,
+) -> Result<TransferPhase, Rejection> {
+    use {TransferEvent as Event, TransferPhase::*};
+
+    // The services of other kinds run again before the captured last pass is sent.
+    let last_pass_phase = if transfer.kind == TransferKind::Move { Stopped } else { Copying };
+
+    match (transfer.phase, event) {
+        (Queued, Event::Begin) if tx.view().find_earlier_transfer(transfer).is_none() => {
+            begin(tx, transfer)
+        }
+        (Copying, Event::Stop) => stop_for_last_pass(tx, transfer),
+        (Stopped, Event::Resume) => Ok(Copying),
+        (phase, Event::Copied { age, pause, bytes }) if phase == last_pass_phase => {
+            switch::check_source(tx.view(), transfer)?;
+            transfer.pause = *pause;
+            transfer.sent_bytes = *bytes;
+            copies::complete(tx, transfer, *age);
+            choose_use_of_copy(tx, transfer)
+        }
+        (Copying, Event::Extracted(warning)) => {
+            transfer.reason = warning.clone();
+            transfer.sent_bytes = transfer.total_bytes;
+            Ok(Ready)
+        }
+        (Archiving, Event::Archived { backup, warning }) => {
+            transfer.backup = Some(backup.clone());
+            transfer.reason = warning.clone();
+            backups::record_success(tx, transfer, backup);
+            Ok(Done)
+        }
+        (Ready, Event::Stop) => stop_for_installation(tx, transfer),
+        (Stopped, Event::Halted) => Ok(Installing),
+        (Installing, Event::Installed) => switch_to_copy(tx, transfer),
+        (Retiring, Event::Retired) => {
+            switch::retire(tx, transfer)?;
+            Ok(Done)
+        }
+        (phase, _) => {
+            Err(Rejection::conflict(format!("transfer {} is already {phase}", transfer.id)))
+        }
+    }
+}
+
+fn begin(
+    tx: &mut Transaction<'_>,
+    transfer: &mut VolumeTransfer,
+) -> Result<TransferPhase, Rejection> {
+    switch::check_source(tx.view(), transfer)?;
+
+    match transfer.kind {
+        TransferKind::Dump => Ok(TransferPhase::Archiving),
+        TransferKind::Failover => {
+            recovery::begin_failover(tx, transfer)?;
+            Ok(TransferPhase::Installing)
+        }
+        _ => {
+            copies::provide(tx, transfer);
+            Ok(TransferPhase::Copying)
+        }
+    }
+}
+
+fn stop_for_last_pass(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<TransferPhase, Rejection> {
+    // The services must not stop for a move that can no longer succeed.
+    if transfer.kind == TransferKind::Move {
+        switch::check_target(tx.view(), transfer)?;
+    }
+    switch::stop_replicas(tx, transfer)?;
+    Ok(TransferPhase::Stopped)
+}
+
+/// Returns the phase that follows a complete copy.
+fn choose_use_of_copy(
+    tx: &Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<TransferPhase, Rejection> {
+    if transfer.destination.is_some() {
+        return Ok(TransferPhase::Ready);
+    }
+
+    match transfer.kind {
+        TransferKind::Move => {
+            switch::check_target(tx.view(), transfer)?;
+            Ok(TransferPhase::Installing)
+        }
+        TransferKind::Backup => Ok(TransferPhase::Archiving),
+        _ => Ok(TransferPhase::Done),
+    }
+}
+
+fn stop_for_installation(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<TransferPhase, Rejection> {
+    // The services of a restore may run on another node, which must confirm that they have stopped.
+    if transfer.kind == TransferKind::Restore {
+        recovery::stop_replicas(tx, transfer)?;
+        return Ok(TransferPhase::Stopped);
+    }
+
+    switch::check_destination(tx.view(), transfer)?;
+    switch::stop_replicas(tx, transfer)?;
+    Ok(TransferPhase::Installing)
+}
+
+fn switch_to_copy(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+) -> Result<TransferPhase, Rejection> {
+    match transfer.kind {
+        TransferKind::Restore | TransferKind::Failover => recovery::switch(tx, transfer),
+        TransferKind::Move => {
+            let to = switch::check_target(tx.view(), transfer)?;
+            switch::move_group(tx, transfer, to)?;
+            Ok(TransferPhase::Retiring)
+        }
+        _ => {
+            switch::record_filled(tx, transfer, transfer.destination.as_slice())?;
+            Ok(TransferPhase::Done)
+        }
+    }
+}
