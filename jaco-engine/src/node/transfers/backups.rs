@@ -10,196 +10,287 @@ use base64::prelude::*;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackedUpVolume, BackupRecipient, BackupRetention, TransferKind, VolumeBackup,
+        BackedUpVolume, BackupRecipient, BackupRetention, DeploymentName, VolumeBackup, VolumeRef,
         VolumeTransfer, transferred_volume_name,
     },
     sync::LockExt as _,
 };
 use jaco_volumes::{
-    CopyError, Roots,
+    CopyError, Mirror, Roots,
     backup::{Repository, RepositoryWriter},
 };
+use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
 use x25519_dalek::{PublicKey, StaticSecret};
 
-use super::{NodeTransfers, refuse, repositories::describe_snapshot};
+use super::{
+    NodeTransfers, error::TransferError, files::FileWorker, repositories::describe_snapshot,
+    step::BackupContent,
+};
 use crate::{command::TransferEvent, state::State};
 
 /// The start of an X25519 public key in DER.
 const PUBLIC_KEY_HEADER: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x6e\x03\x21\x00";
 
-enum BackupContent {
+/// The data that goes into a backup.
+enum BackupInput {
     Files(Roots),
     Dump(Box<dyn Read + Send>),
 }
 
-/// Describes the backup that a transfer is about to write. Its volumes are sorted by their paths, which are unique file names.
-fn describe_backup(state: &State, transfer: &VolumeTransfer) -> VolumeBackup {
-    let mut backup = VolumeBackup::default();
-    let mut volumes = BTreeMap::new();
-    backup.is_dump = transfer.kind == TransferKind::Dump;
-    backup.consistency = transfer.consistency;
+/// The blocking work of one backup.
+struct BackupJob {
+    backup: VolumeBackup,
+    rules: Vec<BackupRetention>,
+    recipients: Vec<BackupRecipient>,
+    exchange_key: StaticSecret,
+    /// The name under which the repository is locked.
+    holder: String,
+    /// The number of earlier backups, which selects the old data that is verified this time.
+    round: u64,
+    _turn: OwnedMutexGuard<()>,
+}
+
+impl BackupJob {
+    fn run(
+        mut self,
+        repository: &Repository,
+        input: BackupInput,
+        count: impl Fn(u64),
+    ) -> Result<TransferEvent, CopyError> {
+        let mut writer = RepositoryWriter::lock(repository.clone(), &self.holder, self.round)?;
+        admit_recipients(repository, &self.exchange_key, &self.recipients)?;
+        write_backup(&mut writer, &mut self.backup, input, count)?;
+
+        let warning = prune(repository, &mut writer, &self.backup, &self.rules);
+        Ok(TransferEvent::Archived { backup: Box::new(self.backup), warning })
+    }
+}
+
+/// Returns the file name that a volume prefers in a backup: `shop/./pg/data` becomes `pg_data`.
+fn name_in_backup(volume: &VolumeRef, content: BackupContent) -> String {
+    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    let name = key.trim_start_matches(['.', '/']).replace('/', "_");
+    match content {
+        BackupContent::Files => name,
+        BackupContent::Dump => format!("{name}.dump"),
+    }
+}
+
+/// Describes the backup that a transfer is about to write. Its volumes are sorted by their paths,
+/// which are unique file names.
+fn describe_backup(
+    state: &State,
+    transfer: &VolumeTransfer,
+    content: BackupContent,
+) -> VolumeBackup {
+    let mut by_path = BTreeMap::new();
     for volume in state.archived_volumes(transfer) {
-        let key = volume.id.split_once('/').unwrap_or_default().1.trim_start_matches(['.', '/']);
-        let mut path = key.replace('/', "_") + if backup.is_dump { ".dump" } else { "" };
-        while path.is_empty() || volumes.contains_key(&path) {
+        let mut path = name_in_backup(volume, content);
+        while path.is_empty() || by_path.contains_key(&path) {
             path.push('_');
         }
-        volumes.insert(path, volume.clone());
+        by_path.insert(path, volume.clone());
     }
-    backup.volumes = volumes
-        .into_iter()
-        .map(|(path, volume)| BackedUpVolume { volume, path, bytes: 0 })
-        .collect();
-    backup.taken_at =
-        state.copy(&transfer.copy).and_then(|copy| copy.taken_at).unwrap_or(transfer.changed_at);
+
+    let mut backup = VolumeBackup::default();
+    for (path, volume) in by_path {
+        backup.volumes.push(BackedUpVolume { volume, path, bytes: 0 });
+    }
+    backup.is_dump = content == BackupContent::Dump;
+    backup.consistency = transfer.consistency;
     backup.images = state.list_writing_images(&transfer.volumes, &transfer.from);
+
+    // A dump has no copy, and shows the start of this phase.
+    let copied_at = state.copy(&transfer.copy).and_then(|copy| copy.taken_at);
+    backup.taken_at = copied_at.unwrap_or(transfer.changed_at);
     backup
 }
 
-/// Lets the recovery keys open a repository with restic. The cluster has only their public halves, so each password is the result of
-/// a key exchange, which `openssl` can repeat with the secret half and `recovery.pem`.
+/// Returns the directory that each volume of a backup has in a copy, by its path in the backup.
+async fn find_roots(
+    copy: &FileWorker<Mirror>,
+    backup: &VolumeBackup,
+) -> Result<Roots, TransferError> {
+    let volumes = backup.volumes.clone();
+    copy.run(move |copy| {
+        let mut roots = Roots::new();
+        for stored in volumes {
+            roots.insert(stored.path, copy.root(&transferred_volume_name(&stored.volume.name))?);
+        }
+        Ok(roots)
+    })
+    .await
+}
+
+/// Lets the recovery keys open a repository with restic. The cluster has only their public halves,
+/// so each password is the result of a key exchange, which `openssl` can repeat with the secret
+/// half and `recovery.pem`.
 fn admit_recipients(
     repository: &Repository,
     own: &StaticSecret,
     recipients: &[BackupRecipient],
 ) -> Result<(), CopyError> {
-    let public =
-        BASE64_STANDARD.encode([PUBLIC_KEY_HEADER, PublicKey::from(own).as_bytes()].concat());
-    repository.write_checked(
-        "recovery.pem",
-        format!("-----BEGIN PUBLIC KEY-----\n{public}\n-----END PUBLIC KEY-----\n").as_bytes(),
-    )?;
-    let shared = recipients
-        .iter()
-        .map(|recipient| (recipient.to_string(), own.diffie_hellman(&recipient.public_key.into())));
-    let usable = shared.filter(|(_, secret)| secret.was_contributory());
-    repository.add_passwords(
-        usable.map(|(name, secret)| (name, BASE64_STANDARD.encode(secret))).collect(),
-    )
+    let der = [PUBLIC_KEY_HEADER, PublicKey::from(own).as_bytes()].concat();
+    let encoded = BASE64_STANDARD.encode(der);
+    let pem = format!("-----BEGIN PUBLIC KEY-----\n{encoded}\n-----END PUBLIC KEY-----\n");
+    repository.write_checked("recovery.pem", pem.as_bytes())?;
+
+    let mut passwords = BTreeMap::new();
+    for recipient in recipients {
+        let shared = own.diffie_hellman(&recipient.public_key.into());
+        // A degenerate public key yields a password that everybody knows.
+        if shared.was_contributory() {
+            passwords.insert(recipient.to_string(), BASE64_STANDARD.encode(shared));
+        }
+    }
+    repository.add_passwords(passwords)
 }
 
+/// Writes a snapshot, and completes `backup` with its id and its sizes.
 fn write_backup(
     writer: &mut RepositoryWriter,
     backup: &mut VolumeBackup,
-    content: BackupContent,
+    input: BackupInput,
     count: impl Fn(u64),
 ) -> Result<(), CopyError> {
-    let sizes = match content {
-        BackupContent::Files(roots) => writer.store_trees(roots, count)?,
-        BackupContent::Dump(output) => {
-            match writer.store_stream(&backup.volumes[0].path, output, count)? {
-                0 => {
-                    return Err(io::Error::other(
-                        "the dump is empty; its command must write to standard output",
-                    )
-                    .into());
-                }
-                bytes => vec![bytes],
+    let sizes = match input {
+        BackupInput::Files(roots) => writer.store_trees(roots, count)?,
+        BackupInput::Dump(output) => {
+            let bytes = writer.store_stream(&backup.volumes[0].path, output, count)?;
+            if bytes == 0 {
+                let message = "the dump is empty; its command must write to standard output";
+                return Err(io::Error::other(message).into());
             }
+            vec![bytes]
         }
     };
-    backup.volumes.iter_mut().zip(sizes).for_each(|(volume, bytes)| volume.bytes = bytes);
+    for (volume, bytes) in backup.volumes.iter_mut().zip(sizes) {
+        volume.bytes = bytes;
+    }
     backup.added_bytes = writer.added_bytes();
-    backup.id = writer.commit(backup.taken_at.to_system_time(), serde_json::json!(backup))?.id;
+
+    let snapshot = writer.commit(backup.taken_at.to_system_time(), serde_json::json!(backup))?;
+    backup.id = snapshot.id;
     Ok(())
 }
 
-/// Deletes the backups that a new one supersedes, unless something is wrong. Returns a warning then.
+/// Deletes the backups that a new one supersedes, or returns a warning if something is wrong.
 fn prune(
     repository: &Repository,
     writer: &mut RepositoryWriter,
     new: &VolumeBackup,
     rules: &[BackupRetention],
 ) -> Option<String> {
-    if let all @ [first, ..] = writer.damaged_packs() {
+    let location = new.location();
+    let damaged = writer.damaged_packs();
+    if let Some(first) = damaged.first() {
         return Some(format!(
-            "older backups may be incomplete: {} of the files in {} were damaged or missing, such as {first}",
-            all.len(),
-            new.location()
+            "older backups may be incomplete: {} of the files in {location} were damaged or \
+             missing, such as {first}",
+            damaged.len()
         ));
     }
-    let pruned = repository.snapshots().and_then(|snapshots| {
-        let all: Vec<_> = snapshots
-            .into_iter()
-            .collect::<Result<Vec<_>, _>>()?
-            .into_iter()
-            .filter_map(describe_snapshot)
-            .collect();
-        let superseded = new.list_superseded(&all, rules);
-        if superseded.is_empty() { Ok(()) } else { writer.prune(&superseded) }
-    });
-    pruned
-        .err()
-        .map(|error| format!("old backups were not deleted from {}: {error}", new.location()))
+
+    match delete_superseded(repository, writer, new, rules) {
+        Ok(()) => None,
+        Err(error) => Some(format!("old backups were not deleted from {location}: {error}")),
+    }
+}
+
+fn delete_superseded(
+    repository: &Repository,
+    writer: &mut RepositoryWriter,
+    new: &VolumeBackup,
+    rules: &[BackupRetention],
+) -> Result<(), CopyError> {
+    let mut all = Vec::new();
+    for snapshot in repository.snapshots()? {
+        if let Some(backup) = describe_snapshot(snapshot?) {
+            all.push(backup);
+        }
+    }
+
+    let superseded = new.list_superseded(&all, rules);
+    if superseded.is_empty() {
+        return Ok(());
+    }
+    writer.prune(&superseded)
 }
 
 impl NodeTransfers {
     /// Refuses a backup that nobody could open after the loss of the cluster.
-    pub(super) fn require_recovery_key(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        if transfer.kind.is_backup() && self.state().backup_settings().recipients.is_empty() {
-            return Err(ApiError::new(
+    pub(super) fn require_recovery_key(&self) -> Result<(), TransferError> {
+        if self.state().backup_settings().recipients.is_empty() {
+            return Err(TransferError::Fail(ApiError::new(
                 ErrorCode::RecoveryKeyMissing,
                 "backups need a recovery key; `jaco cluster set recovery-key` creates one",
-            ));
+            )));
         }
         Ok(())
     }
 
+    /// Writes the backup of a transfer, and returns the report.
     pub(super) async fn archive(
-        self: &Arc<Self>,
+        &self,
         transfer: &VolumeTransfer,
-    ) -> Result<TransferEvent, ApiError> {
-        self.require_recovery_key(transfer)?;
-        let state = self.state();
+        content: BackupContent,
+    ) -> Result<TransferEvent, TransferError> {
+        self.require_recovery_key()?;
+        let job = self.prepare_backup(transfer, content).await?;
+        let repository = self.open_repository(&job.backup).await?;
+
+        // The worker's thread blocks on a dump, which must therefore end with this future.
         let ended = CancellationToken::new();
-        let mut backup = describe_backup(&state, transfer);
         let _end = ended.clone().drop_guard();
-        let owner = backup
-            .volumes
-            .first()
-            .ok_or_else(|| refuse("its backups were turned off"))?
-            .volume
-            .deployment
-            .clone();
-        self.choose_repository(&mut backup, &owner);
-        let turn = Arc::clone(self.writers.lock_anyway().entry(owner.clone()).or_default());
-        let turn = turn.lock_owned().await;
-        let repository = self.open_repository(&backup).await?;
         // The copy stays unchanged while it is open.
-        let (content, _copy) = if backup.is_dump {
-            (BackupContent::Dump(Box::new(self.request_dump(transfer, ended))), None)
-        } else {
-            let copy = self.open_mirror(&transfer.copy).await?;
-            let volumes = backup.volumes.clone();
-            let roots = copy.run(|copy| {
-                volumes
-                    .into_iter()
-                    .map(|v| Ok((v.path, copy.root(&transferred_volume_name(&v.volume.name))?)))
-                    .collect()
-            });
-            (BackupContent::Files(roots.await?), Some(copy))
+        let copy;
+        let input = match content {
+            BackupContent::Dump => BackupInput::Dump(Box::new(self.request_dump(transfer, ended))),
+            BackupContent::Files => {
+                copy = self.open_mirror(&transfer.copy).await?;
+                BackupInput::Files(find_roots(&copy, &job.backup).await?)
+            }
         };
-        let rules: Vec<_> = backup
+
+        let count = self.progress.restart_count(&transfer.id);
+        repository.run(move |repository| job.run(repository, input, count)).await
+    }
+
+    /// Gathers what a backup needs from the state, and waits for the turn at its repository.
+    async fn prepare_backup(
+        &self,
+        transfer: &VolumeTransfer,
+        content: BackupContent,
+    ) -> Result<BackupJob, TransferError> {
+        let state = self.state();
+        let mut backup = describe_backup(&state, transfer, content);
+        let Some(first) = backup.volumes.first().map(|stored| stored.volume.clone()) else {
+            return Err(TransferError::fail("its backups were turned off"));
+        };
+        let owner = &first.deployment;
+        self.choose_repository(&mut backup, owner);
+
+        let rules = backup
             .volumes
             .iter()
             .filter_map(|stored| state.backup_policy(&stored.volume).keep)
             .collect();
-        let round =
-            state.backup_status(&backup.volumes[0].volume.name).map_or(0, |status| status.count);
-        let exchange_key = StaticSecret::from(*self.derive_secret("exchange", &owner)?);
-        let settings = Arc::clone(state.backup_settings());
-        let holder = format!("node {}", self.api.node);
-        let count = self.count_progress(transfer);
-        repository
-            .run(move |repository| {
-                let _turn = turn;
-                let mut writer = RepositoryWriter::lock(repository.clone(), &holder, round)?;
-                admit_recipients(repository, &exchange_key, &settings.recipients)?;
-                write_backup(&mut writer, &mut backup, content, count)?;
-                let warning = prune(repository, &mut writer, &backup, &rules);
-                Ok(TransferEvent::Archived { backup: Box::new(backup), warning })
-            })
-            .await
+        let turn = self.wait_for_repository(owner).await;
+        Ok(BackupJob {
+            backup,
+            rules,
+            recipients: state.backup_settings().recipients.clone(),
+            exchange_key: StaticSecret::from(*self.derive_secret("exchange", owner)?),
+            holder: format!("node {}", self.api.node),
+            round: state.backup_status(&first.name).map_or(0, |status| status.count),
+            _turn: turn,
+        })
+    }
+
+    async fn wait_for_repository(&self, owner: &DeploymentName) -> OwnedMutexGuard<()> {
+        let lock =
+            Arc::clone(self.repository_locks.lock_anyway().entry(owner.clone()).or_default());
+        lock.lock_owned().await
     }
 }

@@ -1,171 +1,199 @@
-//! Checks a transfer before it starts.
+//! Checks a transfer before it starts, on its source and on its target.
 
-use std::{fs, sync::Arc, time::Duration};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        ContainerSpec, CopyConsistency, FILE_VOLUME_PREFIX, MountSource, TransferKind,
-        TransferPhase, VolumeRef, VolumeTransfer, path_below, transferred_volume_name,
-        volume_location,
+        ContainerSpec, FILE_VOLUME_PREFIX, MountSource, Span, TransferPhase, VolumeRef,
+        VolumeTransfer, path_below, transferred_volume_name, volume_location,
     },
 };
-use jaco_runtime::container::Capability;
+use jaco_volumes::TreeSize;
 
 use super::{
-    NodeTransfers, convert_pause_error,
-    files::{FileWorker, convert_copy_error},
-    refuse,
+    NodeTransfers,
+    error::TransferError,
+    files::FileWorker,
+    operation::{SpaceNeed, TransferOperation},
 };
-use crate::node::containers::documents::OpenedDocuments;
+use crate::{node::containers::documents::OpenedDocuments, rpc::TransferEstimate};
 
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The assumptions behind the expected downtime: a container restarts, and both nodes list all files and read the active ones.
+
+// The assumptions behind the expected downtime: a container restarts, and both nodes list all files
+// and read the active ones.
 const RESTART_SECONDS: u64 = 3;
 const BYTES_PER_SECOND: u64 = 500 << 20;
 const FILES_PER_SECOND: u64 = 50_000;
 
+fn estimate(
+    planned: &VolumeTransfer,
+    operation: &TransferOperation,
+    size: &TreeSize,
+) -> TransferEstimate {
+    let mut seconds = 0;
+    if !planned.services.is_empty() {
+        seconds += RESTART_SECONDS;
+        if operation.keeps_services_stopped() {
+            seconds += size.active_bytes / BYTES_PER_SECOND + size.files / FILES_PER_SECOND;
+        }
+    }
+
+    let warning = "it has too many files to measure, so the figures are lower bounds";
+    TransferEstimate {
+        total_bytes: size.bytes,
+        expected_downtime: Span::secs(seconds),
+        warning: size.is_partial.then(|| warning.to_owned()),
+    }
+}
+
+/// Returns whether a mount shows only a directory or a file inside a volume.
+fn mounts_part_of(source: &MountSource, volume: &VolumeRef) -> bool {
+    match source {
+        MountSource::Bind { path, .. } => {
+            path_below(path, volume_location(&volume.name)).is_some_and(|rest| !rest.is_empty())
+        }
+        MountSource::Volume { name, subpath, .. } => *name == volume.name && subpath.is_some(),
+        _ => false,
+    }
+}
+
 impl NodeTransfers {
-    /// Checks that the writers of the source can be held still.
-    pub(super) async fn check_writers(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        if transfer.source_copy.is_some() {
+    /// Checks that this node can be the source of a transfer, and estimates the transfer's cost.
+    pub(super) async fn check_as_source(
+        &self,
+        planned: &VolumeTransfer,
+    ) -> Result<TransferEstimate, TransferError> {
+        let operation = TransferOperation::from_row(planned)?;
+        let store = self.open_store().await?;
+
+        let Some(origin) = operation.origin() else {
+            // There is nothing to measure, but a foreign writer could not be stopped later.
+            self.list_writers(&planned.volumes).await?;
+            return Ok(TransferEstimate::default());
+        };
+        self.check_writers(&planned.volumes, &origin).await?;
+
+        let origin = self.open_origin(&planned.volumes, &origin).await?;
+        let roots = origin.roots.clone();
+        let worker = FileWorker::start(&self.api.node).await?;
+        let size =
+            worker.run(move |()| jaco_volumes::measure(roots, &store, MEASURE_TIMEOUT)).await?;
+        Ok(estimate(planned, &operation, &size))
+    }
+
+    /// Checks that this node can be the target of a transfer.
+    pub(super) async fn check_as_target(
+        &self,
+        planned: &VolumeTransfer,
+    ) -> Result<(), TransferError> {
+        let operation = TransferOperation::from_row(planned)?;
+        let store = self.open_store().await?;
+
+        if operation.writes_backup() {
+            self.require_recovery_key()?;
+            self.open_target(&self.name_target())?;
+        }
+        self.check_space(planned, operation.space_need(), &store)?;
+
+        for volume in operation.list_installed(&planned.volumes) {
+            self.check_name(volume).await?;
+            self.check_partial_mounts(planned, volume)?;
+        }
+        Ok(())
+    }
+
+    fn check_space(
+        &self,
+        planned: &VolumeTransfer,
+        need: SpaceNeed,
+        store: &Path,
+    ) -> Result<(), TransferError> {
+        let node = &self.api.node;
+        let usable = jaco_volumes::usable_bytes(store)
+            .map_err(|error| TransferError::from_copy(node, error.into()))?;
+
+        let needs_space = match need {
+            SpaceNeed::Nothing => false,
+            SpaceNeed::WholeCopy => true,
+            SpaceNeed::UnlessStandingCopy => !self
+                .state()
+                .standing_copies(&planned.volumes)
+                .any(|copy| copy.node == *node && copy.taken_at.is_some()),
+        };
+        if !needs_space || usable > planned.total_bytes {
             return Ok(());
         }
-        let writers = self
-            .files
-            .list_writers(&self.list_locations(&transfer.volumes))
-            .await
-            .map_err(convert_pause_error)?;
-        if transfer.consistency == CopyConsistency::Pause && !writers.is_empty() {
-            self.require(Capability::Pause, "set `consistency: stop` for the volume in jaco.yaml")?;
-        }
-        Ok(())
-    }
 
-    pub(super) async fn measure_source(
-        &self,
-        mut transfer: VolumeTransfer,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let store = self.open_store().await?;
-        self.check_writers(&transfer).await?;
-        if transfer.kind != TransferKind::Import {
-            let (roots, _copy) = self.open_roots(&transfer).await?;
-            let worker = FileWorker::open(&self.api.node, |_| Ok(())).await?;
-            let size =
-                worker.run(move |()| jaco_volumes::measure(roots, &store, MEASURE_TIMEOUT)).await?;
-            let reading = if transfer.kind == TransferKind::Move {
-                size.active_bytes / BYTES_PER_SECOND + size.files / FILES_PER_SECOND
-            } else {
-                0
-            };
-            transfer.total_bytes = size.bytes;
-            transfer.expected_downtime = Duration::from_secs(if transfer.services.is_empty() {
-                0
-            } else {
-                RESTART_SECONDS + reading
-            })
-            .into();
-            transfer.reason = size.is_partial.then(|| {
-                "it has too many files to measure, so the figures are lower bounds".to_owned()
-            });
-        }
-        Ok(transfer)
-    }
-
-    /// Returns the containers that will use the data on the target.
-    pub(super) fn list_containers(&self, transfer: &VolumeTransfer) -> Vec<Arc<ContainerSpec>> {
-        let state = self.state();
-        let mut installing = transfer.clone();
-        installing.phase = TransferPhase::Installing;
-        let services = state.services_in_force().filter(|(deployment, service, _)| {
-            transfer.services.contains(&format!("{deployment}/{service}"))
-        });
-        let replicas =
-            state.interrupted_replicas(&installing).into_iter().map(|replica| replica.container);
-        let digests: Vec<_> =
-            services.map(|(.., planned)| planned.container).chain(replicas).collect();
-        OpenedDocuments::new(self.membership.keyring.clone()).project_with(&state, |documents| {
-            digests.iter().filter_map(|digest| documents.container(digest)).collect()
-        })
-    }
-
-    pub(super) async fn check_as_target(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let node = &self.api.node;
-        let state = self.state();
-        let store = self.open_store().await?;
-        let is_move = transfer.kind == TransferKind::Move;
-        self.require_recovery_key(transfer)?;
-        if transfer.kind.is_backup() {
-            self.targets.open(&self.name_target())?;
-        }
-        let has_copy = (is_move || transfer.kind == TransferKind::Backup)
-            && state
-                .standing_copies(&transfer.volumes)
-                .any(|copy| copy.node == *node && copy.taken_at.is_some());
-        let usable =
-            jaco_volumes::usable_bytes(&store).map_err(|error| convert_copy_error(node, error))?;
-        if !has_copy
-            && !matches!(transfer.kind, TransferKind::Dump | TransferKind::Failover)
-            && usable <= transfer.total_bytes
-        {
-            let message = format!(
-                "{} needs {} MiB, but {node} can spare only {} MiB",
-                VolumeRef::join(&transfer.volumes),
-                transfer.total_bytes.div_ceil(1 << 20),
-                usable >> 20
-            );
-            return Err(ApiError::new(ErrorCode::DiskFull, message).with(
-                "hint",
-                "free some space; `jaco volume copies` lists the copies that take some",
-            ));
-        }
-        for volume in if is_move || transfer.kind.is_recovery() {
-            &transfer.volumes[..]
-        } else {
-            transfer.destination.as_slice()
-        } {
-            self.check_name(volume).await?;
-            let is_inside = |source: &MountSource| match source {
-                MountSource::Bind { path, .. } => path_below(path, volume_location(&volume.name))
-                    .is_some_and(|rest| !rest.is_empty()),
-                MountSource::Volume { name, subpath, .. } => {
-                    *name == volume.name && subpath.is_some()
-                }
-                _ => false,
-            };
-            if !self.runtime.mounts_subpaths()
-                && self
-                    .list_containers(transfer)
-                    .iter()
-                    .flat_map(|spec| &spec.mounts)
-                    .any(|mount| is_inside(&mount.source))
-            {
-                return Err(refuse(format!(
-                    "a service mounts a part of {}, which needs Docker 26 or later on {node}",
-                    volume.id
-                )));
-            }
-        }
-        Ok(())
+        let message = format!(
+            "{} needs {} MiB, but {node} can spare only {} MiB",
+            VolumeRef::join(&planned.volumes),
+            planned.total_bytes.div_ceil(1 << 20),
+            usable >> 20
+        );
+        let hint = "free some space; `jaco volume copies` lists the copies that take some";
+        Err(TransferError::Fail(ApiError::new(ErrorCode::DiskFull, message).with("hint", hint)))
     }
 
     /// Refuses to replace data that is not this volume's. An unrecorded sent file is not data.
-    pub(super) async fn check_name(&self, volume: &VolumeRef) -> Result<(), ApiError> {
+    pub(super) async fn check_name(&self, volume: &VolumeRef) -> Result<(), TransferError> {
         let node = &self.api.node;
         let name = transferred_volume_name(&volume.name);
         if self.find_volume(&name).await?.is_none() {
             return Ok(());
         }
-        let is_empty = fs::read_dir(self.locate(&name).await?)
-            .is_ok_and(|mut entries| entries.next().is_none());
-        if is_empty
-            || name.starts_with(FILE_VOLUME_PREFIX)
-            || self.state().live_volume(&volume.name, node).is_some()
-        {
+
+        let directory = self.locate(&name).await?;
+        let is_empty = fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_none());
+        let is_same_volume = self.state().live_volume(&volume.name, node).is_some();
+        if is_empty || is_same_volume || name.starts_with(FILE_VOLUME_PREFIX) {
             return Ok(());
         }
-        Err(refuse(format!(
-            "{node} already has a volume {name} with other data; `docker volume rm {name}` there deletes it"
+        Err(TransferError::fail(format!(
+            "{node} already has a volume {name} with other data; `docker volume rm {name}` there \
+             deletes it"
         )))
+    }
+
+    /// Refuses a volume of which a service mounts a part, if this node's engine cannot do that.
+    fn check_partial_mounts(
+        &self,
+        planned: &VolumeTransfer,
+        volume: &VolumeRef,
+    ) -> Result<(), TransferError> {
+        if self.runtime.mounts_subpaths() {
+            return Ok(());
+        }
+
+        let containers = self.list_containers(planned);
+        let mut mounts = containers.iter().flat_map(|spec| &spec.mounts);
+        if mounts.any(|mount| mounts_part_of(&mount.source, volume)) {
+            return Err(TransferError::fail(format!(
+                "a service mounts a part of {}, which needs Docker 26 or later on {}",
+                volume.id, self.api.node
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the containers that will use the data on the target.
+    pub(super) fn list_containers(&self, transfer: &VolumeTransfer) -> Vec<Arc<ContainerSpec>> {
+        let state = self.state();
+        let mut digests = Vec::new();
+        for (deployment, service, planned) in state.services_in_force() {
+            if transfer.services.contains(&format!("{deployment}/{service}")) {
+                digests.push(planned.container);
+            }
+        }
+
+        // A replica may be outdated, and so have another container than its service.
+        let mut installing = transfer.clone();
+        installing.phase = TransferPhase::Installing;
+        digests.extend(state.interrupted_replicas(&installing).iter().map(|held| held.container));
+
+        OpenedDocuments::new(self.membership.keyring.clone()).project_with(&state, |documents| {
+            digests.iter().filter_map(|digest| documents.container(digest)).collect()
+        })
     }
 }

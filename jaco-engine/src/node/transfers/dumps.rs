@@ -1,4 +1,5 @@
-//! Streams dumps: from their command to the node that stores them, and from a repository to a client.
+//! Streams dumps: from their command to the node that stores them, and from a repository to a
+//! client.
 
 use std::{
     future::ready,
@@ -10,14 +11,12 @@ use std::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jaco_api::{
     error::ApiError,
-    model::{BackupPolicy, VolumeBackup, VolumeTransfer},
+    model::{BackupPolicy, Hook, VolumeBackup, VolumeTransfer},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
-use super::{
-    NodeTransfers, convert_pause_error, files::BlockingStream, refuse, streams::stream_output,
-};
+use super::{NodeTransfers, error::TransferError, files::BlockingStream, streams::stream_output};
 use crate::rpc::{
     CommandOutput, RunningCommand, VolumeChunks, VolumeStreamItem, interrupt_chunks,
     reach_volume_data, require_end,
@@ -28,60 +27,92 @@ const SILENCE_TIMEOUT: Duration = Duration::from_mins(30);
 /// The length of the end of standard error that explains a failure.
 const MAX_QUOTED_BYTES: usize = 300;
 
+/// A dump command, and the container in which it runs.
+struct DumpCommand {
+    container: String,
+    hook: Hook,
+}
+
+/// Turns the output of a dump command into a stream that only exit code 0 completes.
+struct DumpOutput {
+    program: String,
+    /// The end of standard error so far.
+    errors: Vec<u8>,
+}
+
+impl DumpOutput {
+    fn accept(&mut self, output: CommandOutput) -> Result<Option<VolumeStreamItem>, TransferError> {
+        let program = &self.program;
+        match output {
+            CommandOutput::Stdout(bytes) if bytes.is_empty() => Ok(None),
+            CommandOutput::Stdout(bytes) => Ok(Some(VolumeStreamItem::Data(bytes))),
+            CommandOutput::Stderr(bytes) => {
+                self.errors.extend(bytes);
+                let excess = self.errors.len().saturating_sub(MAX_QUOTED_BYTES);
+                self.errors.drain(..excess);
+                Ok(None)
+            }
+            CommandOutput::Exited(0) => Ok(Some(VolumeStreamItem::End)),
+            CommandOutput::Exited(126 | 127) if self.errors.is_empty() => {
+                Err(TransferError::fail(format!("the container cannot run `{program}`")))
+            }
+            CommandOutput::Exited(code) => Err(TransferError::fail(format!(
+                "`{program}` has exited with code {code}: {}",
+                String::from_utf8_lossy(&self.errors).trim()
+            ))),
+        }
+    }
+}
+
 impl NodeTransfers {
-    /// Runs the dump command in the writer of a transfer's volume. Only exit code 0 completes the stream.
+    /// Runs the dump command in the writer of a transfer's volume, and returns its output.
     pub(super) async fn start_dump(
         &self,
         transfer: &VolumeTransfer,
-    ) -> Result<VolumeChunks, ApiError> {
-        let writers = self
-            .files
-            .list_writers(&self.list_locations(&transfer.volumes))
-            .await
-            .map_err(convert_pause_error)?;
-        let state = self.state();
-        // A task has the labels of its service, but not its server.
-        let is_replica = |id: &String| {
-            state
-                .replicas_on(self.membership.id)
-                .any(|r| r.tick.is_none() && r.observed.container.as_ref() == Some(id))
-        };
-        let found = writers.iter().filter(|c| is_replica(&c.id)).find_map(|c| {
-            Some((&c.id, BackupPolicy::find_dump(&transfer.volumes.first()?.name, &c.labels)?))
-        });
-        let (container, hook) =
-            found.ok_or_else(|| refuse("the service with the `dump` command is not running"))?;
-        let RunningCommand { output, work } =
-            self.api.containers.run(container, hook.to_exec(), stream::pending().boxed()).await?;
+    ) -> Result<VolumeChunks, TransferError> {
+        let DumpCommand { container, hook } = self.find_dump_command(transfer).await?;
+        let no_input = stream::pending().boxed();
+        let started = self.api.containers.run(&container, hook.to_exec(), no_input).await;
+        let RunningCommand { output, work } = started.map_err(TransferError::Retry)?;
         self.api.streams.spawn(work);
-        let mut errors = Vec::new();
+
+        let output = tokio_stream::StreamExt::timeout(ReceiverStream::new(output), SILENCE_TIMEOUT);
+        let output = output.map(|timed| match timed {
+            Ok(output) => output,
+            Err(_elapsed) => Err(TransferError::fail("the dump has stopped writing").into()),
+        });
+
         let program = hook.command.first().cloned().unwrap_or_default();
-        let events = tokio_stream::StreamExt::timeout(ReceiverStream::new(output), SILENCE_TIMEOUT);
-        let events =
-            events.map(|event| event.map_err(|_| refuse("the dump has stopped writing"))?);
-        Ok(require_end(events.try_filter_map(move |event| {
-            ready(match event {
-                CommandOutput::Stdout(bytes) => {
-                    Ok((!bytes.is_empty()).then_some(VolumeStreamItem::Data(bytes)))
-                }
-                CommandOutput::Stderr(bytes) => {
-                    errors.extend(bytes);
-                    errors.drain(..errors.len().saturating_sub(MAX_QUOTED_BYTES));
-                    Ok(None)
-                }
-                CommandOutput::Exited(0) => Ok(Some(VolumeStreamItem::End)),
-                CommandOutput::Exited(126 | 127) if errors.is_empty() => {
-                    Err(refuse(format!("the container cannot run `{program}`")))
-                }
-                CommandOutput::Exited(code) => Err(refuse(format!(
-                    "`{program}` has exited with code {code}: {}",
-                    String::from_utf8_lossy(&errors).trim()
-                ))),
-            })
-        })))
+        let mut dump = DumpOutput { program, errors: Vec::new() };
+        let items =
+            output.try_filter_map(move |output| ready(dump.accept(output).map_err(ApiError::from)));
+        Ok(require_end(items))
     }
 
-    /// Returns the dump of a transfer's source. The command starts with the first read, and is given up when the work has `ended`.
+    async fn find_dump_command(
+        &self,
+        transfer: &VolumeTransfer,
+    ) -> Result<DumpCommand, TransferError> {
+        let writers = self.list_writers(&transfer.volumes).await?;
+        let state = self.state();
+
+        for writer in writers {
+            // A task has the labels of its service, but not its server.
+            let is_service = state.replicas_on(self.membership.id).any(|replica| {
+                replica.tick.is_none() && replica.observed.container.as_ref() == Some(&writer.id)
+            });
+            if is_service
+                && let Some(volume) = transfer.volumes.first()
+                && let Some(hook) = BackupPolicy::find_dump(&volume.name, &writer.labels)
+            {
+                return Ok(DumpCommand { container: writer.id, hook });
+            }
+        }
+        Err(TransferError::fail("the service with the `dump` command is not running"))
+    }
+
+    /// Returns the dump of a transfer's source. The command starts with the first read, and reading
+    /// fails once the work has `ended`.
     pub(super) fn request_dump(
         &self,
         transfer: &VolumeTransfer,
@@ -90,18 +121,28 @@ impl NodeTransfers {
         let api = Arc::clone(&self.api);
         let from = transfer.from.clone();
         let id = transfer.id.clone();
-        let output =
-            stream::once(async move { reach_volume_data(&api, &from)?.run_dump(&id).await });
-        let output =
-            interrupt_chunks(output.try_flatten().boxed(), ended, refuse("the dump was cancelled"));
-        BlockingStream::new(StreamReader::new(
-            output.map_err(|error| io::Error::other(error.message)),
-        ))
+        let request = async move {
+            let source = reach_volume_data(&api, &from)?;
+            source.run_dump(&id).await
+        };
+
+        let output = stream::once(request).try_flatten().boxed();
+        let cancelled = TransferError::fail("the dump was cancelled");
+        let output = interrupt_chunks(output, ended, cancelled.into())
+            .map_err(|error| io::Error::other(error.message));
+        BlockingStream::new(StreamReader::new(output))
     }
 
-    pub(super) async fn open_dump(&self, backup: VolumeBackup) -> Result<VolumeChunks, ApiError> {
-        Ok(stream_output(self.open_repository(&backup).await?, move |repository, mut to| {
-            repository.read_stream(&repository.snapshot(&backup.id)?, &mut to)
+    /// Returns the content of a backup that is a dump.
+    pub(super) async fn open_dump(
+        &self,
+        backup: &VolumeBackup,
+    ) -> Result<VolumeChunks, TransferError> {
+        let repository = self.open_repository(backup).await?;
+        let id = backup.id.clone();
+        Ok(stream_output(repository, move |repository, mut output| {
+            let snapshot = repository.snapshot(&id)?;
+            repository.read_stream(&snapshot, &mut output)
         }))
     }
 }

@@ -6,11 +6,7 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::NodeName,
-    sync::LockExt as _,
-};
+use jaco_api::{model::NodeName, sync::LockExt as _};
 use jaco_volumes::{Cancellation, CopyError, LowPriorityThread};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -20,20 +16,14 @@ use tokio::{
     time::{Instant, sleep},
 };
 
+use super::error::TransferError;
+
 /// The time for which an earlier user of a copy may take to let go of it.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(super) fn convert_copy_error(node: &NodeName, error: impl Into<CopyError>) -> ApiError {
-    let error = error.into();
-    let code = match error {
-        CopyError::Busy | CopyError::Cancelled => ErrorCode::Conflict,
-        _ if error.is_disk_full() => ErrorCode::DiskFull,
-        _ => ErrorCode::TransferFailed,
-    };
-    ApiError::new(code, format!("{node}: {error}"))
-}
-
-/// Owns a source or a mirror. Dropping it cancels the work, and a panic becomes an error.
+/// Owns a source, a mirror or a repository. Dropping it cancels the work, and a panic becomes an
+/// error.
 pub(super) struct FileWorker<T> {
     node: NodeName,
     value: Arc<Mutex<Option<T>>>,
@@ -43,61 +33,86 @@ pub(super) struct FileWorker<T> {
     pub(super) is_urgent: bool,
 }
 
+/// Starts a thread for background work. Without one, the work runs at normal priority.
+fn start_thread() -> Option<LowPriorityThread> {
+    // The paused clock of a simulation waits only for the runtime's own threads.
+    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        return None;
+    }
+    LowPriorityThread::start().ok()
+}
+
+impl FileWorker<()> {
+    /// Starts a worker for jobs that keep nothing open.
+    pub(super) async fn start(node: &NodeName) -> Result<Self, TransferError> {
+        Self::open(node, |_| Ok(())).await
+    }
+}
+
 impl<T: Send + 'static> FileWorker<T> {
+    /// Starts a worker, and opens its value as soon as no other worker has it open.
     pub(super) async fn open(
         node: &NodeName,
         open: impl Fn(Cancellation) -> Result<T, CopyError> + Clone + Send + 'static,
-    ) -> Result<Self, ApiError> {
-        // The paused clock of a simulation waits only for the runtime's own threads.
-        let is_threaded = Handle::current().runtime_flavor() != RuntimeFlavor::CurrentThread;
-        let thread = is_threaded.then(LowPriorityThread::start).and_then(Result::ok);
+    ) -> Result<Self, TransferError> {
         let worker = Self {
             node: node.clone(),
             value: Arc::default(),
-            thread,
+            thread: start_thread(),
             cancellation: Cancellation::default(),
             is_urgent: false,
         };
+
         let began = Instant::now();
         loop {
             let open = open.clone();
             let cancellation = worker.cancellation.clone();
-            match worker
-                .execute(move |value| open(cancellation).map(|opened| *value = Some(opened)))
-                .await
-            {
-                Err(error)
-                    if error.code == ErrorCode::Conflict && began.elapsed() < LOCK_TIMEOUT =>
-                {
-                    sleep(Duration::from_millis(20)).await
-                }
-                opened => return opened.map(|()| worker),
+            let opening = worker.execute(move |value| {
+                *value = Some(open(cancellation)?);
+                Ok(())
+            });
+            match opening.await? {
+                Ok(()) => return Ok(worker),
+                Err(CopyError::Busy) if began.elapsed() < LOCK_TIMEOUT => {}
+                Err(error) => return Err(TransferError::from_copy(node, error)),
             }
+            sleep(LOCK_POLL_INTERVAL).await;
         }
     }
 
     pub(super) async fn run<R: Send + 'static>(
         &self,
         job: impl FnOnce(&mut T) -> Result<R, CopyError> + Send + 'static,
-    ) -> Result<R, ApiError> {
-        self.execute(|value| job(value.as_mut().ok_or(CopyError::Cancelled)?)).await
+    ) -> Result<R, TransferError> {
+        let result = self.execute(|value| job(value.as_mut().ok_or(CopyError::Cancelled)?)).await?;
+        result.map_err(|error| TransferError::from_copy(&self.node, error))
     }
 
+    /// Returns the result of a job, or an error if it has panicked.
     async fn execute<R: Send + 'static>(
         &self,
-        job: impl FnOnce(&mut Option<T>) -> Result<R, CopyError> + Send + 'static,
-    ) -> Result<R, ApiError> {
+        job: impl FnOnce(&mut Option<T>) -> R + Send + 'static,
+    ) -> Result<R, TransferError> {
         let (sender, result) = oneshot::channel();
         let value = Arc::clone(&self.value);
-        let job = move || drop(sender.send(job(&mut value.lock_anyway())));
-        match self.thread.as_ref().filter(|_| !self.is_urgent) {
-            Some(thread) => thread.spawn(job),
-            None => drop(spawn_blocking(job).await),
+        let job = move || {
+            // The receiver is gone if the transfer has ended meanwhile.
+            let _ = sender.send(job(&mut value.lock_anyway()));
+        };
+
+        match &self.thread {
+            Some(thread) if !self.is_urgent => thread.spawn(job),
+            _ => {
+                // A panic drops the sender, and so is noticed below.
+                let _ = spawn_blocking(job).await;
+            }
         }
-        let result = result.await.map_err(|_| {
-            super::refuse(format!("{}: the copy has crashed; see the daemon's log", self.node))
-        })?;
-        result.map_err(|error| convert_copy_error(&self.node, error))
+        result.await.map_err(|_| {
+            TransferError::fail(format!(
+                "{}: the copy has crashed; see the daemon's log",
+                self.node
+            ))
+        })
     }
 }
 
@@ -108,26 +123,29 @@ impl<T> Drop for FileWorker<T> {
 }
 
 /// Lets the jobs of a [`FileWorker`] use an async stream.
-pub(super) struct BlockingStream<S>(S, Handle);
+pub(super) struct BlockingStream<S> {
+    stream: S,
+    runtime: Handle,
+}
 
 impl<S> BlockingStream<S> {
     pub(super) fn new(stream: S) -> Self {
-        Self(stream, Handle::current())
+        Self { stream, runtime: Handle::current() }
     }
 }
 
 impl<S: AsyncReadExt + Unpin> io::Read for BlockingStream<S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.1.block_on(self.0.read(buffer))
+        self.runtime.block_on(self.stream.read(buffer))
     }
 }
 
 impl<S: AsyncWriteExt + Unpin> io::Write for BlockingStream<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.1.block_on(self.0.write(bytes))
+        self.runtime.block_on(self.stream.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.1.block_on(self.0.flush())
+        self.runtime.block_on(self.stream.flush())
     }
 }

@@ -1,170 +1,158 @@
-//! Exchanges the data of volumes and copies by renaming their directories. Each step may be repeated after a crash.
+//! Turns a copy into volumes by renaming directories. Each step may be repeated after a crash.
 
-use std::{fs, io, os::unix::fs::symlink, path::Path, time::Duration};
-
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{FILE_VOLUME_PREFIX, TransferKind, VolumeRef, VolumeTransfer, transferred_volume_name},
+use std::{
+    fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
 };
+
+use jaco_api::model::{VolumeRef, VolumeSpec, VolumeTransfer, transferred_volume_name};
 use jaco_runtime::{
-    container::{RuntimeError, VolumeRequest, label},
+    container::{VolumeRequest, label},
     spec::cluster_labels,
 };
-use jaco_volumes::Mirror;
+use jaco_volumes::{CopyError, Mirror};
 
-use super::{NodeTransfers, STOP_POLL_INTERVAL, convert_pause_error, convert_runtime_error};
-use crate::{admission::document_of, state::is_host_path};
-
-/// The time in which the agent removes the containers of ended jobs and runs.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
+use super::{NodeTransfers, error::TransferError, step::InstallPlan, store::locate_data_in_copy};
+use crate::{
+    admission::document_of,
+    state::{State, is_host_path},
+};
 
 fn sync_parent(path: &Path) -> io::Result<()> {
     fs::File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
-impl NodeTransfers {
-    /// Turns the copy of a transfer into volumes. The data that they had goes to a copy with the id of the transfer.
-    pub(super) async fn install(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let retry = |error: ApiError| ApiError::new(ErrorCode::Internal, error.message);
-        let store = self.open_store().await.map_err(retry)?;
-        self.exchange(transfer, &store).await.map_err(|error| {
-            // Once a volume has given its data away, the only way is forward.
-            let has_begun = fs::read_dir(store.join(&transfer.id).join("data"))
-                .is_ok_and(|mut roots| roots.next().is_some());
-            match error.code {
-                _ if has_begun => retry(error),
-                ErrorCode::DiskFull => super::refuse(error.message),
-                _ => error,
+/// The renames that give one volume its new data.
+struct DataExchange {
+    /// The volume's name in the engine.
+    name: String,
+    /// A link to the volume's directory, which the engine does not report between the renames.
+    link: PathBuf,
+    /// The new data.
+    staged: PathBuf,
+    /// The copy that gets the volume's current data, if that is kept.
+    previous: Option<PathBuf>,
+}
+
+impl DataExchange {
+    fn run(self) -> Result<(), CopyError> {
+        let directory = fs::read_link(&self.link)?;
+
+        // An earlier attempt may have done both renames already.
+        if self.staged.try_exists()? {
+            if let Some(previous) = &self.previous {
+                Mirror::open(previous)?.take_over(&self.name, &directory)?;
             }
-        })
+            fs::rename(&self.staged, &directory)?;
+        }
+        Ok(sync_parent(&directory)?)
+    }
+}
+
+impl NodeTransfers {
+    /// Turns the copy of a transfer into volumes. The data that they had goes into a copy with the
+    /// id of the transfer.
+    pub(super) async fn install(
+        &self,
+        transfer: &VolumeTransfer,
+        plan: &InstallPlan,
+    ) -> Result<(), TransferError> {
+        // Without the store, it is unknown whether an earlier attempt has begun the exchange.
+        let store = self.open_store().await.map_err(TransferError::into_retry)?;
+        let Err(error) = self.exchange_volumes(transfer, plan, &store).await else {
+            return Ok(());
+        };
+
+        // Once a volume has given its data away, the only way is forward.
+        let previous = fs::read_dir(locate_data_in_copy(&store, &transfer.id));
+        let has_begun = previous.is_ok_and(|mut roots| roots.next().is_some());
+        Err(if has_begun { error.into_retry() } else { error })
     }
 
-    async fn exchange(&self, transfer: &VolumeTransfer, store: &Path) -> Result<(), ApiError> {
+    async fn exchange_volumes(
+        &self,
+        transfer: &VolumeTransfer,
+        plan: &InstallPlan,
+        store: &Path,
+    ) -> Result<(), TransferError> {
         let mut mirror = self.open_mirror(&transfer.copy).await?;
         mirror.is_urgent = true;
-        let is_move = transfer.kind == TransferKind::Move;
-        for source in &transfer.volumes {
-            let volume = transfer.destination.as_ref().unwrap_or(source);
-            let [root, name] = [source, volume].map(|volume| transferred_volume_name(&volume.name));
-            // The engine does not report the directory of a volume between the two renames.
-            let note = store.join(&transfer.copy).join(format!("{root}.target"));
+
+        for installed in &plan.volumes {
+            let root = installed.root.clone();
+            let link = store.join(&transfer.copy).join(format!("{root}.target"));
             let staged = mirror.run(move |mirror| mirror.root(&root)).await?;
-            if !note.is_symlink() {
-                if !is_move {
+
+            // The link shows that an earlier attempt has passed the checks.
+            if !link.is_symlink() {
+                if plan.awaits_stop {
                     self.wait_until_stopped(transfer).await?;
                 }
-                self.check_name(volume).await?;
-                self.runtime
-                    .create_volume(&self.describe_volume(volume))
-                    .await
-                    .map_err(convert_runtime_error)?;
-                let directory = self.locate(&name).await?;
-                let note = note.clone();
+                let directory = self.provide_volume(&installed.volume).await?;
+                let link = link.clone();
                 mirror
-                    .run(move |_| Ok(symlink(directory, &note).and_then(|()| sync_parent(&note))?))
+                    .run(move |_| {
+                        symlink(directory, &link)?;
+                        Ok(sync_parent(&link)?)
+                    })
                     .await?;
             }
-            let previous = store.join(&transfer.id);
-            let exchange = mirror.run(move |_| {
-                let directory = fs::read_link(note)?;
-                if staged.try_exists()? {
-                    if !is_move || name.starts_with(FILE_VOLUME_PREFIX) {
-                        Mirror::open(&previous)?.take_over(&name, &directory)?;
-                    }
-                    fs::rename(staged, &directory)?;
-                }
-                Ok(sync_parent(&directory)?)
-            });
-            exchange.await?;
+
+            let exchange = DataExchange {
+                name: transferred_volume_name(&installed.volume.name),
+                link,
+                staged,
+                previous: installed.keeps_previous.then(|| store.join(&transfer.id)),
+            };
+            mirror.run(move |_| exchange.run()).await?;
         }
         Ok(())
     }
 
-    /// Describes a volume as the agent would create it. Without the cluster's labels, an adopted volume stays adopted.
-    fn describe_volume(&self, VolumeRef { name, deployment, .. }: &VolumeRef) -> VolumeRequest {
+    /// Creates a volume in the engine unless it exists, and returns its directory.
+    async fn provide_volume(&self, volume: &VolumeRef) -> Result<PathBuf, TransferError> {
+        self.check_name(volume).await?;
+
+        let request = self.describe_volume(volume);
+        self.runtime.create_volume(&request).await?;
+        self.locate(&request.name).await
+    }
+
+    /// Describes a volume as the agent would create it.
+    fn describe_volume(&self, volume: &VolumeRef) -> VolumeRequest {
         let state = self.state();
-        let mut request =
-            VolumeRequest { name: transferred_volume_name(name), ..VolumeRequest::default() };
-        let document = state.revision_in_force(deployment).and_then(|revision| {
-            document_of(&state, &self.membership.keyring, deployment, revision).ok()
-        });
-        if let Some(spec) = document
-            .into_iter()
-            .flat_map(|document| document.volumes.into_values())
-            .find(|spec| spec.engine_name == *name)
-        {
+        let name = transferred_volume_name(&volume.name);
+        let mut request = VolumeRequest { name, ..VolumeRequest::default() };
+        if let Some(spec) = self.find_declaration(&state, volume) {
             request.driver = spec.driver;
             request.driver_opts = spec.driver_opts;
             request.labels = spec.labels;
         }
-        if is_host_path(name)
-            || state
-                .volume_records_named(name)
-                .all(|record| record.spare || !(record.adopted || record.volume.external))
-        {
+
+        // Without the cluster's labels, an adopted volume stays adopted.
+        let is_adopted = state
+            .volume_records_named(&volume.name)
+            .any(|record| !record.spare && (record.adopted || record.volume.external));
+        if is_host_path(&volume.name) || !is_adopted {
             request.labels.extend(cluster_labels(self.membership.cluster));
-            request.labels.insert(label::DEPLOYMENT.to_owned(), deployment.to_string());
+            request.labels.insert(label::DEPLOYMENT.to_owned(), volume.deployment.to_string());
         }
         request
     }
 
-    /// Takes the volumes that have moved out of the engine, so that nothing can start on their outdated data.
-    pub(super) async fn retire(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        let state = self.state();
-        let previous = self.open_mirror(&transfer.id).await?;
-        // A node that returns after a recovery may still run the old containers.
-        while !self
-            .files
-            .list_writers(&self.list_locations(&transfer.volumes))
-            .await
-            .map_err(convert_pause_error)?
-            .is_empty()
-        {
-            tokio::time::sleep(STOP_POLL_INTERVAL).await;
-        }
-        for volume in &transfer.volumes {
-            let Some(record) = state
-                .volume_record(&volume.name, self.membership.id)
-                .filter(|record| record.may_retire())
-            else {
-                continue;
-            };
-            let name = record.location();
-            let root = record.location();
-            // Only a volume whose data is in the copy already lacks a directory.
-            let directory = match self.find_volume(&name).await? {
-                None if !self
-                    .open_store()
-                    .await?
-                    .join(&transfer.id)
-                    .join("data")
-                    .join(&root)
-                    .exists() =>
-                {
-                    continue;
-                }
-                found => found.and_then(|volume| volume.path).unwrap_or_default(),
-            };
-            previous
-                .run(move |previous| {
-                    previous.take_over(&root, &directory)?;
-                    Ok(fs::create_dir_all(directory)?)
-                })
-                .await?;
-            let removal = async {
-                while let Err(RuntimeError::Conflict { .. }) =
-                    self.runtime.remove_volume(&name).await
-                {
-                    tokio::time::sleep(STOP_POLL_INTERVAL).await;
-                }
-            };
-            if tokio::time::timeout(RELEASE_TIMEOUT, removal).await.is_err() {
-                tracing::warn!(
-                    volume = name,
-                    "a stopped container keeps the empty volume that a move has left"
-                );
+    /// Finds a volume in the current manifest of its owner.
+    fn find_declaration(&self, state: &State, volume: &VolumeRef) -> Option<VolumeSpec> {
+        let owner = &volume.deployment;
+        let revision = state.revision_in_force(owner)?;
+        let document = match document_of(state, &self.membership.keyring, owner, revision) {
+            Ok(document) => document,
+            Err(error) => {
+                // The stopped services need their data more than the volume needs its labels.
+                tracing::warn!(volume = volume.id, %error, "cannot read the options of a volume");
+                return None;
             }
-        }
-        Ok(())
+        };
+        document.volumes.into_values().find(|spec| spec.engine_name == volume.name)
     }
 }

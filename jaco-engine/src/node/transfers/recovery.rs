@@ -1,64 +1,69 @@
 //! Prepares the copy that a restore or a failover installs.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 
-use jaco_api::{
-    error::ApiError,
-    model::{TransferKind, VolumeTransfer, transferred_volume_name},
-};
+use jaco_api::model::{VolumeBackup, VolumeTransfer, transferred_volume_name};
 use jaco_volumes::CopyError;
 
-use super::{NodeTransfers, refuse};
+use super::{NodeTransfers, error::TransferError, store::name_roots};
 use crate::command::TransferEvent;
 
 impl NodeTransfers {
-    /// Fills the copy of a restore from its backup.
+    /// Fills the copy of a restore from its backup, and returns the report.
     pub(super) async fn extract(
-        self: &Arc<Self>,
+        &self,
         transfer: &VolumeTransfer,
-    ) -> Result<TransferEvent, ApiError> {
-        let backup =
-            transfer.backup.as_deref().ok_or_else(|| refuse("the restore has no backup"))?;
-        let pairs = backup.volumes.iter().zip(&transfer.volumes);
-        let roots = pairs
-            .map(|(stored, volume)| (stored.path.clone(), transferred_volume_name(&volume.name)))
-            .collect();
-        // Dropping the workers cancels the restore.
-        let worker = self.open_repository(backup).await?;
+        backup: &VolumeBackup,
+        is_partial: bool,
+    ) -> Result<TransferEvent, TransferError> {
+        let mut roots = BTreeMap::new();
+        for (stored, volume) in backup.volumes.iter().zip(&transfer.volumes) {
+            roots.insert(stored.path.clone(), transferred_volume_name(&volume.name));
+        }
+
+        // Both workers stay open, because dropping them is what cancels the restore.
+        let reader = self.open_repository(backup).await?;
         let mirror = self.open_mirror(&transfer.copy).await?;
-        let repository = worker.run(|own| Ok(own.clone())).await?;
+        let repository = reader.run(|repository| Ok(repository.clone())).await?;
+
         let id = backup.id.clone();
-        let count = self.count_progress(transfer);
-        match mirror
+        let count = self.progress.restart_count(&transfer.id);
+        let damaged = mirror
             .run(move |mirror| {
-                repository.restore(&repository.snapshot(&id)?, &roots, mirror, count)
+                let snapshot = repository.snapshot(&id)?;
+                repository.restore(&snapshot, &roots, mirror, count)
             })
-            .await?
-        {
-            damaged if damaged.count == 0 => Ok(TransferEvent::Extracted(None)),
-            damaged if transfer.is_partial => Ok(TransferEvent::Extracted(Some(format!(
-                "damaged files were left out: {damaged}"
-            )))),
-            damaged => Err(refuse(format!(
-                "the backup has damaged files: {damaged}; choose another with `--at`, or restore the rest with `--partial`"
-            ))),
+            .await?;
+
+        if damaged.count == 0 {
+            Ok(TransferEvent::Extracted(None))
+        } else if is_partial {
+            Ok(TransferEvent::Extracted(Some(format!("damaged files were left out: {damaged}"))))
+        } else {
+            Err(TransferError::fail(format!(
+                "the backup has damaged files: {damaged}; choose another with `--at`, or restore \
+                 the rest with `--partial`"
+            )))
         }
     }
 
-    /// Checks that the copy of a failover can be installed, because there is no way back once it has begun.
-    pub(super) async fn prepare_failover(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
-        if transfer.kind != TransferKind::Failover {
-            return Ok(());
-        }
+    /// Checks that the copy of a failover can be installed.
+    pub(super) async fn check_standing_copy(
+        &self,
+        transfer: &VolumeTransfer,
+    ) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;
-        let roots: Vec<_> =
-            transfer.volumes.iter().map(|volume| transferred_volume_name(&volume.name)).collect();
+
+        let roots = name_roots(&transfer.volumes);
         let mirror = self.open_mirror(&transfer.copy).await?;
         mirror
             .run(move |mirror| {
-                roots.iter().try_for_each(|root| {
-                    mirror.root(root)?.is_dir().then_some(()).ok_or(CopyError::Incomplete)
-                })
+                for root in &roots {
+                    if !mirror.root(root)?.is_dir() {
+                        return Err(CopyError::Incomplete);
+                    }
+                }
+                Ok(())
             })
             .await
     }

@@ -1,30 +1,25 @@
 //! Finds and opens the repositories of volume backups.
 //!
-//! Each deployment has one at `<target>/<cluster>/<deployment>`. A restored cluster adds `.<incarnation>`, so that it reads the backups
-//! of the original one, but never prunes them. The keys derive from the CA's key, which every backup of the cluster contains.
+//! Each deployment has one at `<target>/<cluster>/<deployment>`. A restored cluster adds
+//! `.<incarnation>`, so that it reads the backups of the original one, but never prunes them. The
+//! keys derive from the CA's key, which every backup of the cluster contains.
 
-use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc};
+use std::{io, sync::Arc};
 
 use aws_lc_rs::hmac;
-use futures::TryStreamExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, DeploymentName, NodeName, VolumeBackup, VolumeBackupList},
+    model::{BackupTarget, DeploymentName, VolumeBackup, VolumeBackupList},
 };
 use jaco_volumes::{
     CopyError,
     backup::{BackupSnapshot, BackupStore, Repository},
 };
-use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
-use super::{NodeTransfers, files::FileWorker, refuse};
-use crate::{
-    node::backups::wait_for,
-    rpc::{Api, VolumeData, reach_volume_data},
-    seal,
-    state::covers,
-};
+use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store::RemoteStore};
+use crate::{node::backups::OpenTarget, rpc::BackupListQuery, seal, state::covers};
 
 /// Returns the backup that a snapshot describes, unless restic has made it.
 pub(super) fn describe_snapshot(snapshot: BackupSnapshot) -> Option<VolumeBackup> {
@@ -33,34 +28,75 @@ pub(super) fn describe_snapshot(snapshot: BackupSnapshot) -> Option<VolumeBackup
     Some(backup)
 }
 
+/// The name of a repository in the directory of its cluster.
+struct RepositoryName {
+    owner: DeploymentName,
+    incarnation: u64,
+}
+
+impl RepositoryName {
+    /// Returns `None` for a directory that is not a repository.
+    fn parse(name: &str) -> Option<Self> {
+        let (owner, incarnation) = name.split_once('.').unwrap_or((name, "0"));
+        Some(Self { owner: owner.parse().ok()?, incarnation: incarnation.parse().ok()? })
+    }
+}
+
+impl std::fmt::Display for RepositoryName {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.incarnation {
+            0 => write!(f, "{}", self.owner),
+            incarnation => write!(f, "{}.{incarnation}", self.owner),
+        }
+    }
+}
+
+/// Writes, reads, lists and deletes a file.
+fn try_store(store: &dyn BackupStore) -> io::Result<()> {
+    let name = uuid::Uuid::new_v4().to_string();
+    let path = format!("tmp/{name}");
+    store.write(&path, name.as_bytes())?;
+
+    // The file is deleted even if it cannot be read or listed.
+    let read = store.read(&path, None);
+    let listed = store.list("tmp");
+    store.remove(&path)?;
+
+    if read? != name.as_bytes() || !listed?.contains_key(&name) {
+        return Err(io::Error::other(CopyError::NotStored(path)));
+    }
+    Ok(())
+}
+
 impl NodeTransfers {
     /// Returns the default target. It is beside the data directory, which a recovery deletes.
     fn name_own_target(&self) -> BackupTarget {
         let data = std::path::absolute(&self.targets.data_dir).unwrap_or_default();
+        // Going through the components drops a trailing slash.
         BackupTarget::Directory(format!("{}-backups", data.components().as_path().display()))
     }
 
+    /// Returns the target of new backups.
     pub(super) fn name_target(&self) -> BackupTarget {
-        self.state()
-            .backup_settings()
-            .volume_target
-            .clone()
-            .unwrap_or_else(|| self.name_own_target())
+        let configured = self.state().backup_settings().volume_target.clone();
+        configured.unwrap_or_else(|| self.name_own_target())
+    }
+
+    /// Opens a target, or a directory in it. That fails only because of the settings.
+    pub(super) fn open_target(&self, target: &BackupTarget) -> Result<OpenTarget, TransferError> {
+        self.targets.open(target).map_err(|error| TransferError::Fail(error.into()))
     }
 
     fn locate_backup(&self, backup: &mut VolumeBackup, repository: &BackupTarget) {
+        let is_local = matches!(repository, BackupTarget::Directory(_));
         backup.repository = repository.to_string();
-        backup.node =
-            matches!(repository, BackupTarget::Directory(_)).then(|| self.api.node.clone());
+        backup.node = is_local.then(|| self.api.node.clone());
     }
 
     /// Sets the repository of a new backup.
-    pub(super) fn choose_repository(&self, backup: &mut VolumeBackup, deployment: &DeploymentName) {
-        let suffix = Some(self.state().incarnation())
-            .filter(|number| *number > 0)
-            .map(|number| format!(".{number}"));
-        let path =
-            format!("{}/{deployment}{}", self.membership.cluster, suffix.unwrap_or_default());
+    pub(super) fn choose_repository(&self, backup: &mut VolumeBackup, owner: &DeploymentName) {
+        let name = RepositoryName { owner: owner.clone(), incarnation: self.state().incarnation() };
+        let path = format!("{}/{name}", self.membership.cluster);
         self.locate_backup(backup, &self.name_target().join(&path));
     }
 
@@ -68,46 +104,42 @@ impl NodeTransfers {
         &self,
         purpose: &str,
         deployment: &DeploymentName,
-    ) -> Result<Zeroizing<[u8; 32]>, ApiError> {
+    ) -> Result<Zeroizing<[u8; 32]>, TransferError> {
         let state = self.state();
-        let cluster = state.cluster().ok_or_else(|| refuse("there is no cluster"))?;
-        let key = hmac::Key::new(
-            hmac::HMAC_SHA256,
-            &self.membership.keyring.open(seal::CA, &cluster.ca_key).map_err(refuse)?,
-        );
+        let cluster = state.cluster().ok_or_else(|| TransferError::fail("there is no cluster"))?;
+        let ca_key =
+            self.membership.keyring.open(seal::CA, &cluster.ca_key).map_err(TransferError::fail)?;
+
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &ca_key);
         let secret = hmac::sign(&key, format!("volume backups {purpose} {deployment}").as_bytes());
-        secret.as_ref().try_into().map(Zeroizing::new).map_err(refuse)
+        secret.as_ref().try_into().map(Zeroizing::new).map_err(TransferError::fail)
     }
 
-    fn open_own_store(&self, repository: &str) -> Result<Arc<dyn BackupStore>, ApiError> {
-        Ok(self.targets.open(&repository.parse().map_err(refuse)?)?.into_store())
+    fn open_own_store(&self, location: &str) -> Result<Arc<dyn BackupStore>, TransferError> {
+        let target = location.parse().map_err(TransferError::fail)?;
+        Ok(self.open_target(&target)?.into_store())
     }
 
     /// Opens the repository of a backup, on whichever node it is.
     pub(super) async fn open_repository(
         &self,
         backup: &VolumeBackup,
-    ) -> Result<FileWorker<Repository>, ApiError> {
-        let store = match backup.node.clone().filter(|node| *node != self.api.node) {
-            Some(node) => Arc::new(RemoteStore {
-                api: Arc::clone(&self.api),
-                runtime: Handle::current(),
-                node,
-                repository: backup.repository.clone(),
-            }),
-            None => self.open_own_store(&backup.repository)?,
+    ) -> Result<FileWorker<Repository>, TransferError> {
+        let store = match &backup.node {
+            Some(node) if *node != self.api.node => {
+                let api = Arc::clone(&self.api);
+                Arc::new(RemoteStore::new(api, node.clone(), backup.repository.clone()))
+            }
+            _ => self.open_own_store(&backup.repository)?,
         };
-        let owner = &backup
-            .volumes
-            .first()
-            .ok_or_else(|| refuse("the backup has no volumes"))?
-            .volume
-            .deployment;
-        let repository = Repository::new(
-            store,
-            &*self.derive_secret("repository", owner)?,
-            &self.open_store().await?,
-        );
+
+        let Some(first) = backup.volumes.first() else {
+            return Err(TransferError::fail("the backup has no volumes"));
+        };
+        let secret = self.derive_secret("repository", &first.volume.deployment)?;
+        let scratch = self.open_store().await?;
+
+        let repository = Repository::new(store, &secret, &scratch);
         FileWorker::open(&self.api.node, move |cancellation| {
             Ok(repository.clone().with_cancellation(cancellation))
         })
@@ -119,56 +151,59 @@ impl NodeTransfers {
         &self,
         location: &str,
         job: impl FnOnce(Arc<dyn BackupStore>) -> io::Result<T> + Send + 'static,
-    ) -> Result<T, ApiError> {
+    ) -> Result<T, TransferError> {
         let store = self.open_own_store(location)?;
-        tokio::task::spawn_blocking(|| job(store)).await.map_err(refuse)?.map_err(|error| {
-            let code = if error.kind() == io::ErrorKind::NotFound {
-                ErrorCode::ContentMissing
-            } else {
-                ErrorCode::TransferFailed
+        let result = spawn_blocking(|| job(store)).await.map_err(TransferError::fail)?;
+
+        result.map_err(|error| {
+            let code = match error.kind() {
+                io::ErrorKind::NotFound => ErrorCode::ContentMissing,
+                _ => ErrorCode::TransferFailed,
             };
-            ApiError::new(code, format!("{}: {error}", self.api.node))
+            TransferError::Fail(ApiError::new(code, format!("{}: {error}", self.api.node)))
         })
     }
 
     pub(super) async fn find_backups(
         &self,
-        deployments: &[String],
-        in_bucket: bool,
-    ) -> Result<VolumeBackupList, ApiError> {
+        query: &BackupListQuery,
+    ) -> Result<VolumeBackupList, TransferError> {
+        // The default target still has the backups from before another one was set.
         let mut targets = vec![self.name_own_target(), self.name_target()];
-        let mut list = VolumeBackupList::default();
         targets.dedup();
-        targets.retain(|target| matches!(target, BackupTarget::Bucket(_)) == in_bucket);
+        targets.retain(|target| matches!(target, BackupTarget::Bucket(_)) == query.in_bucket);
+
+        let mut list = VolumeBackupList::default();
         for target in targets {
             let directory = target.join(&self.membership.cluster.to_string());
-            for name in self.targets.open(&directory)?.list("").await? {
-                let (owner, incarnation) = name.split_once('.').unwrap_or((&name, "0"));
-                let is_own = incarnation
-                    .parse()
-                    .is_ok_and(|number: u64| number <= self.state().incarnation());
-                if let Ok(owner) = owner.parse::<DeploymentName>()
-                    && is_own
-                    && covers(deployments, owner.as_str())
-                {
-                    self.list_snapshots(&directory.join(&name), &owner, &mut list).await?;
+            let names =
+                self.open_target(&directory)?.list("").await.map_err(TransferError::Retry)?;
+
+            for name in names {
+                let Some(parsed) = RepositoryName::parse(&name) else { continue };
+                // A later incarnation is a cluster that was restored from this one.
+                let is_own = parsed.incarnation <= self.state().incarnation();
+                if is_own && covers(&query.deployments, parsed.owner.as_str()) {
+                    self.list_snapshots(&directory.join(&name), &parsed.owner, &mut list).await?;
                 }
             }
         }
         Ok(list)
     }
 
+    /// Adds the backups in one repository to `list`.
     async fn list_snapshots(
         &self,
         repository: &BackupTarget,
         owner: &DeploymentName,
         list: &mut VolumeBackupList,
-    ) -> Result<(), ApiError> {
+    ) -> Result<(), TransferError> {
         let secret = self.derive_secret("repository", owner)?;
         let scratch = self.targets.data_dir.clone();
         let read = move |store| {
             Repository::new(store, &secret, &scratch).snapshots().map_err(io::Error::other)
         };
+
         for snapshot in self.use_store(&repository.to_string(), read).await? {
             match snapshot.map(describe_snapshot) {
                 Ok(Some(mut backup)) => {
@@ -177,94 +212,24 @@ impl NodeTransfers {
                 }
                 Ok(None) => {}
                 Err(error) => {
-                    list.problems.push(format!("{}: {repository}: {error}", self.api.node))
+                    list.problems.push(format!("{}: {repository}: {error}", self.api.node));
                 }
             }
         }
         Ok(())
     }
 
-    /// Writes, reads, lists and deletes a file at the targets of both kinds of backups.
-    pub(super) async fn try_targets(&self) -> Result<Vec<String>, ApiError> {
-        let targets = [self.state().backup_settings().target.clone(), Some(self.name_target())];
-        let targets: Vec<_> = targets.iter().flatten().map(ToString::to_string).collect();
+    /// Tries the targets of the cluster's backups and of the volumes' backups, and returns them.
+    pub(super) async fn try_targets(&self) -> Result<Vec<String>, TransferError> {
+        let mut targets = Vec::new();
+        if let Some(target) = &self.state().backup_settings().target {
+            targets.push(target.to_string());
+        }
+        targets.push(self.name_target().to_string());
+
         for target in &targets {
-            self.use_store(target, |store| {
-                let name = uuid::Uuid::new_v4().to_string();
-                let path = format!("tmp/{name}");
-                store.write(&path, name.as_bytes())?;
-                let read = store.read(&path, None);
-                let listed = store.list("tmp");
-                store.remove(&path)?;
-                let is_whole = read? == name.as_bytes() && listed?.contains_key(&name);
-                is_whole.then_some(()).ok_or_else(|| io::Error::other(CopyError::NotStored(path)))
-            })
-            .await?;
+            self.use_store(target, |store| try_store(&*store)).await?;
         }
         Ok(targets)
-    }
-}
-
-/// Reads a repository on another node.
-struct RemoteStore {
-    api: Arc<Api>,
-    runtime: Handle,
-    node: NodeName,
-    repository: String,
-}
-
-impl fmt::Debug for RemoteStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.node, self.repository)
-    }
-}
-
-impl RemoteStore {
-    /// Waits for a call to the repository's node.
-    fn call<T, F>(
-        &self,
-        call: impl FnOnce(Arc<dyn VolumeData>) -> F + Send + 'static,
-    ) -> io::Result<T>
-    where
-        T: Send + 'static,
-        F: Future<Output = Result<T, ApiError>> + Send,
-    {
-        let api = Arc::clone(&self.api);
-        let node = self.node.clone();
-        let response = wait_for(&self.runtime, async move {
-            let data = reach_volume_data(&api, &node)?;
-            call(data).await
-        })?;
-
-        response.map_err(|error| match error.code {
-            ErrorCode::ContentMissing => io::ErrorKind::NotFound.into(),
-            _ => io::Error::other(error.message),
-        })
-    }
-}
-
-impl BackupStore for RemoteStore {
-    fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
-        let repository = self.repository.clone();
-        let directory = directory.to_owned();
-        self.call(move |data| async move { data.list_repository(&repository, &directory).await })
-    }
-
-    fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
-        let repository = self.repository.clone();
-        let path = path.to_owned();
-        self.call(move |data| async move {
-            let content = data.read_repository(&repository, &path, range).await?;
-            let chunks: Vec<_> = content.try_collect().await?;
-            Ok(chunks.concat())
-        })
-    }
-
-    fn write(&self, _: &str, _: &[u8]) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
-    }
-
-    fn remove(&self, _: &str) -> io::Result<()> {
-        Err(io::ErrorKind::ReadOnlyFilesystem.into())
     }
 }

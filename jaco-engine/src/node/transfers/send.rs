@@ -1,20 +1,25 @@
-//! Sends the volumes of a transfer: in advance while their services run, and then the rest of one instant.
+//! Sends the volumes of a transfer: in advance while their services run, and then the rest of one
+//! instant.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::{CopyConsistency, CopyPolicy, TransferKind, VolumeTransfer},
+    error::ErrorCode,
+    model::{CopyPolicy, VolumeTransfer},
 };
 use jaco_runtime::reconcile::PauseError;
-use jaco_volumes::{CopySource, PassKind};
+use jaco_volumes::{CopySource, PassKind, Roots};
 use tokio::{sync::mpsc, time::Instant};
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::{
-    NodeTransfers, convert_pause_error, convert_runtime_error, files::FileWorker, refuse,
+    NodeTransfers,
+    error::TransferError,
+    files::FileWorker,
+    progress::ProgressTable,
+    step::{LastPass, SendPlan},
     store::name_cache,
 };
 use crate::{
@@ -25,67 +30,114 @@ use crate::{
 const MAX_PRELIMINARY_PASSES: usize = 3;
 /// After a pass that has sent less, another one would save no time.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
-/// The number of times that a transfer stops its services.
-const MAX_STOPS: u32 = 3;
 const MAX_STOP_TIME: Duration = Duration::from_hours(1);
 const MAX_QUEUED_MESSAGES: usize = 4;
 
+/// The timing of a last pass.
+struct CopyTiming {
+    /// The instant that the copy shows.
+    instant: Instant,
+    /// The time for which the writers were interrupted.
+    pause: Duration,
+}
+
 /// A source and its stream to the mirror.
-struct CopySession<'a> {
-    node: &'a NodeTransfers,
-    id: String,
+struct CopySession {
+    transfer: String,
+    progress: ProgressTable,
     source: FileWorker<CopySource>,
     requests: mpsc::Sender<Bytes>,
     responses: VolumeChunks,
 }
 
-impl CopySession<'_> {
-    /// Sends a new pass, or else the captured one. Returns its size.
-    async fn send_pass(&mut self, mut kind: Option<PassKind>) -> Result<u64, ApiError> {
-        let closed =
-            || ApiError::new(ErrorCode::NodeUnreachable, "the target has closed the stream");
-        let mut sent = 0;
-        let mut response = None::<Bytes>;
-        loop {
-            let kind = kind.take();
-            let last = response.take();
-            let next = async {
-                let read = self.source.run(move |source| {
-                    kind.into_iter().for_each(|kind| source.begin_pass(kind));
-                    last.iter().try_for_each(|response| source.accept(response))?;
-                    source.next_message()
-                });
-                let Some(message) = read.await? else { return Ok(None) };
-                let length = message.bytes.len() as u64;
-                if self.requests.send(message.bytes.into()).await.is_err() {
-                    // The response has the reason.
-                    std::future::pending::<()>().await;
-                }
-                Ok::<_, ApiError>(Some((length, message.needs_response)))
-            };
-            let next = tokio::select! {
-                biased;
-                next = next => next?,
-                ended = self.responses.try_next() => return Err(ended.err().unwrap_or_else(closed)),
-            };
-            let Some((length, needs_response)) = next else { return Ok(sent) };
-            sent += length;
-            self.node.update_progress(&self.id, |progress| {
-                (progress.sent_bytes, progress.reason) = (progress.sent_bytes + length, None)
-            });
-            if needs_response {
-                response = Some(self.responses.try_next().await?.ok_or_else(closed)?);
-            }
-        }
+/// Returns the next response of a mirror.
+async fn read_response(responses: &mut VolumeChunks) -> Result<Bytes, TransferError> {
+    let response = responses.try_next().await.map_err(TransferError::from_peer)?;
+    response.ok_or_else(report_closed_stream)
+}
+
+fn report_closed_stream() -> TransferError {
+    TransferError::retry(ErrorCode::NodeUnreachable, "the target has closed the stream")
+}
+
+impl CopySession {
+    /// Sends a new pass, and returns its size.
+    async fn send_pass(&mut self, kind: PassKind) -> Result<u64, TransferError> {
+        self.send_messages(Some(kind)).await
     }
 
-    async fn capture(&mut self, limit: Duration) -> Result<(), ApiError> {
+    /// Saves the changes since the last pass on this node's disk, while the writers wait.
+    async fn capture(&mut self, limit: Duration) -> Result<(), TransferError> {
         self.source.is_urgent = true;
         let captured =
             self.source.run(move |source| source.capture(std::time::Instant::now() + limit)).await;
         self.source.is_urgent = false;
         captured
     }
+
+    async fn send_captured(&mut self) -> Result<u64, TransferError> {
+        self.send_messages(None).await
+    }
+
+    /// Sends messages until the source has no more, and returns their size.
+    async fn send_messages(
+        &mut self,
+        mut new_pass: Option<PassKind>,
+    ) -> Result<u64, TransferError> {
+        let mut sent_bytes = 0;
+        let mut response = None;
+        while let Some(sent) = self.send_message(new_pass.take(), response.take()).await? {
+            sent_bytes += sent.bytes;
+            self.progress.add_sent_bytes(&self.transfer, sent.bytes);
+            self.progress.show_error(&self.transfer, None);
+
+            if sent.needs_response {
+                response = Some(read_response(&mut self.responses).await?);
+            }
+        }
+        Ok(sent_bytes)
+    }
+
+    /// Sends the source's next message, if it has one. `response` answers the previous message.
+    async fn send_message(
+        &mut self,
+        new_pass: Option<PassKind>,
+        response: Option<Bytes>,
+    ) -> Result<Option<SentMessage>, TransferError> {
+        let reading = self.source.run(move |source| {
+            if let Some(kind) = new_pass {
+                source.begin_pass(kind);
+            }
+            if let Some(response) = response {
+                source.accept(&response)?;
+            }
+            source.next_message()
+        });
+        let sending = async {
+            let Some(message) = reading.await? else { return Ok(None) };
+            let bytes = message.bytes.len() as u64;
+            if self.requests.send(message.bytes.into()).await.is_err() {
+                // The other branch is about to receive the reason.
+                std::future::pending::<()>().await;
+            }
+            Ok(Some(SentMessage { bytes, needs_response: message.needs_response }))
+        };
+
+        // No response is due now, so the mirror can only be reporting its end.
+        tokio::select! {
+            biased;
+            sent = sending => sent,
+            unexpected = read_response(&mut self.responses) => {
+                unexpected?;
+                Err(report_closed_stream())
+            }
+        }
+    }
+}
+
+struct SentMessage {
+    bytes: u64,
+    needs_response: bool,
 }
 
 impl NodeTransfers {
@@ -93,120 +145,170 @@ impl NodeTransfers {
     pub(super) async fn send(
         &self,
         transfer: &mut VolumeTransfer,
-    ) -> Result<TransferEvent, ApiError> {
-        if transfer.step > 2 * MAX_STOPS {
-            return Err(refuse(format!(
-                "the last pass was interrupted {MAX_STOPS} times; check the network and the daemons' logs"
-            )));
+        plan: &SendPlan,
+    ) -> Result<TransferEvent, TransferError> {
+        if plan.needs_recovery_key {
+            self.require_recovery_key()?;
         }
+        self.check_writers(&transfer.volumes, &plan.origin).await?;
+
+        let origin = self.open_origin(&transfer.volumes, &plan.origin).await?;
+        let session = &mut self.open_session(transfer, origin.roots.clone()).await?;
+        for _ in 0..MAX_PRELIMINARY_PASSES {
+            if session.send_pass(PassKind::Preliminary).await? < SMALL_PASS_BYTES {
+                break;
+            }
+        }
+
+        let timing = match plan.last_pass {
+            LastPass::WithoutWriters => {
+                session.send_pass(PassKind::Final).await?;
+                CopyTiming { instant: Instant::now(), pause: Duration::ZERO }
+            }
+            LastPass::Live => self.finish_live(transfer, session).await?,
+            LastPass::Paused => self.finish_paused(transfer, session).await?,
+            LastPass::Stopped => self.finish_stopped(transfer, session).await?,
+            LastPass::StoppedUntilSwitch => self.finish_for_switch(transfer, session).await?,
+        };
+        Ok(TransferEvent::Copied {
+            age: timing.instant.elapsed().into(),
+            pause: timing.pause.into(),
+            bytes: self.progress.sent_bytes(&transfer.id),
+        })
+    }
+
+    async fn open_session(
+        &self,
+        transfer: &VolumeTransfer,
+        roots: Roots,
+    ) -> Result<CopySession, TransferError> {
         let cache = self.open_store().await?.join(name_cache(&transfer.copy));
-        self.require_recovery_key(transfer)?;
-        self.check_writers(transfer).await?;
-        let (roots, copy) = self.open_roots(transfer).await?;
         let source = FileWorker::open(&self.api.node, move |cancellation| {
             Ok(CopySource::open(roots.clone(), &cache)?.with_cancellation(cancellation))
         })
         .await?;
-        let (requests, messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
-        let id = transfer.id.clone();
-        let target = reach_volume_data(&self.api, &transfer.to)?;
+
+        let (requests, queued) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let messages = ReceiverStream::new(queued).map(Ok).boxed();
+        let target = reach_volume_data(&self.api, &transfer.to).map_err(TransferError::Retry)?;
         let responses =
-            target.fill_copy(&id, ReceiverStream::new(messages).map(Ok).boxed()).await?;
-        let mut session = CopySession { node: self, id, source, requests, responses };
-        for _ in 0..MAX_PRELIMINARY_PASSES {
-            if session.send_pass(Some(PassKind::Preliminary)).await? < SMALL_PASS_BYTES {
-                break;
-            }
-        }
-        let (instant, pause) = if copy.is_some() {
-            session
-                .send_pass(Some(PassKind::Final))
-                .await
-                .map(|_| (Instant::now(), Duration::ZERO))?
-        } else if transfer.consistency == CopyConsistency::Stop {
-            self.finish_stopped(transfer, &mut session).await?
-        } else {
-            self.finish_running(transfer, &mut session).await?
-        };
-        let bytes = self.update_progress(&transfer.id, |progress| progress.sent_bytes);
-        Ok(TransferEvent::Copied { age: instant.elapsed().into(), pause: pause.into(), bytes })
+            target.fill_copy(&transfer.id, messages).await.map_err(TransferError::from_peer)?;
+
+        Ok(CopySession {
+            transfer: transfer.id.clone(),
+            progress: self.progress.clone(),
+            source,
+            requests,
+            responses,
+        })
     }
 
-    /// Stops the services for the last pass. Returns the instant of the copy, and the length of the interruption.
+    /// Sends the last pass between the hooks, while the writers run.
+    async fn finish_live(
+        &self,
+        transfer: &VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<CopyTiming, TransferError> {
+        let locations = self.list_locations(&transfer.volumes);
+        let instant = Instant::now();
+
+        // Without a limit, only the hooks run, and nothing is frozen.
+        let last_pass = session.send_pass(PassKind::Final);
+        let (sent, _) = self.files.pause_writers(locations, None, last_pass).await?;
+        sent?;
+        Ok(CopyTiming { instant, pause: Duration::ZERO })
+    }
+
+    /// Captures the last pass while the writers are frozen, and sends it afterwards.
+    async fn finish_paused(
+        &self,
+        transfer: &VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<CopyTiming, TransferError> {
+        let locations = self.list_locations(&transfer.volumes);
+        let policy = self.state().copy_policy(&transfer.volumes);
+        let limit = policy.max_pause.unwrap_or(CopyPolicy::DEFAULT_MAX_PAUSE);
+
+        let capture = async {
+            let instant = Instant::now();
+            session.capture(limit.to_std()).await?;
+            Ok::<_, TransferError>(instant)
+        };
+        let paused = self.files.pause_writers(locations, Some(limit.to_std()), capture).await;
+        let (captured, pause) = paused.map_err(|error| match error {
+            PauseError::Expired => TransferError::fail(format!(
+                "the last pass needs a pause of more than {limit}; raise `max_pause` in \
+                 jaco.yaml, or use a file system with reflinks"
+            )),
+            other => other.into(),
+        })?;
+        let instant = captured?;
+
+        session.send_captured().await?;
+        Ok(CopyTiming { instant, pause })
+    }
+
+    /// Captures the last pass while the services are stopped, and sends it once they may run again.
     async fn finish_stopped(
         &self,
         transfer: &mut VolumeTransfer,
-        session: &mut CopySession<'_>,
-    ) -> Result<(Instant, Duration), ApiError> {
+        session: &mut CopySession,
+    ) -> Result<CopyTiming, TransferError> {
+        let instant = self.stop_services(transfer, session).await?;
+        session.capture(MAX_STOP_TIME).await?;
+        self.report(transfer, TransferEvent::Resume).await?;
+        let pause = instant.elapsed();
+
+        session.send_captured().await?;
+        Ok(CopyTiming { instant, pause })
+    }
+
+    /// Sends the last pass while the services are stopped. They wait for it, so it is urgent.
+    async fn finish_for_switch(
+        &self,
+        transfer: &mut VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<CopyTiming, TransferError> {
+        let instant = self.stop_services(transfer, session).await?;
+        self.refuse_new_files(transfer).await?;
+
+        session.source.is_urgent = true;
+        session.send_pass(PassKind::Final).await?;
+        Ok(CopyTiming { instant, pause: instant.elapsed() })
+    }
+
+    /// Stops the services as soon as that is allowed. Returns the start of the interruption.
+    async fn stop_services(
+        &self,
+        transfer: &mut VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<Instant, TransferError> {
         if self.state().find_stop_obstacle(transfer).is_some() {
             self.wait_for_jobs(transfer).await;
-            session.send_pass(Some(PassKind::Preliminary)).await?;
+            // The changes that were made during the wait must not lengthen the interruption.
+            session.send_pass(PassKind::Preliminary).await?;
         }
-        self.advance(transfer, TransferEvent::Stop).await?;
+
+        self.report(transfer, TransferEvent::Stop).await?;
         let began = Instant::now();
         self.wait_until_stopped(transfer).await?;
-        if transfer.kind == TransferKind::Move {
-            self.refuse_new_files(transfer).await?;
-            session.source.is_urgent = true;
-            return session
-                .send_pass(Some(PassKind::Final))
-                .await
-                .map(|_| (began, began.elapsed()));
-        }
-        session.capture(MAX_STOP_TIME).await?;
-        self.advance(transfer, TransferEvent::Resume).await?;
-        let pause = began.elapsed();
-        session.send_pass(None).await.map(|_| (began, pause))
+        Ok(began)
     }
 
-    /// Runs the last pass between the hooks, with frozen writers unless the copy is `live`.
-    async fn finish_running(
-        &self,
-        transfer: &VolumeTransfer,
-        session: &mut CopySession<'_>,
-    ) -> Result<(Instant, Duration), ApiError> {
-        let locations = self.list_locations(&transfer.volumes);
-        if transfer.consistency == CopyConsistency::Live {
-            let began = Instant::now();
-            let (sent, _) = self
-                .files
-                .pause_writers(locations, None, session.send_pass(Some(PassKind::Final)))
-                .await
-                .map_err(convert_pause_error)?;
-            return sent.map(|_| (began, Duration::ZERO));
-        }
-        let limit = self
-            .state()
-            .copy_policy(&transfer.volumes)
-            .max_pause
-            .unwrap_or(CopyPolicy::DEFAULT_MAX_PAUSE);
-        let capture = async {
-            let began = Instant::now();
-            session.capture(limit.to_std()).await.map(|()| began)
-        };
-        let (captured, pause) = self.files.pause_writers(locations, Some(limit.to_std()), capture).await.map_err(|error| match error {
-            PauseError::Expired => refuse(format!("the last pass needs a pause of more than {limit}; raise `max_pause` in jaco.yaml, or use a file system with reflinks")),
-            other => convert_pause_error(other),
-        })?;
-        let instant = captured?;
-        session.send_pass(None).await.map(|_| (instant, pause))
-    }
-
-    /// Fails if a container has written to a sent file for the first time, for example while it stopped.
-    async fn refuse_new_files(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
+    /// Fails if a container has written to a sent file for the first time, for example while it
+    /// stopped. That file has become data, but is not part of the transfer.
+    async fn refuse_new_files(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         let state = self.state();
         for replica in state.interrupted_replicas(transfer) {
-            let files: Vec<_> = state
-                .service_of(&replica)
-                .into_iter()
-                .flat_map(|service| service.schedule.file_volumes())
-                .collect();
+            let Some(service) = state.service_of(&replica) else { continue };
+            let files: Vec<_> = service.schedule.file_volumes().collect();
+
             for (path, name) in files {
-                if transfer.volumes.iter().all(|volume| volume.name != name)
-                    && self.files.is_written(name, None).await.map_err(convert_runtime_error)?
-                {
-                    return Err(refuse(format!(
-                        "{} has just begun to write to {path}; repeat the move to include that file",
+                let is_included = transfer.volumes.iter().any(|volume| volume.name == name);
+                if !is_included && self.files.is_written(name, None).await? {
+                    return Err(TransferError::fail(format!(
+                        "{} has just begun to write to {path}; repeat the move to include that \
+                         file",
                         replica.id
                     )));
                 }

@@ -1,7 +1,8 @@
-//! The directories of volumes and copies on this node.
+//! Finds the directories of volumes and copies on this node.
 //!
-//! Copies are in a volume of the engine, so that renaming a directory turns one into a volume. Each has a directory named after
-//! its id, and its source keeps the block hashes in `<id>.cache`.
+//! Copies are in a volume of the engine, the store, so that renaming a directory turns one into a
+//! volume. Each has a directory named after its id, and its source keeps the block hashes in
+//! `<id>.cache`.
 
 use std::{
     collections::BTreeSet,
@@ -10,83 +11,101 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::{
-    error::ApiError,
-    model::{
-        COPIES_VOLUME_PREFIX, NodeName, Timestamp, VolumeRef, VolumeTransfer,
-        transferred_volume_name,
-    },
+use jaco_api::model::{
+    COPIES_VOLUME_PREFIX, NodeName, Timestamp, VolumeRef, transferred_volume_name,
 };
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_volumes::{Mirror, Roots};
 
-use super::{NodeTransfers, convert_runtime_error, files::FileWorker, refuse};
+use super::{NodeTransfers, error::TransferError, files::FileWorker, operation::CopyOrigin};
 use crate::state::State;
 
 /// The time for which a restored cluster keeps the copies that its backup does not know.
 const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
 
+/// The directories that a transfer reads.
+pub(super) struct OpenOrigin {
+    pub(super) roots: Roots,
+    /// The copy to which the directories belong. It stays unchanged while it is open.
+    _copy: Option<FileWorker<Mirror>>,
+}
+
 impl NodeTransfers {
-    pub(super) fn require(&self, capability: Capability, remedy: &str) -> Result<(), ApiError> {
-        let lacks = || {
-            refuse(format!(
-                "the container runtime of {} cannot {capability}; {remedy}",
-                self.api.node
-            ))
-        };
-        self.runtime.capabilities().contains(&capability).then_some(()).ok_or_else(lacks)
+    pub(super) fn require(
+        &self,
+        capability: Capability,
+        remedy: &str,
+    ) -> Result<(), TransferError> {
+        if self.runtime.capabilities().contains(&capability) {
+            return Ok(());
+        }
+        Err(TransferError::fail(format!(
+            "the container runtime of {} cannot {capability}; {remedy}",
+            self.api.node
+        )))
     }
 
-    pub(super) async fn find_volume(&self, name: &str) -> Result<Option<EngineVolume>, ApiError> {
-        Ok(self
-            .runtime
-            .volumes()
-            .await
-            .map_err(convert_runtime_error)?
-            .into_iter()
-            .find(|volume| volume.name == name))
+    pub(super) async fn find_volume(
+        &self,
+        name: &str,
+    ) -> Result<Option<EngineVolume>, TransferError> {
+        let volumes = self.runtime.volumes().await?;
+        Ok(volumes.into_iter().find(|volume| volume.name == name))
     }
 
     /// Returns the directory of an engine volume or of a host path.
-    pub(super) async fn locate(&self, location: &str) -> Result<PathBuf, ApiError> {
+    pub(super) async fn locate(&self, location: &str) -> Result<PathBuf, TransferError> {
         if location.starts_with('/') {
             if fs::metadata(location).is_ok_and(|status| !status.is_dir()) {
-                return Err(refuse(format!(
-                    "{location} is not a directory; to transfer it, put it into a directory and mount that"
+                return Err(TransferError::fail(format!(
+                    "{location} is not a directory; to transfer it, put it into a directory and \
+                     mount that"
                 )));
             }
             return Ok(location.into());
         }
+
         let node = &self.api.node;
-        let volume = self
-            .find_volume(location)
-            .await?
-            .ok_or_else(|| refuse(format!("the volume {location} does not exist on {node}")))?;
-        volume.path.ok_or_else(|| refuse(format!("{node} cannot reach the files of the volume {location}: only local volumes without a `device` can be transferred")))
+        let volume = self.find_volume(location).await?.ok_or_else(|| {
+            TransferError::fail(format!("the volume {location} does not exist on {node}"))
+        })?;
+        volume.path.ok_or_else(|| {
+            TransferError::fail(format!(
+                "{node} cannot reach the files of the volume {location}: only local volumes \
+                 without a `device` can be transferred"
+            ))
+        })
+    }
+
+    /// Returns the engine name or the host path that a volume has on this node.
+    pub(super) fn find_location(&self, volume: &VolumeRef) -> String {
+        match self.state().volume_record(&volume.name, self.membership.id) {
+            Some(record) => record.location(),
+            None => volume.name.clone(),
+        }
     }
 
     pub(super) fn list_locations(&self, volumes: &[VolumeRef]) -> Vec<String> {
-        let state = self.state();
-        let locate = |volume: &VolumeRef| {
-            state
-                .volume_record(&volume.name, self.membership.id)
-                .map_or_else(|| volume.name.clone(), |record| record.location())
-        };
-        volumes.iter().map(locate).collect()
+        volumes.iter().map(|volume| self.find_location(volume)).collect()
     }
 
     fn name_store(&self) -> String {
         format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster)
     }
 
-    pub(super) async fn open_store(&self) -> Result<PathBuf, ApiError> {
+    /// Creates the store unless it exists, and returns its directory.
+    pub(super) async fn open_store(&self) -> Result<PathBuf, TransferError> {
         self.require(Capability::ExposeVolumes, "use `jaco cp` instead")?;
+
         let request = VolumeRequest { name: self.name_store(), ..VolumeRequest::default() };
-        self.runtime.create_volume(&request).await.map_err(convert_runtime_error)?;
+        self.runtime.create_volume(&request).await?;
         self.locate(&request.name).await
     }
 
-    pub(super) async fn open_mirror(&self, copy: &str) -> Result<FileWorker<Mirror>, ApiError> {
+    pub(super) async fn open_mirror(
+        &self,
+        copy: &str,
+    ) -> Result<FileWorker<Mirror>, TransferError> {
         let path = self.open_store().await?.join(copy);
         FileWorker::open(&self.api.node, move |cancellation| {
             Ok(Mirror::open(&path)?.with_cancellation(cancellation))
@@ -94,75 +113,108 @@ impl NodeTransfers {
         .await
     }
 
-    /// Returns the directories that a transfer reads. If they belong to a copy, that stays unchanged while it is open.
-    pub(super) async fn open_roots(
+    pub(super) async fn open_origin(
         &self,
-        transfer: &VolumeTransfer,
-    ) -> Result<(Roots, Option<FileWorker<Mirror>>), ApiError> {
-        let names: Vec<_> =
-            transfer.volumes.iter().map(|volume| transferred_volume_name(&volume.name)).collect();
-        if let Some(copy) = &transfer.source_copy {
-            let mirror = self.open_mirror(copy).await?;
-            let roots = mirror
-                .run(|mirror| {
-                    names
-                        .into_iter()
-                        .map(|name| mirror.root(&name).map(|root| (name, root)))
-                        .collect()
-                })
-                .await?;
-            return Ok((roots, Some(mirror)));
-        }
+        volumes: &[VolumeRef],
+        origin: &CopyOrigin,
+    ) -> Result<OpenOrigin, TransferError> {
         let mut roots = Roots::new();
-        for (name, location) in names.into_iter().zip(self.list_locations(&transfer.volumes)) {
-            roots.insert(name, self.locate(&location).await?);
-        }
-        Ok((roots, None))
+        let CopyOrigin::Copy(copy) = origin else {
+            for volume in volumes {
+                let directory = self.locate(&self.find_location(volume)).await?;
+                roots.insert(transferred_volume_name(&volume.name), directory);
+            }
+            return Ok(OpenOrigin { roots, _copy: None });
+        };
+
+        let names = name_roots(volumes);
+        let mirror = self.open_mirror(copy).await?;
+        let roots = mirror
+            .run(move |mirror| {
+                for name in names {
+                    let directory = mirror.root(&name)?;
+                    roots.insert(name, directory);
+                }
+                Ok(roots)
+            })
+            .await?;
+        Ok(OpenOrigin { roots, _copy: Some(mirror) })
     }
 
     /// Deletes the directories that the state does not need. Returns false if some are still open.
-    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, ApiError> {
+    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, TransferError> {
         if !self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
             return Ok(true);
         }
-        let Some(store) = self.find_volume(&self.name_store()).await?.and_then(|store| store.path)
-        else {
-            return Ok(true);
-        };
+        let store = self.find_volume(&self.name_store()).await?;
+        let Some(store) = store.and_then(|store| store.path) else { return Ok(true) };
+
         let states = self.membership.state.clone();
         let node = self.api.node.clone();
-        let worker = FileWorker::open(&self.api.node, |_| Ok(())).await?;
+        let worker = FileWorker::start(&self.api.node).await?;
         worker
             .run(move |()| {
                 // Listing comes first, because a directory is created only after its row.
                 let entries = fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()?;
-                let state = states.newest();
-                let needed = list_needed(&state, &node);
-                let restored = Timestamp(state.incarnation() * 1000);
-                let is_needed = |path: &Path| {
-                    let is_older = fs::metadata(path)
-                        .and_then(|status| status.modified())
-                        .is_ok_and(|at| at < restored.to_system_time());
-                    needed.contains(&*path.file_name().unwrap_or_default().to_string_lossy())
-                        || (is_older && now.since(restored) < RESTORE_GRACE)
-                };
-                let unused = entries.iter().map(fs::DirEntry::path).filter(|path| !is_needed(path));
-                Ok(unused.filter(|path| Mirror::delete(path).is_err()).count() == 0)
+                Ok(delete_unneeded(&entries, &states.newest(), &node, now))
             })
             .await
     }
 }
 
+/// Deletes those entries of the store that a node does not need. Returns whether all are gone.
+fn delete_unneeded(
+    entries: &[fs::DirEntry],
+    state: &State,
+    node: &NodeName,
+    now: Timestamp,
+) -> bool {
+    let needed = list_needed(state, node);
+    let restored_at = Timestamp(state.incarnation() * 1000);
+    let is_recently_restored = now.since(restored_at) < RESTORE_GRACE;
+
+    let mut is_clean = true;
+    for entry in entries {
+        let path = entry.path();
+        let modified = fs::metadata(&path).and_then(|status| status.modified());
+        let predates_restore = modified.is_ok_and(|at| at < restored_at.to_system_time());
+        let is_kept = needed.contains(&*entry.file_name().to_string_lossy())
+            || (is_recently_restored && predates_restore);
+
+        if !is_kept && Mirror::delete(&path).is_err() {
+            is_clean = false;
+        }
+    }
+    is_clean
+}
+
 /// Lists the directories that a node may keep.
 pub(super) fn list_needed(state: &State, node: &NodeName) -> BTreeSet<String> {
-    let open = state
-        .transfers()
-        .filter(|transfer| !transfer.has_ended())
-        .map(|transfer| transfer.id.clone());
-    let held = state.copies().filter(|copy| copy.node == *node).map(|copy| copy.id.clone());
-    state.copies().map(|copy| name_cache(&copy.id)).chain(held).chain(open).collect()
+    let mut needed = BTreeSet::new();
+    for copy in state.copies() {
+        needed.insert(name_cache(&copy.id));
+        if copy.node == *node {
+            needed.insert(copy.id.clone());
+        }
+    }
+
+    // The data that a transfer replaces gets its row only afterwards.
+    for transfer in state.transfers().filter(|transfer| !transfer.has_ended()) {
+        needed.insert(transfer.id.clone());
+    }
+    needed
 }
 
 pub(super) fn name_cache(copy: &str) -> String {
     format!("{copy}.cache")
+}
+
+/// Returns the names that the directories of volumes have in a copy.
+pub(super) fn name_roots(volumes: &[VolumeRef]) -> Vec<String> {
+    volumes.iter().map(|volume| transferred_volume_name(&volume.name)).collect()
+}
+
+/// Returns the directory that contains the roots of a copy, without opening the copy.
+pub(super) fn locate_data_in_copy(store: &Path, copy: &str) -> PathBuf {
+    store.join(copy).join("data")
 }

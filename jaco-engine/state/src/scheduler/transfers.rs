@@ -1,4 +1,4 @@
-//! Chooses the nodes to which volumes are moved or copied, and decides when standing copies are due.
+//! Chooses the nodes to which volumes are moved or copied, and decides which transfers are due.
 
 use std::time::Duration;
 
@@ -8,6 +8,10 @@ use jaco_model::model::{
 };
 
 use super::filter::{NodeRequirements, expels, refuses};
+use super::{
+    backups::{find_next_backup, plan_backup},
+    failover::plan_automatic_failover,
+};
 use crate::state::{DataGroup, State, unbind_from_paths};
 
 /// The time for which a standing copy waits for its node before another node gets one.
@@ -23,9 +27,12 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
     if let Some(reason) = &node.reason {
         return Some(format!("{}: {reason}", node.name));
     }
+
+    // Sidecars are placed with their main services.
     let mains = || group.services.iter().filter(|(.., planned)| planned.schedule.beside.is_none());
     for (deployment, service, planned) in mains() {
         let mut schedule = planned.schedule.clone();
+        // The directories that bind a service to its node are about to move.
         unbind_from_paths(&mut schedule, |_| true);
         let placement = schedule.placement.as_ref().unwrap_or(&state.settings().default_placement);
         if let Some(refusal) =
@@ -38,6 +45,7 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
             ));
         }
     }
+
     let exceeds = |capacity: u64, reserved: fn(&ServiceSchedule) -> u64| {
         let there = state
             .replicas_on(node.id)
@@ -46,48 +54,51 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
         let needed = mains()
             .map(|(.., s)| reserved(&s.schedule).saturating_mul(s.schedule.replicas.into()))
             .fold(0, u64::saturating_add);
-        capacity > 0
-            && needed > 0
-            && there.map(|s| reserved(&s.schedule)).fold(needed, u64::saturating_add) > capacity
+        let total = there.map(|s| reserved(&s.schedule)).fold(needed, u64::saturating_add);
+
+        // A capacity of zero is unknown.
+        capacity > 0 && needed > 0 && total > capacity
     };
     let is_short = exceeds(node.facts.memory_bytes, |s| s.reserved_memory_bytes)
         || exceeds(node.facts.cpu_millis, |s| s.reserved_cpu_millis);
     is_short.then(|| format!("{} is short of unreserved memory or CPU", node.name))
 }
 
-/// Works like [`refuse_target`] before a transfer has begun, when the node must not have any of the volumes.
+/// Works like [`refuse_target`] before a transfer has begun, when the node must not have any of the
+/// volumes.
 pub fn refuse_new_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
-    let is_there = |v: &&VolumeRef| {
-        state
-            .volume_record(&v.name, node.id)
-            .is_some_and(|there| !there.location().starts_with('/'))
+    if let Some(reason) = refuse_target(state, group, node) {
+        return Some(reason);
+    }
+
+    // A directory of the host is not in the way, because the data goes into a volume of the engine.
+    let is_there = |volume: &&VolumeRef| {
+        let there = state.volume_record(&volume.name, node.id);
+        there.is_some_and(|there| !there.location().starts_with('/'))
     };
-    refuse_target(state, group, node).or_else(|| {
-        let id = &group.volumes.iter().find(is_there)?.id;
-        let node = &node.name;
-        Some(format!(
-            "{node} has another volume {id}, which `jaco volume remove {id} --node {node}` deletes"
-        ))
-    })
+    let id = &group.volumes.iter().find(is_there)?.id;
+    let node = &node.name;
+    Some(format!(
+        "{node} has another volume {id}, which `jaco volume remove {id} --node {node}` deletes"
+    ))
 }
 
-/// Lists the other nodes, the best first: those with a standing copy, and then those with the least data and the fewest replicas.
+/// Lists the other nodes, the best first: those with a standing copy, and then those with the least
+/// data and the fewest replicas.
 pub fn rank_targets<'a>(state: &'a State, volumes: &[VolumeRef], from: NodeId) -> Vec<&'a Node> {
     let mut nodes: Vec<_> =
         state.nodes().map(|node| &**node).filter(|node| node.id != from).collect();
     nodes.sort_by_cached_key(|node| {
         let lacks_copy = state.standing_copies(volumes).all(|copy| copy.node != node.name);
-        let copies = state.copies().filter(|copy| copy.node == node.name).count();
-        (
-            lacks_copy,
-            copies + state.volumes().filter(|volume| volume.node == node.id).count(),
-            state.load(node.id),
-        )
+        let copy_count = state.copies().filter(|copy| copy.node == node.name).count();
+        let volume_count = state.volumes().filter(|volume| volume.node == node.id).count();
+        (lacks_copy, copy_count + volume_count, state.load(node.id))
     });
     nodes
 }
 
-/// Returns whether a node may store a group's data. Constraints apply, except those that pin a service to certain hosts.
+/// Returns whether a node may store a group's data. Constraints apply, except those that pin a
+/// service to certain hosts.
 fn may_store(group: &DataGroup<'_>, node: &Node) -> bool {
     group.services.iter().all(|(.., planned)| {
         let mut schedule = planned.schedule.clone();
@@ -99,6 +110,15 @@ fn may_store(group: &DataGroup<'_>, node: &Node) -> bool {
         )
         .is_none()
     })
+}
+
+/// The drawbacks of a node for a standing copy, the most serious first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CopyNodeRank {
+    cannot_fail_over: bool,
+    needs_new_copy: bool,
+    lacks_backups: bool,
+    cannot_run_services: bool,
 }
 
 /// Chooses the node for a standing copy. It is the group's own node if no other one may store it.
@@ -117,19 +137,25 @@ pub(super) fn choose_copy_node<'a>(
     nodes.retain(|node| {
         may_store(group, node) && (node.status == NodeStatus::Ready || keeps_copy(node))
     });
+
     let fails_over = state.copy_policy(&group.volumes).failover.is_some();
     let rank = |node: &&Node| {
         let is_refused = refuse_new_target(state, group, node).is_some();
         let mut statuses =
             group.volumes.iter().filter_map(|volume| state.backup_status(&volume.name));
         let has_backups = statuses.any(|status| status.node.as_ref() == Some(&node.name));
-        (fails_over && is_refused, !keeps_copy(node), !has_backups, is_refused)
+        CopyNodeRank {
+            cannot_fail_over: fails_over && is_refused,
+            needs_new_copy: !keeps_copy(node),
+            lacks_backups: !has_backups,
+            cannot_run_services: is_refused,
+        }
     };
     nodes.into_iter().min_by_key(rank).unwrap_or(own)
 }
 
-/// Lists the volumes of a node that ask for a standing copy.
-pub fn list_copied_volumes<'a>(
+/// Lists the volumes of a node that ask for a standing copy, each with the time between updates.
+fn list_copied_volumes<'a>(
     state: &'a State,
     node: &'a Node,
 ) -> impl Iterator<Item = (&'a str, Duration)> {
@@ -148,38 +174,99 @@ pub fn list_copied_volumes<'a>(
     })
 }
 
+/// Returns whether the standing copy of a volume must be updated, and no transfer is in the way.
+fn is_copy_due(state: &State, name: &str, interval: Duration, now: Timestamp) -> bool {
+    let is_recent = |copy: &VolumeCopy| {
+        let delay = if copy.error.is_some() { MAX_RETRY_DELAY.min(interval) } else { interval };
+        now.since(copy.attempted_at) < delay
+    };
+    let has_recent_copy = state
+        .copies()
+        .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(name).is_some())
+        .any(is_recent);
+
+    let is_busy = state
+        .transfers()
+        .filter(|transfer| transfer.is_undecided())
+        .flat_map(VolumeTransfer::all_volumes)
+        .any(|volume| volume.name == name);
+    !has_recent_copy && !is_busy
+}
+
 /// Returns the update of a standing copy that a node should start now.
-pub fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<VolumeTransfer> {
-    let (name, _) = list_copied_volumes(state, own).find(|(name, interval)| {
-        let delay = |copy: &VolumeCopy| {
-            if copy.error.is_some() { MAX_RETRY_DELAY.min(*interval) } else { *interval }
-        };
-        let mut copies = state
-            .copies()
-            .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(name).is_some());
-        let mut busy =
-            state.transfers().filter(|t| t.is_undecided()).flat_map(VolumeTransfer::all_volumes);
-        copies.all(|copy| now.since(copy.attempted_at) >= delay(copy))
-            && busy.all(|volume| volume.name != *name)
-    })?;
-    let seed = state.live_volume(name, &own.name)?;
-    let group = state.owned_group(seed);
+fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<VolumeTransfer> {
+    let (name, _) = list_copied_volumes(state, own)
+        .find(|(name, interval)| is_copy_due(state, name, *interval, now))?;
+    let group = state.owned_group(state.live_volume(name, &own.name)?);
     let to = choose_copy_node(state, &group, own, now).name.clone();
-    let mut transfer = VolumeTransfer::new(
-        &format!("{name} {}", state.index()),
-        TransferKind::Copy,
-        group.volumes,
-        own.name.clone(),
-        to,
-    );
+
+    let seed = format!("{name} {}", state.index());
+    let mut transfer =
+        VolumeTransfer::new(&seed, TransferKind::Copy, group.volumes, own.name.clone(), to);
     transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
     Some(transfer)
 }
 
-/// Returns whether a copy has expired, or is a standing copy that no manifest asks for and whose volumes are reachable.
-pub fn is_unwanted(state: &State, copy: &VolumeCopy, now: Timestamp) -> bool {
+/// Returns whether a copy has expired, or is a standing copy that no manifest asks for and whose
+/// volumes are reachable.
+fn is_unwanted(state: &State, copy: &VolumeCopy, now: Timestamp) -> bool {
     copy.expires_at.is_some_and(|at| at <= now)
         || (copy.role == CopyRole::Standing
             && !state.wants_standing_copy(&copy.volumes)
             && !state.is_last_copy(copy))
+}
+
+fn is_in_use(state: &State, copy: &VolumeCopy) -> bool {
+    state.transfers().any(|transfer| {
+        !transfer.has_ended()
+            && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
+    })
+}
+
+/// The work that keeps the copies and backups of one node current.
+#[derive(Debug)]
+pub struct CopyUpkeep {
+    /// The id of a copy on the node that must be removed.
+    pub unwanted_copy: Option<String>,
+    /// The transfers to start, the most urgent first.
+    pub due_transfers: Vec<VolumeTransfer>,
+    /// The time of the node's next scheduled backup.
+    pub next_backup_at: Option<Timestamp>,
+    /// True if other work can become due without a change of the state.
+    pub has_timers: bool,
+}
+
+/// Returns what a node must start or remove now. `measure_outage` returns for how long the node has
+/// seen another one down.
+pub fn plan_upkeep(
+    state: &State,
+    own: &Node,
+    now: Timestamp,
+    mut measure_outage: impl FnMut(&Node) -> Duration,
+) -> CopyUpkeep {
+    let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
+    let unwanted =
+        held.iter().find(|copy| is_unwanted(state, copy, now) && !is_in_use(state, copy));
+
+    let mut due_transfers: Vec<_> = held
+        .iter()
+        .filter_map(|copy| plan_automatic_failover(state, copy, now, &mut measure_outage))
+        .collect();
+
+    // A backup goes first, because it also updates the standing copy of its volumes.
+    let next_backup = find_next_backup(state, own, now);
+    match next_backup {
+        Some((at, record)) if at <= now => {
+            let seed = format!("backup {} {}", record.volume.name, state.index());
+            due_transfers.push(plan_backup(state, record, own, &seed, now));
+        }
+        _ => due_transfers.extend(plan_standing_copy(state, own, now)),
+    }
+
+    CopyUpkeep {
+        unwanted_copy: unwanted.map(|copy| copy.id.clone()),
+        due_transfers,
+        next_backup_at: next_backup.map(|(at, _)| at),
+        has_timers: !held.is_empty() || list_copied_volumes(state, own).next().is_some(),
+    }
 }

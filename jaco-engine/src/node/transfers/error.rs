@@ -1,0 +1,134 @@
+//! The errors of transfers. The place where one arises decides whether another attempt can help.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::NodeName,
+};
+use jaco_runtime::{container::RuntimeError, reconcile::PauseError};
+use jaco_volumes::CopyError;
+
+use super::operation::MalformedTransfer;
+use crate::node::containers::api::convert_runtime_error;
+
+/// The reason why a step has failed, with the error that clients see.
+///
+/// There is deliberately no conversion from [`ApiError`], so that `?` cannot skip the decision.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum TransferError {
+    /// The cause may pass, such as an unreachable node or engine.
+    #[error(transparent)]
+    Retry(ApiError),
+    /// Another attempt would fail too.
+    #[error(transparent)]
+    Fail(ApiError),
+}
+
+impl TransferError {
+    pub(super) fn retry(code: ErrorCode, message: impl Into<String>) -> Self {
+        Self::Retry(ApiError::new(code, message))
+    }
+
+    pub(super) fn fail(message: impl ToString) -> Self {
+        Self::Fail(ApiError::new(ErrorCode::TransferFailed, message.to_string()))
+    }
+
+    /// Converts the error of a call to a node. Between nodes, the code carries the decision.
+    pub(super) fn from_peer(error: ApiError) -> Self {
+        match error.code {
+            ErrorCode::TransferFailed | ErrorCode::DiskFull => Self::Fail(error),
+            _ => Self::Retry(error),
+        }
+    }
+
+    /// Converts the error of a proposal. Only a rejection by the state machine can be final: a log
+    /// that refuses this entry, for example on a full disk, would refuse the failure too.
+    pub(super) fn from_proposal(error: ApiError) -> Self {
+        match error.code {
+            ErrorCode::TransferFailed => Self::Fail(error),
+            _ => Self::Retry(error),
+        }
+    }
+
+    /// Converts the error of a file operation on a node.
+    pub(super) fn from_copy(node: &NodeName, error: CopyError) -> Self {
+        let message = format!("{node}: {error}");
+        match error {
+            CopyError::Busy | CopyError::Cancelled => Self::retry(ErrorCode::Conflict, message),
+            _ if error.is_disk_full() => Self::Fail(ApiError::new(ErrorCode::DiskFull, message)),
+            _ => Self::fail(message),
+        }
+    }
+
+    /// Insists on another attempt, because giving up now would do more harm than the error.
+    pub(super) fn into_retry(self) -> Self {
+        Self::Retry(self.into())
+    }
+
+    pub(super) fn message(&self) -> &str {
+        let (Self::Retry(error) | Self::Fail(error)) = self;
+        &error.message
+    }
+}
+
+impl From<TransferError> for ApiError {
+    fn from(error: TransferError) -> Self {
+        let (TransferError::Retry(error) | TransferError::Fail(error)) = error;
+        error
+    }
+}
+
+impl From<RuntimeError> for TransferError {
+    fn from(error: RuntimeError) -> Self {
+        Self::Retry(convert_runtime_error(error))
+    }
+}
+
+impl From<PauseError> for TransferError {
+    fn from(error: PauseError) -> Self {
+        match error {
+            PauseError::Engine(error) => error.into(),
+            other => Self::fail(other),
+        }
+    }
+}
+
+impl From<MalformedTransfer> for TransferError {
+    fn from(error: MalformedTransfer) -> Self {
+        Self::fail(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    #[test]
+    fn an_error_of_the_target_keeps_its_decision_on_the_source() {
+        let node = "b".parse().unwrap();
+        let of_copy = |error| TransferError::from_copy(&node, error);
+        let cases = [
+            (of_copy(CopyError::Busy), true),
+            (of_copy(CopyError::Cancelled), true),
+            (of_copy(CopyError::Mismatch), false),
+            (of_copy(CopyError::Io(io::ErrorKind::StorageFull.into())), false),
+            (PauseError::Expired.into(), false),
+            (MalformedTransfer::NoBackup.into(), false),
+        ];
+
+        for (error, is_retried) in cases {
+            assert_eq!(matches!(error, TransferError::Retry(_)), is_retried, "{error}");
+            assert_eq!(TransferError::from_peer(error.clone().into()), error);
+        }
+    }
+
+    #[test]
+    fn only_a_final_rejection_ends_a_transfer() {
+        for code in ErrorCode::ALL {
+            let error = TransferError::from_proposal(ApiError::new(*code, "refused"));
+            let is_final = matches!(error, TransferError::Fail(_));
+            assert_eq!(is_final, *code == ErrorCode::TransferFailed, "{code}");
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Takes the volumes that have moved out of the engine, so that nothing can start on their outdated
+//! data. Each step may be repeated after a crash.
+
+use std::{fs, path::PathBuf, time::Duration};
+
+use jaco_api::model::VolumeTransfer;
+use jaco_runtime::container::RuntimeError;
+use tokio::time::{sleep, timeout};
+
+use super::{
+    NodeTransfers, error::TransferError, store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
+};
+
+/// The time in which the agent removes the containers of ended jobs and runs.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
+
+impl NodeTransfers {
+    /// Moves the data of a transfer's volumes into a copy with the id of the transfer.
+    pub(super) async fn retire(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
+        let state = self.state();
+        let previous = self.open_mirror(&transfer.id).await?;
+
+        // A node that returns after a recovery may still run the old containers.
+        while !self.list_writers(&transfer.volumes).await?.is_empty() {
+            sleep(STOP_POLL_INTERVAL).await;
+        }
+
+        for volume in &transfer.volumes {
+            let record = state.volume_record(&volume.name, self.membership.id);
+            let Some(record) = record.filter(|record| record.may_retire()) else { continue };
+            let name = record.location();
+            let Some(directory) = self.find_retiring_directory(transfer, &name).await? else {
+                continue;
+            };
+
+            let root = name.clone();
+            previous
+                .run(move |previous| {
+                    previous.take_over(&root, &directory)?;
+                    // The engine expects the directory when it removes the volume.
+                    Ok(fs::create_dir_all(directory)?)
+                })
+                .await?;
+            self.remove_emptied_volume(&name).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the directory of a volume, or `None` if there is neither a volume nor retired data.
+    /// The path is empty if an earlier attempt has taken the directory away.
+    async fn find_retiring_directory(
+        &self,
+        transfer: &VolumeTransfer,
+        name: &str,
+    ) -> Result<Option<PathBuf>, TransferError> {
+        if let Some(volume) = self.find_volume(name).await? {
+            return Ok(Some(volume.path.unwrap_or_default()));
+        }
+
+        let store = self.open_store().await?;
+        let is_retired = locate_data_in_copy(&store, &transfer.id).join(name).exists();
+        Ok(is_retired.then(PathBuf::new))
+    }
+
+    /// Removes a volume once no container refers to it. Its data is safe, so this may fail.
+    async fn remove_emptied_volume(&self, name: &str) {
+        let removal = async {
+            while let Err(RuntimeError::Conflict { .. }) = self.runtime.remove_volume(name).await {
+                sleep(STOP_POLL_INTERVAL).await;
+            }
+        };
+        if timeout(RELEASE_TIMEOUT, removal).await.is_err() {
+            tracing::warn!(
+                volume = name,
+                "a stopped container keeps the empty volume that a move has left"
+            );
+        }
+    }
+}

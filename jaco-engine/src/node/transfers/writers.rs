@@ -1,0 +1,96 @@
+//! Finds the containers that write to the volumes of a transfer, and waits for them to stop.
+
+use std::{sync::Arc, time::Duration};
+
+use jaco_api::model::{Assignment, CopyConsistency, Intent, Replica, VolumeRef, VolumeTransfer};
+use jaco_runtime::{
+    container::{Capability, Container},
+    spec::replica_labels,
+};
+use tokio::time::sleep;
+
+use super::{NodeTransfers, error::TransferError, operation::CopyOrigin};
+
+pub(super) const STOP_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Returns whether the agent has an assignment under which it starts no container for a replica
+/// that a transfer holds.
+fn knows_hold(assignment: Option<&Assignment>, held: &Replica) -> bool {
+    let Some(assignment) = assignment else { return false };
+    let Some(assigned) = assignment.replicas.get(&held.id) else { return true };
+
+    assigned.intent == Intent::Remove
+        || (held.intent == Intent::Run && assigned.generation >= held.generation)
+}
+
+impl NodeTransfers {
+    /// Lists the containers that write to volumes. Fails if JACO does not manage one of them.
+    pub(super) async fn list_writers(
+        &self,
+        volumes: &[VolumeRef],
+    ) -> Result<Vec<Container>, TransferError> {
+        Ok(self.files.list_writers(&self.list_locations(volumes)).await?)
+    }
+
+    /// Checks that the writers of an origin can be held still.
+    pub(super) async fn check_writers(
+        &self,
+        volumes: &[VolumeRef],
+        origin: &CopyOrigin,
+    ) -> Result<(), TransferError> {
+        let CopyOrigin::Volumes(consistency) = origin else { return Ok(()) };
+
+        let writers = self.list_writers(volumes).await?;
+        if *consistency == CopyConsistency::Pause && !writers.is_empty() {
+            self.require(Capability::Pause, "set `consistency: stop` for the volume in jaco.yaml")?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the services of a transfer may be stopped, and shows clients the obstacle.
+    pub(super) async fn wait_for_jobs(&self, transfer: &VolumeTransfer) {
+        self.wait_until(|state| {
+            let obstacle = state.find_stop_obstacle(transfer);
+            let is_clear = obstacle.is_none();
+            self.progress.show_obstacle(&transfer.id, obstacle);
+            is_clear
+        })
+        .await;
+    }
+
+    /// Waits until the replicas that a transfer holds have no containers, and the agent knows that
+    /// it must not start any.
+    pub(super) async fn wait_until_stopped(
+        &self,
+        transfer: &VolumeTransfer,
+    ) -> Result<(), TransferError> {
+        let state = self.state();
+        for replica in state.interrupted_replicas(transfer) {
+            if !state.stays_ended(&replica) {
+                self.wait_until_removed(&replica).await?;
+            }
+        }
+
+        let (_, volumes) = transfer.interrupted_volumes();
+        if let Some(writer) = self.list_writers(volumes).await?.first() {
+            let name = &writer.name;
+            return Err(TransferError::fail(format!(
+                "the container {name} also writes to the data"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn wait_until_removed(&self, replica: &Replica) -> Result<(), TransferError> {
+        let is_known =
+            |assignment: &Option<Arc<Assignment>>| knows_hold(assignment.as_deref(), replica);
+        // An agent that has stopped starts no container either.
+        let _ = self.assignments.clone().wait_for(is_known).await;
+
+        let labels = replica_labels(self.membership.cluster, &replica.id.to_string());
+        while !self.runtime.list(&labels).await?.is_empty() {
+            sleep(STOP_POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+}
