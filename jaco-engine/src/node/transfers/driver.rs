@@ -14,6 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     NodeTransfers,
     error::TransferError,
+    phase_log::{PhaseLog, RetryLog},
     retry::{self, TransferPosition, UnchangedTimer},
     step::{self, TransferFacts, TransferRole, TransferStep},
 };
@@ -21,6 +22,12 @@ use crate::{command::TransferEvent, retry::Backoff, state::State, watch::StateWa
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(200);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// An open transfer in which this node has a part.
+struct OwnTransfer {
+    log: PhaseLog,
+    _driver: AbortOnDropHandle<()>,
+}
 
 impl NodeTransfers {
     /// Runs until the state machine stops.
@@ -45,8 +52,12 @@ impl NodeTransfers {
     fn update_drivers(
         self: &Arc<Self>,
         state: &State,
-        drivers: &mut BTreeMap<String, AbortOnDropHandle<()>>,
+        drivers: &mut BTreeMap<String, OwnTransfer>,
     ) {
+        for own in drivers.values_mut() {
+            own.log.follow(state);
+        }
+
         let is_own = |transfer: &VolumeTransfer| {
             !transfer.has_ended() && TransferRole::find(transfer, &self.api.node).is_some()
         };
@@ -55,8 +66,9 @@ impl NodeTransfers {
 
         for transfer in state.transfers().filter(|transfer| is_own(transfer)) {
             drivers.entry(transfer.id.clone()).or_insert_with(|| {
+                let log = PhaseLog::begin(transfer);
                 let driver = TransferDriver::new(Arc::clone(self), transfer.id.clone());
-                AbortOnDropHandle::new(tokio::spawn(driver.run()))
+                OwnTransfer { log, _driver: AbortOnDropHandle::new(tokio::spawn(driver.run())) }
             });
         }
     }
@@ -73,6 +85,7 @@ struct TransferDriver {
     /// Measures the time since the first failure at the current position.
     stall_timer: UnchangedTimer<TransferPosition>,
     delays: Backoff,
+    retry_log: RetryLog,
 }
 
 impl TransferDriver {
@@ -85,6 +98,7 @@ impl TransferDriver {
             phase_timer: UnchangedTimer::new(),
             stall_timer: UnchangedTimer::new(),
             delays: Backoff::new(MIN_RETRY_DELAY, MAX_RETRY_DELAY),
+            retry_log: RetryLog::default(),
         }
     }
 
@@ -171,16 +185,22 @@ impl TransferDriver {
 
     /// Ends the transfer if the error is reason enough, and pauses before the next decision.
     async fn handle_failure(&mut self, transfer: &mut VolumeTransfer, error: &TransferError) {
+        let now = self.started.elapsed();
         let progress = &self.node.progress;
         let position = TransferPosition::new(transfer.step, progress.sent_bytes(&self.id));
-        let stalled = self.stall_timer.observe(position, self.started.elapsed());
+        let stalled = self.stall_timer.observe(position, now);
         progress.show_error(&self.id, Some(error.message().to_owned()));
-        tracing::warn!(transfer = self.id, kind = %transfer.kind, %error, "a step of a transfer has failed");
 
+        let mut has_ended = false;
         if retry::gives_up(transfer, error, stalled) {
             let failure = TransferEvent::Fail(error.message().to_owned());
             // If the report is lost, the step fails again and so repeats it.
-            let _ = self.node.report(transfer, failure).await;
+            has_ended = self.node.report(transfer, failure).await.is_ok();
+        }
+
+        // The end of a transfer is logged with its phases.
+        if !has_ended {
+            self.retry_log.log(transfer, error, now);
         }
         sleep(self.delays.pause()).await;
     }

@@ -7,7 +7,7 @@
 //! | task | modules |
 //! |---|---|
 //! | decide | [`operation`], [`step`], [`retry`] |
-//! | loop | [`driver`], [`schedule`] |
+//! | loop | [`driver`], [`schedule`], [`phase_log`] |
 //! | carry out a step | [`send`], [`recovery`], [`backups`], [`install`], [`retire`] |
 //! | serve other nodes | [`calls`], [`checks`], [`receive`], [`dumps`], [`repositories`] |
 
@@ -20,6 +20,7 @@ mod error;
 mod files;
 mod install;
 mod operation;
+mod phase_log;
 mod progress;
 mod receive;
 mod recovery;
