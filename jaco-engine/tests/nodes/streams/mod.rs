@@ -9,6 +9,7 @@ mod logs;
 mod measuring;
 mod permitted;
 mod running;
+mod volume_calls;
 
 use std::{
     collections::BTreeMap,

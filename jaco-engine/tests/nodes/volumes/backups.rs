@@ -40,15 +40,21 @@ impl Site {
     /// Starts a cluster whose last node runs `shop/db`, with the rows `first`.
     async fn with_shop(nodes: usize, compose: &str) -> (Self, Project) {
         let site = Self::start(&NODES[..nodes]).await;
-        let shop = Project::new("shop", compose);
-        site.create_recovery_key().await;
-        shop.write("jaco.yaml", &placed_on(NODES[nodes - 1])).deploy(&site.laptop).await;
-        shop.write("jaco.yaml", "deployment: shop").deploy(&site.laptop).await;
-        site.write("shop/db", "/db", "first");
+        let shop = site.deploy_shop(compose).await;
         (site, shop)
     }
 
-    async fn configure(&self, shop: &Project, options: &str) {
+    /// Runs `shop/db` on the last node, with the rows `first`.
+    pub(super) async fn deploy_shop(&self, compose: &str) -> Project {
+        let shop = Project::new("shop", compose);
+        self.create_recovery_key().await;
+        shop.write("jaco.yaml", &placed_on(NODES[self.nodes.len() - 1])).deploy(&self.laptop).await;
+        shop.write("jaco.yaml", "deployment: shop").deploy(&self.laptop).await;
+        self.write("shop/db", "/db", "first");
+        shop
+    }
+
+    pub(super) async fn configure(&self, shop: &Project, options: &str) {
         shop.write("jaco.yaml", &format!("deployment: shop\nvolumes: {{data: {{{options}}}}}"))
             .deploy(&self.laptop)
             .await;
@@ -60,12 +66,16 @@ impl Site {
         Ok(backup)
     }
 
-    async fn restore(&self, options: &TransferOptions) -> Result<VolumeTransfer, Error> {
+    pub(super) async fn restore(&self, options: &TransferOptions) -> Result<VolumeTransfer, Error> {
         self.finish(self.laptop.restore_volume("shop/data", None, options).await).await
     }
 
     async fn list_backups(&self) -> Vec<VolumeBackup> {
-        self.laptop.volume_backups(None).await.unwrap().backups
+        self.list_backups_through(&self.laptop).await
+    }
+
+    pub(super) async fn list_backups_through(&self, client: &Client) -> Vec<VolumeBackup> {
+        client.volume_backups(None).await.unwrap().backups
     }
 }
 

@@ -7,7 +7,11 @@ use jaco_client::TransferOptions;
 
 use super::{moves::NODES, *};
 
-async fn export(client: &Client, id: &str, options: &TransferOptions) -> Result<Bytes, Error> {
+pub(super) async fn export(
+    client: &Client,
+    id: &str,
+    options: &TransferOptions,
+) -> Result<Bytes, Error> {
     Ok(client
         .export_volume(id, options, |_| ())
         .await?
@@ -17,7 +21,7 @@ async fn export(client: &Client, id: &str, options: &TransferOptions) -> Result<
         .into())
 }
 
-async fn import(client: &Client, id: &str, tar: Bytes) -> Result<VolumeTransfer, Error> {
+pub(super) async fn import(client: &Client, id: &str, tar: Bytes) -> Result<VolumeTransfer, Error> {
     client.import_volume(id, &TransferOptions::default(), stream::iter([Ok(tar)])).await
 }
 
