@@ -21,12 +21,13 @@ pub use jaco_api as api;
 pub use jaco_backup::RecoveryKey;
 pub use jaco_client as client;
 use jaco_control::mount_table;
+use jaco_durable as durable;
 pub use jaco_ingress as ingress;
 pub use jaco_net as net;
 #[doc(inline)]
 pub use jaco_raft::{clock, raft};
 pub use jaco_runtime as runtime;
-use jaco_state::{durable, registry_login, restore};
+use jaco_state::{registry_login, restore};
 pub use node::{Builder, Node, NodeConfig, NodeError};
 
 /// A filter for the log lines of a node: those of JACO from `info`, and those of other libraries from `warn`.

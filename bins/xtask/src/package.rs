@@ -12,6 +12,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-model",
     "jaco-manifest",
     "jaco-api",
+    "jaco-durable",
     "jaco-backup",
     "jaco-client",
     "jaco-dashboard",

@@ -8,7 +8,8 @@ pub mod control;
 pub mod mount_table;
 pub mod rpc;
 
+use jaco_durable as durable;
 #[cfg(test)]
 use jaco_raft::testing;
 use jaco_raft::{clock, enrol, pki, raft, retry, submit, watch};
-use jaco_state::{command, durable, registry_login, scheduler, seal, state, summary};
+use jaco_state::{command, registry_login, scheduler, seal, state, summary};

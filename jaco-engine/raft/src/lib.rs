@@ -12,4 +12,5 @@ pub mod submit;
 pub mod testing;
 pub mod watch;
 
-use jaco_state::{command, durable, seal, state};
+use jaco_durable as durable;
+use jaco_state::{command, seal, state};

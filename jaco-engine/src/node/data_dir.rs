@@ -195,7 +195,7 @@ impl DataDirectory {
     pub(crate) fn mark_returned(&self) -> Result<(), NodeError> {
         let agent = self.agent();
         let path = self.return_mark();
-        durable::private_directory(&agent)
+        durable::create_private_directory(&agent)
             .and_then(|()| durable::write_file(&path, 0o600, b""))
             .and_then(|()| durable::flush_directory_of(&agent))
             .map_err(|source| NodeError::DataDirectory { operation: "write to", path, source })
@@ -248,7 +248,7 @@ fn member_path(directory: &Path) -> PathBuf {
 fn write_member(directory: &Path, member: &MemberFile) -> Result<(), NodeError> {
     let path = member_path(directory);
     let text = serde_json::to_vec(member).expect("a member has only strings and numbers");
-    durable::private_directory(directory)
+    durable::create_private_directory(directory)
         .and_then(|()| durable::write_file(&path, 0o644, &text))
         .map_err(|source| NodeError::DataDirectory { operation: "write to", path, source })
 }

@@ -3,7 +3,6 @@
 
 pub mod assignment;
 pub mod command;
-pub mod durable;
 pub mod registry_login;
 pub mod restore;
 pub mod scheduler;
@@ -12,3 +11,5 @@ pub mod state;
 pub mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+
+use jaco_durable as durable;

@@ -147,7 +147,7 @@ impl ContentStore {
     /// Stores an encrypted archive, such as one of a backup. Its data key must be in the keyring when it is read.
     pub fn put_sealed(&self, content: &Digest, sealed: &[u8]) -> io::Result<()> {
         let _guard = self.write_lock.lock_anyway();
-        durable::private_directory(&self.directory)?;
+        durable::create_private_directory(&self.directory)?;
         durable::write_file(&self.path(content), 0o600, sealed)
     }
 

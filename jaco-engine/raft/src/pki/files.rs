@@ -35,7 +35,8 @@ impl NodeFiles {
         node: &NodeName,
         identity: &NodeIdentity,
     ) -> Result<(), PkiError> {
-        durable::private_directory(&self.directory).map_err(io_error("create", &self.directory))?;
+        durable::create_private_directory(&self.directory)
+            .map_err(io_error("create", &self.directory))?;
         let write = |path: PathBuf, mode, text: &str| {
             durable::write_file(&path, mode, text.as_bytes()).map_err(io_error("write", &path))
         };
@@ -49,7 +50,8 @@ impl NodeFiles {
     /// # Errors
     /// [`PkiError::Io`].
     pub fn save_key(&self, node: &NodeName, key_pem: &str) -> Result<(), PkiError> {
-        durable::private_directory(&self.directory).map_err(io_error("create", &self.directory))?;
+        durable::create_private_directory(&self.directory)
+            .map_err(io_error("create", &self.directory))?;
         let path = self.key(node);
         durable::write_file(&path, 0o600, key_pem.as_bytes()).map_err(io_error("write", &path))
     }

@@ -94,7 +94,7 @@ impl Fencing {
     fn set_mark(&self, fenced: bool) -> io::Result<()> {
         if fenced {
             if let Some(directory) = self.mark.parent() {
-                durable::private_directory(directory)?;
+                durable::create_private_directory(directory)?;
             }
             return fs::write(&self.mark, "");
         }

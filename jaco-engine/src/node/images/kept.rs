@@ -85,7 +85,7 @@ impl KeptImages {
         let files = path.join("files");
         let mut bytes = 0;
         for directory in [&self.directory, &path, &files] {
-            durable::private_directory(directory)?;
+            durable::create_private_directory(directory)?;
         }
         for (layer, file) in &image.files {
             bytes += fs::metadata(file)?.len();

@@ -200,7 +200,7 @@ impl ReceivedFiles {
         let digest = parse_digest("digest", &announced.digest)?;
         let remaining = announced.size.checked_sub(announced.offset);
         let remaining = remaining.ok_or_else(|| invalid("a file begins after its end"))?;
-        durable::private_directory(&self.directory).map_err(storage_error)?;
+        durable::create_private_directory(&self.directory).map_err(storage_error)?;
         self.check_space(remaining)?;
         let mut file = OpenOptions::new()
             .create(true)

@@ -109,7 +109,7 @@ impl NodeMonitoring {
     fn save(&self) {
         let write = || -> io::Result<()> {
             let draft = self.directory.join("usage.new");
-            durable::private_directory(&self.directory)?;
+            durable::create_private_directory(&self.directory)?;
             let file = postcard::to_io(
                 &*self.rings.lock_anyway(),
                 io::BufWriter::with_capacity(64 << 10, fs::File::create(&draft)?),

@@ -223,7 +223,7 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> io::Result<Option<T>> {
 
 fn write_json<T: Serialize>(path: &Path, value: &T) -> io::Result<()> {
     if let Some(directory) = path.parent() {
-        durable::private_directory(directory)?;
+        durable::create_private_directory(directory)?;
     }
     durable::write_file(path, 0o600, &serde_json::to_vec(value)?)
 }

@@ -80,7 +80,7 @@ impl Keyring {
     /// [`SealError`] when a file cannot be read or written, or has the wrong content.
     pub fn load(directory: impl AsRef<Path>) -> Result<Self, SealError> {
         let directory = directory.as_ref().to_owned();
-        durable::private_directory(&directory).map_err(io_error("create", &directory))?;
+        durable::create_private_directory(&directory).map_err(io_error("create", &directory))?;
         let node_key = read_or_create_node_key(&directory.join(NODE_KEY))?;
         let mut data = BTreeMap::new();
         for entry in fs::read_dir(&directory).map_err(io_error("list", &directory))? {

@@ -155,7 +155,8 @@ impl DiskStorage {
         options: DiskOptions,
     ) -> Result<Self, StorageError> {
         let directory = directory.as_ref().to_owned();
-        durable::private_directory(&directory).map_err(|e| io_error("create", &directory, e))?;
+        durable::create_private_directory(&directory)
+            .map_err(|e| io_error("create", &directory, e))?;
         let lock = lock(&directory.join("LOCK"))?;
         let recovered = recover::recover(&directory)?;
         let ledger = Ledger::default();

@@ -1,7 +1,5 @@
-//! Writes small files that survive a crash: writes a temporary file, flushes and renames it, then flushes the
-//! directory.
-//!
-//! In: a path and its whole content. Out: the former content or the new one, never a mixture.
+#![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -39,7 +37,7 @@ pub fn flush_directory_of(path: &Path) -> io::Result<()> {
 }
 
 /// Creates a directory and its parents. Only their owner can access new ones.
-pub fn private_directory(path: &Path) -> io::Result<()> {
+pub fn create_private_directory(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
