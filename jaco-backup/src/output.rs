@@ -10,6 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use jaco_durable::{Draft, directory_of, flush_directory_of};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags};
 
 use crate::error::BackupError;
@@ -17,10 +18,14 @@ use crate::error::BackupError;
 /// A file that is being written. Dropping it removes everything.
 #[derive(Debug)]
 pub struct OutputFile {
-    file: File,
+    content: OutputContent,
     target: PathBuf,
-    /// Its temporary name, if it has one.
-    temporary: Option<PathBuf>,
+}
+
+#[derive(Debug)]
+enum OutputContent {
+    Unnamed(File),
+    Named(Draft),
 }
 
 impl OutputFile {
@@ -43,20 +48,26 @@ impl OutputFile {
             _ => {}
         }
         let target = target.to_owned();
-        let mode = Mode::RUSR | Mode::WUSR;
         #[cfg(target_os = "linux")]
         if let Ok(file) = rustix::fs::open(
             directory_of(&target),
             OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC,
-            mode,
+            Mode::RUSR | Mode::WUSR,
         ) {
-            return Ok(Self { file: file.into(), target, temporary: None });
+            return Ok(Self { content: OutputContent::Unnamed(file.into()), target });
         }
-        let temporary = temporary_name(&target);
-        let named = OFlags::CREATE | OFlags::TRUNC | OFlags::RDWR | OFlags::CLOEXEC;
-        match rustix::fs::open(&temporary, named, mode) {
-            Ok(file) => Ok(Self { file: file.into(), target, temporary: Some(temporary) }),
-            Err(e) => Err(failed(e.into())),
+        Self::create_named(target).map_err(failed)
+    }
+
+    fn create_named(target: PathBuf) -> io::Result<Self> {
+        let draft = Draft::create_unique(directory_of(&target), &target, 0o600)?;
+        Ok(Self { content: OutputContent::Named(draft), target })
+    }
+
+    fn file(&self) -> &File {
+        match &self.content {
+            OutputContent::Unnamed(file) => file,
+            OutputContent::Named(draft) => draft.as_file(),
         }
     }
 
@@ -65,69 +76,53 @@ impl OutputFile {
     /// # Errors
     /// As [`check_archive`](crate::check_archive).
     pub fn check(&mut self) -> Result<u64, BackupError> {
-        self.file.rewind()?;
-        crate::archive::check_archive(&self.file)
+        self.file().rewind()?;
+        crate::archive::check_archive(self.file())
     }
 
     /// Makes the file durable and gives it its name. Replaces an older file of this name.
     ///
     /// # Errors
     /// [`BackupError::File`]; nothing of the new file is left then.
-    pub fn publish(mut self) -> Result<(), BackupError> {
-        let failed = BackupError::file("write", &self.target);
-        self.name_and_flush().map_err(failed)
-    }
-
-    fn name_and_flush(&mut self) -> io::Result<()> {
-        self.file.sync_all()?;
-        if self.temporary.is_none() && self.link(&self.target)? {
-            return flush(directory_of(&self.target));
-        }
-        // A link cannot replace a file, but a new name can.
-        let temporary = match &self.temporary {
-            Some(temporary) => temporary.clone(),
-            None => {
-                let temporary = temporary_name(&self.target);
-                let _ = fs::remove_file(&temporary);
-                self.link(&temporary)?;
-                self.temporary.insert(temporary).clone()
-            }
+    pub fn publish(self) -> Result<(), BackupError> {
+        let published = match self.content {
+            OutputContent::Unnamed(file) => publish_unnamed(&file, &self.target),
+            OutputContent::Named(draft) => draft.publish().map(drop),
         };
-        fs::rename(&temporary, &self.target)?;
-        self.temporary = None;
-        flush(directory_of(&self.target))
-    }
-
-    /// Gives the unnamed file a name. Returns false if there is a file of this name.
-    fn link(&self, name: &Path) -> io::Result<bool> {
-        let unnamed = format!("/proc/self/fd/{}", self.file.as_raw_fd());
-        match rustix::fs::linkat(CWD, unnamed, CWD, name, AtFlags::SYMLINK_FOLLOW) {
-            Ok(()) => Ok(true),
-            Err(rustix::io::Errno::EXIST) => Ok(false),
-            Err(e) => Err(e.into()),
-        }
+        published.map_err(BackupError::file("write", &self.target))
     }
 }
 
 impl Write for OutputFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write(bytes)
+        self.file().write(bytes)
     }
     fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
+        self.file().flush()
     }
 }
 
-impl Drop for OutputFile {
-    fn drop(&mut self) {
-        if let Some(temporary) = &self.temporary {
-            let _ = fs::remove_file(temporary);
-        }
+fn publish_unnamed(file: &File, target: &Path) -> io::Result<()> {
+    file.sync_all()?;
+    match link_unnamed(file, target) {
+        Ok(()) => return flush_directory_of(target),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        Err(error) => return Err(error),
     }
+
+    // A link cannot replace a file, but renaming can.
+    let temporary = temporary_name(target);
+    let _ = fs::remove_file(&temporary);
+    link_unnamed(file, &temporary)?;
+    jaco_durable::rename(&temporary, target).inspect_err(|_| {
+        let _ = fs::remove_file(&temporary);
+    })
 }
 
-pub(crate) fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+/// Gives an unnamed file a name that no other file has.
+fn link_unnamed(file: &File, name: &Path) -> io::Result<()> {
+    let unnamed = format!("/proc/self/fd/{}", file.as_raw_fd());
+    Ok(rustix::fs::linkat(CWD, unnamed, CWD, name, AtFlags::SYMLINK_FOLLOW)?)
 }
 
 fn temporary_name(target: &Path) -> PathBuf {
@@ -135,11 +130,6 @@ fn temporary_name(target: &Path) -> PathBuf {
     name.push(target.file_name().unwrap_or_default());
     name.push(format!(".{}.tmp", std::process::id()));
     target.with_file_name(name)
-}
-
-/// Makes new and changed names in a directory durable.
-pub(crate) fn flush(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }
 
 #[cfg(test)]
@@ -172,10 +162,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("cluster.tar.gz");
         let named = |text: &[u8]| {
-            let temporary = temporary_name(&target);
-            let mut file = File::create(&temporary).unwrap();
+            let mut file = OutputFile::create_named(target.clone()).unwrap();
             file.write_all(text).unwrap();
-            OutputFile { file, target: target.clone(), temporary: Some(temporary) }
+            file
         };
         drop(named(b"half"));
         assert!(names(dir.path()).is_empty());

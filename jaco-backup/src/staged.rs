@@ -12,22 +12,18 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, DirBuilder, File, OpenOptions, TryLockError},
+    fs::{self, File, OpenOptions, TryLockError},
     io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
+use jaco_durable::{create_private_directory, flush_directory};
 use jaco_model::model::{NodeName, Timestamp};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use zeroize::Zeroizing;
 
-use crate::{
-    archive::BackupArchive,
-    error::BackupError,
-    keys::DataKeys,
-    output::{directory_of, flush},
-};
+use crate::{archive::BackupArchive, error::BackupError, keys::DataKeys};
 
 /// Name of the directory.
 const STAGED: &str = "restore";
@@ -106,11 +102,7 @@ impl StagedRestore {
     ) -> Result<Self, BackupError> {
         check_directory(data_dir)?;
         let is_new = !data_dir.exists();
-        let created = private_directory(data_dir).and_then(|()| match is_new {
-            true => flush(directory_of(data_dir)),
-            false => Ok(()),
-        });
-        created.map_err(BackupError::file("create", data_dir))?;
+        create_private_directory(data_dir).map_err(BackupError::file("create", data_dir))?;
         let path = data_dir.join(LOCK);
         let lock =
             OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
@@ -194,8 +186,7 @@ impl StagedRestore {
     pub fn remove(self) -> Result<(), BackupError> {
         // One step decides; the next start removes what a crash leaves.
         let removed = self.directory.with_file_name(UNFINISHED);
-        let result = fs::rename(&self.directory, &removed)
-            .and_then(|()| flush(directory_of(&self.directory)))
+        let result = jaco_durable::rename(&self.directory, &removed)
             .and_then(|()| fs::remove_dir_all(&removed));
         result.map_err(BackupError::file("remove", &self.directory))
     }
@@ -216,7 +207,7 @@ fn stage(
 ) -> Result<StagedRestore, BackupError> {
     let unfinished = data_dir.join(UNFINISHED);
     remove_directory(&unfinished)?;
-    private_directory(&unfinished).map_err(BackupError::file("create", &unfinished))?;
+    create_private_directory(&unfinished).map_err(BackupError::file("create", &unfinished))?;
     let mut source = File::open(archive).map_err(BackupError::file("read", archive))?;
     write(&unfinished.join(ARCHIVE), |file| io::copy(&mut source, file).map(drop))?;
     let keys: BTreeMap<u32, &[u8]> = keys.iter().map(|(id, key)| (*id, &key[..])).collect();
@@ -225,9 +216,8 @@ fn stage(
     })?;
     write(&unfinished.join(ORDER), |file| file.write_all(&serde_json::to_vec(order)?))?;
     let directory = data_dir.join(STAGED);
-    flush(&unfinished)
-        .and_then(|()| fs::rename(&unfinished, &directory))
-        .and_then(|()| flush(data_dir))
+    flush_directory(&unfinished).map_err(BackupError::file("write", &directory))?;
+    jaco_durable::rename(&unfinished, &directory)
         .map_err(BackupError::file("write", &directory))?;
     Ok(StagedRestore { directory })
 }
@@ -241,16 +231,7 @@ fn remove_directory(path: &Path) -> Result<(), BackupError> {
 
 /// Creates a durable file that only its owner can read.
 fn write(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> Result<(), BackupError> {
-    let create = || {
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-        fill(&mut file)?;
-        file.sync_all()
-    };
-    create().map_err(BackupError::file("write", path))
-}
-
-fn private_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
+    jaco_durable::create_file(path, 0o600, fill).map_err(BackupError::file("write", path))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    io::{self, Read as _},
+    io::{self, Read as _, Write as _},
     path::Path,
 };
 
@@ -63,31 +63,17 @@ pub(crate) fn directory(file: &Path) -> &Path {
     file.parent().filter(|p| !p.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Atomically writes a file that only its owner can read.
+/// Atomically and durably writes a file that only its owner can read.
 ///
 /// # Errors
 /// When the file or its directory cannot be written.
 pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    use std::{
-        io::Write as _,
-        os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
-    };
-    let dir = directory(path);
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let draft = path.with_extension(format!("new-{}", std::process::id()));
-    let write = || {
-        let mut file = fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&draft)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&draft, path)
-    };
-    write().inspect_err(|_| {
-        // The error of the write is returned, not that of the cleanup.
-        let _ = fs::remove_file(&draft);
-    })
+    let parent = directory(path);
+    jaco_durable::create_private_directory(parent)?;
+
+    // Several commands may run at the same time.
+    let mut draft = jaco_durable::Draft::create_unique(parent, path, 0o600)?;
+    draft.write_all(text.as_bytes())?;
+    draft.publish()?;
+    Ok(())
 }

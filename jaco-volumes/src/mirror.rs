@@ -11,7 +11,7 @@
 use std::{
     fs::{self, File, TryLockError},
     io::{self, Read, Write},
-    os::unix::fs::{DirBuilderExt as _, FileExt as _},
+    os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
 };
 
@@ -32,7 +32,7 @@ use crate::{
 
 /// Creates a private directory, and locks it while the returned handle exists.
 pub(crate) fn lock_directory(path: &Path) -> Result<Inode> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    jaco_durable::create_private_directory(path)?;
     let directory = File::open(path)?;
     match directory.try_lock() {
         Ok(()) => Ok(Inode(directory)),
@@ -111,7 +111,7 @@ impl Mirror {
         if !root.try_exists()? {
             fs::rename(directory, root)?;
         }
-        File::open(self.path.join("data"))?.sync_all()?;
+        jaco_durable::flush_directory(&self.path.join("data"))?;
         Ok(self.set_complete(true)?)
     }
 
@@ -219,7 +219,7 @@ impl Mirror {
             // A pass must not be repeated once the next one has begun.
             self.sync()?;
             fs::remove_file(pass)?;
-            Ok(File::open(&committed)?.sync_all()?)
+            Ok(jaco_durable::flush_directory(&committed)?)
         });
         match &replayed {
             Err(error) if CopyError::is_disk_full(error) => return replayed,

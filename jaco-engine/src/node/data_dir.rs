@@ -20,9 +20,9 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, DirBuilder, File, OpenOptions, TryLockError},
+    fs::{self, File, OpenOptions, TryLockError},
     io,
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -61,11 +61,7 @@ impl DataDirectory {
             let path = path.to_owned();
             move |source| NodeError::DataDirectory { operation, path, source }
         };
-        let missing = !path.exists();
-        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed("create"))?;
-        if missing {
-            durable::flush_directory_of(path).map_err(failed("create"))?;
-        }
+        durable::create_private_directory(path).map_err(failed("create"))?;
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -181,8 +177,7 @@ impl DataDirectory {
         remove_directory(&self.raft())?;
         remove_directory(&self.node())?;
         durable::flush_directory_of(&next)
-            .and_then(|()| fs::rename(&next, self.node()))
-            .and_then(|()| durable::flush_directory_of(&next))
+            .and_then(|()| durable::rename(&next, &self.node()))
             .map_err(|source| NodeError::DataDirectory {
                 operation: "write to",
                 path: next,

@@ -1,11 +1,9 @@
 //! Manages a directory with one private file per domain. The caller defines the format of the files.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs,
     io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
-    sync::atomic::{AtomicU64, Ordering},
 };
 
 use tokio::sync::watch;
@@ -21,20 +19,15 @@ const WILDCARD_PREFIX: &str = "_wildcard.";
 pub(super) struct CertificateFiles {
     directory: PathBuf,
     suffix: &'static str,
-    writes: AtomicU64,
     changed: watch::Sender<u64>,
 }
 
 impl CertificateFiles {
     pub(super) fn open(directory: PathBuf, suffix: &'static str) -> Result<Self, CertStoreError> {
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&directory)
+        jaco_durable::create_private_directory(&directory)
             .map_err(file_error("create", &directory))?;
-        let writes = AtomicU64::new(0);
         let changed = watch::Sender::new(0);
-        Ok(Self { directory, suffix, writes, changed })
+        Ok(Self { directory, suffix, changed })
     }
 
     pub(super) fn path(&self, domain: &Domain) -> PathBuf {
@@ -60,29 +53,25 @@ impl CertificateFiles {
 
     pub(super) fn write(&self, domain: &Domain, parts: &[&[u8]]) -> Result<(), CertStoreError> {
         let path = self.path(domain);
-        let number = self.writes.fetch_add(1, Ordering::Relaxed);
-        let temporary = self.directory.join(format!(".{}.{number}.new", std::process::id()));
-        let written = write_private(&temporary, parts)
-            .map_err(file_error("write", &temporary))
-            .and_then(|()| fs::rename(&temporary, &path).map_err(file_error("replace", &path)))
-            .and_then(|()| sync_directory(&self.directory));
-        if written.is_err() {
-            // The file may have been renamed already. A temporary file is useless in either case.
-            let _ = fs::remove_file(&temporary);
-        }
-        written?;
+        self.replace(&path, parts).map_err(file_error("write", &path))?;
         self.changed.send_modify(|n| *n += 1);
+        Ok(())
+    }
+
+    fn replace(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
+        let mut draft = jaco_durable::Draft::create_unique(&self.directory, path, 0o600)?;
+        for part in parts {
+            draft.write_all(part)?;
+        }
+        draft.publish()?;
         Ok(())
     }
 
     pub(super) fn remove(&self, domain: &Domain) -> Result<(), CertStoreError> {
         let path = self.path(domain);
-        match fs::remove_file(&path) {
-            Ok(()) => sync_directory(&self.directory)?,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return Err(file_error("remove", &path)(error)),
+        if jaco_durable::remove_file(&path).map_err(file_error("remove", &path))? {
+            self.changed.send_modify(|n| *n += 1);
         }
-        self.changed.send_modify(|n| *n += 1);
         Ok(())
     }
 
@@ -112,16 +101,4 @@ impl CertificateFiles {
 fn file_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> CertStoreError {
     let path = path.to_owned();
     move |source| CertStoreError::File { operation, path, source }
-}
-
-fn write_private(path: &Path, parts: &[&[u8]]) -> io::Result<()> {
-    let mut out = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    for part in parts {
-        out.write_all(part)?;
-    }
-    out.sync_all()
-}
-
-fn sync_directory(directory: &Path) -> Result<(), CertStoreError> {
-    File::open(directory).and_then(|d| d.sync_all()).map_err(file_error("sync", directory))
 }

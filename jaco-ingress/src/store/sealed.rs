@@ -1,9 +1,7 @@
 //! Stores encrypted certificates as files. They serve as a cache that survives the loss of the cluster state.
 
 use std::{
-    fmt, fs,
-    io::{self, Write as _},
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    fmt, fs, io,
     path::{Path, PathBuf},
 };
 
@@ -88,8 +86,7 @@ fn file_error<'a>(
 }
 
 fn create_directory(path: &Path) -> Result<(), CertStoreError> {
-    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-    made.map_err(file_error("create", path))
+    jaco_durable::create_private_directory(path).map_err(file_error("create", path))
 }
 
 fn read_key(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, CertStoreError> {
@@ -106,15 +103,7 @@ fn read_key(path: &Path) -> Result<Option<Zeroizing<[u8; 32]>>, CertStoreError> 
 fn create_key(path: &Path) -> Result<Zeroizing<[u8; 32]>, CertStoreError> {
     let mut key = Zeroizing::new([0; 32]);
     rand::fill(&mut key[..]);
-    let temporary = path.with_extension("new");
-    let mut options = fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let written = options.open(&temporary).and_then(|mut file| {
-        file.write_all(&key[..])?;
-        file.sync_all()?;
-        fs::rename(&temporary, path)
-    });
-    written.map_err(file_error("write", path))?;
+    jaco_durable::write_file(path, 0o600, &key[..]).map_err(file_error("write", path))?;
     Ok(key)
 }
 

@@ -4,10 +4,10 @@
 //! The text has the format of `wg genkey`. A key that other users can read is refused, because it is no longer secret.
 
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions},
-    io::{self, Read as _, Write as _},
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _},
-    path::{Path, PathBuf},
+    fs::File,
+    io::{self, Read as _},
+    os::unix::fs::PermissionsExt as _,
+    path::PathBuf,
 };
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
@@ -104,23 +104,14 @@ impl KeyFile {
     /// # Errors
     /// The file cannot be written.
     pub fn replace(&self, key: &PrivateKey) -> Result<(), KeyFileError> {
-        let write = |source| self.failed("write", source);
-        let directory = self.path.parent().filter(|p| !p.as_os_str().is_empty());
-        let directory = directory.unwrap_or(Path::new("."));
-        DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(write)?;
-        let mut name = self.path.file_name().unwrap_or_default().to_owned();
-        name.push(".tmp");
-        let temporary = self.path.with_file_name(name);
-        match fs::remove_file(&temporary) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write(error)),
-            _ => {}
-        }
-        let written = write_new(&temporary, key).and_then(|()| fs::rename(&temporary, &self.path));
-        if let Err(error) = written {
-            let _ = fs::remove_file(&temporary);
-            return Err(write(error));
-        }
-        File::open(directory).and_then(|d| d.sync_all()).map_err(write)
+        let mut text = Zeroizing::new([b'\n'; KEY_TEXT_BYTES + 1]);
+        let length = BASE64_STANDARD.encode_slice(key.expose(), text.as_mut());
+        debug_assert!(matches!(length, Ok(KEY_TEXT_BYTES)), "32 bytes are {KEY_TEXT_BYTES} digits");
+
+        let failed = |source| self.failed("write", source);
+        let directory = jaco_durable::directory_of(&self.path);
+        jaco_durable::create_private_directory(directory).map_err(failed)?;
+        jaco_durable::write_file(&self.path, 0o600, text.as_ref()).map_err(failed)
     }
 
     fn parse(&self, text: &[u8]) -> Result<PrivateKey, KeyFileError> {
@@ -140,17 +131,10 @@ impl KeyFile {
     }
 }
 
-fn write_new(path: &Path, key: &PrivateKey) -> io::Result<()> {
-    let mut text = Zeroizing::new([b'\n'; KEY_TEXT_BYTES + 1]);
-    let length = BASE64_STANDARD.encode_slice(key.expose(), text.as_mut());
-    debug_assert!(matches!(length, Ok(KEY_TEXT_BYTES)), "32 bytes are {KEY_TEXT_BYTES} digits");
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(text.as_ref())?;
-    file.sync_all()
-}
-
 #[cfg(test)]
 mod tests {
+    use std::{fs, path::Path};
+
     use super::*;
 
     #[test]

@@ -12,7 +12,6 @@ mod host;
 use std::{
     collections::BTreeMap,
     fs, io,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::{Arc, OnceLock},
 };
@@ -88,7 +87,7 @@ impl MemoryFiles {
         };
         // Two nodes may share an engine.
         let name = format!("jaco-files-{}", Digest::of(own.as_os_str().as_encoded_bytes()).short());
-        let create = || fs::DirBuilder::new().recursive(true).mode(0o700).create(root.join(&name));
+        let create = || jaco_durable::create_private_directory(&root.join(&name));
         if root.join("containers").is_dir() && create().is_ok() {
             chosen.get_or_init(|| root.join(&name));
         }
@@ -107,7 +106,7 @@ impl MemoryFiles {
     async fn lock(&self, lock: fn(&fs::File) -> io::Result<()>) -> Result<fs::File, RuntimeError> {
         let directory = Arc::clone(&self.directory);
         blocking("lock the files of containers", move || {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+            jaco_durable::create_private_directory(&directory)?;
             let file = fs::File::open(directory)?;
             lock(&file).map(|()| file)
         })
@@ -278,7 +277,7 @@ impl DockerRuntime {
             blocking("look for files of containers", move || {
                 for directory in directories {
                     // Containers reach their files through bind mounts, not through this directory.
-                    fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+                    jaco_durable::create_private_directory(&directory)?;
                     for entry in fs::read_dir(&directory)? {
                         let found = entry?.path();
                         if !used.contains(&found) {

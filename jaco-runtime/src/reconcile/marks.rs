@@ -6,9 +6,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs::{self, DirBuilder, File},
-    io::{self, Write as _},
-    os::unix::fs::DirBuilderExt as _,
+    fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard},
 };
@@ -122,13 +120,8 @@ fn read(directory: &Path) -> io::Result<BTreeMap<String, String>> {
 
 /// Writes a file atomically. It survives a crash.
 pub(super) fn write(directory: &Path, name: &str, text: &str) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    let draft = directory.join(format!("{name}.new"));
-    let mut file = File::create(&draft)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&draft, directory.join(name))?;
-    File::open(directory)?.sync_all()
+    jaco_durable::create_private_directory(directory)?;
+    jaco_durable::write_file(&directory.join(name), 0o644, text.as_bytes())
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@ use std::{
     fs::{self, File},
     io::{self, Read as _, Seek as _, SeekFrom, Write as _},
     ops::Range,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
 };
 
+use jaco_durable::{Draft, create_private_directory, directory_of};
 use rustix::fs::{Advice, fadvise};
 
 use crate::space::require_space;
@@ -50,17 +50,6 @@ fn ignore_absence<T>(result: io::Result<T>) -> io::Result<Option<T>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         other => other.map(Some),
     }
-}
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    File::open(path.parent().unwrap_or(path))?.sync_all()
-}
-
-fn create_parent(path: &Path) -> io::Result<()> {
-    let Some(parent) = path.parent().filter(|parent| !parent.is_dir()) else { return Ok(()) };
-    create_parent(parent)?;
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
-    sync_parent(parent)
 }
 
 impl DirectoryStore {
@@ -105,21 +94,24 @@ impl BackupStore for DirectoryStore {
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         let drafts = self.0.join(super::upkeep::DRAFTS);
         self.at(path, |path| {
-            create_parent(path).and_then(|()| fs::create_dir_all(&drafts))?;
+            create_private_directory(directory_of(path))?;
+            fs::create_dir_all(&drafts)?;
             if bytes.len() > SMALL_FILE_BYTES {
                 require_space(&self.0, bytes.len() as u64)?;
             }
-            let mut draft = tempfile::NamedTempFile::new_in(drafts)?;
-            draft.write_all(bytes).and_then(|()| draft.as_file().sync_all())?;
+
+            let mut draft = Draft::create_unique(&drafts, path, 0o600)?;
+            draft.write_all(bytes)?;
+            let file = draft.publish()?;
+
             // Reading the file back must reach the disk.
-            let _ = fadvise(draft.persist(path)?, 0, None, Advice::DontNeed);
-            sync_parent(path)
+            let _ = fadvise(file, 0, None, Advice::DontNeed);
+            Ok(())
         })
     }
 
     fn remove(&self, path: &str) -> io::Result<()> {
-        self.at(path, |path| {
-            ignore_absence(fs::remove_file(path).and_then(|()| sync_parent(path))).map(drop)
-        })
+        self.at(path, jaco_durable::remove_file)?;
+        Ok(())
     }
 }

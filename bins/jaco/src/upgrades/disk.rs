@@ -2,9 +2,9 @@
 
 use std::{
     ffi::OsString,
-    fs::{self, File, OpenOptions, Permissions},
+    fs::{self, File, Permissions},
     io::{self, Read},
-    os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _, symlink},
+    os::unix::fs::{PermissionsExt as _, symlink},
     path::Path,
     process::Command,
 };
@@ -28,20 +28,20 @@ pub(super) fn check_space(directory: &Path, bytes: u64) -> Result<(), UpgradeErr
 
 /// Writes a program that every user may run. It is on the disk when this returns.
 pub(super) fn write_program(content: &mut impl Read, path: &Path) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o700).open(path)?;
-    io::copy(content, &mut file)?;
-    file.set_permissions(Permissions::from_mode(0o755))?;
-    file.sync_all()
+    jaco_durable::create_file(path, 0o700, |file| {
+        io::copy(content, file)?;
+        file.set_permissions(Permissions::from_mode(0o755))
+    })
 }
 
 /// Creates a directory that every user can read, unless it exists. It is on the disk when this returns.
 pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     match fs::create_dir(path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        created => created
-            .and_then(|()| fs::set_permissions(path, Permissions::from_mode(0o755)))
-            .and_then(|()| sync_directory(path.parent().unwrap_or(path))),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
+        created => created?,
     }
+    fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    jaco_durable::flush_directory_of(path)
 }
 
 /// Lets the service manager start the programs below a directory. Under SELinux, it must not start anything that has the label
@@ -62,14 +62,8 @@ pub(super) fn replace_link(target: &Path, link: &Path) -> Result<(), UpgradeErro
     // An interrupted upgrade may have left it.
     let _ = fs::remove_file(&draft);
     symlink(target, &draft)
-        .and_then(|()| fs::rename(&draft, link))
-        .and_then(|()| sync_directory(link.parent().unwrap_or(link)))
+        .and_then(|()| jaco_durable::rename(&draft, link))
         .map_err(UpgradeError::file("replace", link))
-}
-
-/// Makes created, renamed and removed files in a directory durable.
-pub(super) fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }
 
 /// Returns whether two files are equal.

@@ -21,7 +21,7 @@ use jaco_api::model::NodeVersion;
 use super::{
     disk::{
         check_space, create_directory, has_same_content, label_as_programs, replace_link,
-        sync_directory, write_program,
+        write_program,
     },
     error::UpgradeError,
     version::is_same_build,
@@ -175,8 +175,7 @@ impl Installation {
         loop {
             let target = versions.join(&name);
             if !target.exists() {
-                let added = fs::rename(&staged.directory, &target);
-                added.and_then(|()| sync_directory(&versions)).map_err(failed)?;
+                jaco_durable::rename(&staged.directory, &target).map_err(failed)?;
                 return Ok(name);
             }
             if has_same_programs(&staged.directory, &target) {

@@ -1,9 +1,9 @@
 //! The files about upgrades in the data directory of the daemon. The daemon reads them, too.
 
 use std::{
-    fs::{self, DirBuilder, File, OpenOptions, TryLockError},
+    fs::{self, File, OpenOptions, TryLockError},
     io,
-    os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -13,7 +13,7 @@ use jaco_client::write_private;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::{disk::sync_directory, error::UpgradeError};
+use super::error::UpgradeError;
 
 /// Maximum time until the daemon withdraws a request. It waits ten seconds for another program.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -107,7 +107,7 @@ impl UpgradeState {
     /// moment when it ends what an upgrade has left.
     pub(super) async fn lock(&self, if_busy: IfBusy) -> Result<File, UpgradeError> {
         let path = self.directory.join("lock");
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&self.directory);
+        let created = jaco_durable::create_private_directory(&self.directory);
         created.map_err(UpgradeError::file("create", &self.directory))?;
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
@@ -170,20 +170,16 @@ impl UpgradeState {
         let path = self.directory.join("held-version");
         match version {
             Some(version) => self.write("held-version", &format!("{version}\n")),
-            None => match fs::remove_file(&path) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    Err(UpgradeError::file("remove", &path)(error))
-                }
-                _ => Ok(()),
-            },
+            None => {
+                jaco_durable::remove_file(&path).map_err(UpgradeError::file("remove", &path))?;
+                Ok(())
+            }
         }
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), UpgradeError> {
         let path = self.directory.join(name);
-        write_private(&path, text)
-            .and_then(|()| sync_directory(&self.directory))
-            .map_err(UpgradeError::file("write", &path))
+        write_private(&path, text).map_err(UpgradeError::file("write", &path))
     }
 }
 

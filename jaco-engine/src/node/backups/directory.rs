@@ -1,11 +1,6 @@
 //! Keeps backups in a directory of this host.
 
-use std::{
-    fs::{self, DirBuilder},
-    io,
-    os::unix::fs::DirBuilderExt as _,
-    path::Path,
-};
+use std::{fs, io, path::Path};
 
 use jaco_backup::OutputFile;
 
@@ -18,7 +13,7 @@ pub(super) fn write(
     directory: &Path,
     name: &str,
 ) -> Result<u64, TargetError> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    let created = crate::durable::create_private_directory(directory);
     created.map_err(failed("create", directory))?;
     let mut file = OutputFile::create(&directory.join(name))?;
     source.write(&mut file)?;

@@ -5,7 +5,6 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fs, io,
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::Mutex,
 };
@@ -95,7 +94,7 @@ impl LogArchive {
         let _turn = self.writer.lock_anyway();
         let directory = self.directory.join(replica.deployment.as_str());
         let write = || {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+            jaco_durable::create_private_directory(&directory)?;
             gone.map_or(Ok(()), |until| record_loss(&directory, until.0))?;
             let Some((first, last)) =
                 lines.first().map(|line| line.at).zip(lines.iter().map(|line| line.at).max())

@@ -108,16 +108,13 @@ impl NodeMonitoring {
 
     fn save(&self) {
         let write = || -> io::Result<()> {
-            let draft = self.directory.join("usage.new");
             durable::create_private_directory(&self.directory)?;
-            let file = postcard::to_io(
-                &*self.rings.lock_anyway(),
-                io::BufWriter::with_capacity(64 << 10, fs::File::create(&draft)?),
-            )
-            .map_err(io::Error::other)?;
-            file.into_inner()?
-                .sync_all()
-                .and_then(|()| fs::rename(draft, self.directory.join(FILE)))
+            let draft = durable::Draft::create(&self.directory.join(FILE), 0o644)?;
+            let buffer = io::BufWriter::with_capacity(64 << 10, draft);
+            let buffer =
+                postcard::to_io(&*self.rings.lock_anyway(), buffer).map_err(io::Error::other)?;
+            buffer.into_inner()?.publish()?;
+            Ok(())
         };
         if let Err(error) = write() {
             tracing::debug!(%error, "cannot save the history of usage");

@@ -117,7 +117,7 @@ impl NodeUpgrades {
         observer: Arc<NodeObserver>,
     ) -> Self {
         // The former process may have ended before it could withdraw its request.
-        if let Err(error) = remove_file(&directory.join("request.json")) {
+        if let Err(error) = durable::remove_file(&directory.join("request.json")) {
             tracing::warn!(%error, "cannot withdraw a former request for an upgrade");
         }
         Self { node, directory, version, observer, request_lock: Arc::default() }
@@ -165,7 +165,7 @@ impl NodeUpgrades {
     fn set_mode(&self, mode: UpgradeMode) -> Result<(), ApiError> {
         let path = self.mode_file();
         let changed = match mode {
-            UpgradeMode::Normal => remove_file(&path).map(drop),
+            UpgradeMode::Normal => durable::remove_file(&path).map(drop),
             UpgradeMode::Paused | UpgradeMode::Aborted => write_json(&path, &mode),
         };
         changed.map_err(|error| self.file_error("write", &path, &error))
@@ -200,16 +200,7 @@ async fn wait_until_taken(path: &Path) -> io::Result<bool> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     // If the file is gone now, it was taken at the last moment.
-    remove_file(path).map(|removed| !removed)
-}
-
-/// Removes a file. Returns false if it does not exist.
-fn remove_file(path: &Path) -> io::Result<bool> {
-    match fs::remove_file(path) {
-        Ok(()) => durable::flush_directory_of(path).map(|()| true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error),
-    }
+    durable::remove_file(path).map(|removed| !removed)
 }
 
 /// Reads a file, which may be missing.

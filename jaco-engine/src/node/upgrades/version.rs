@@ -55,12 +55,7 @@ impl VersionHold {
 
     /// Ends the hold: from now on, the node reports the version that it runs.
     pub(crate) fn release(&self) -> Result<(), NodeError> {
-        let removed = match fs::remove_file(&self.file) {
-            Ok(()) => durable::flush_directory_of(&self.file),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(error),
-        };
-        removed.map_err(|source| NodeError::DataDirectory {
+        durable::remove_file(&self.file).map(drop).map_err(|source| NodeError::DataDirectory {
             operation: "write to",
             path: self.file.clone(),
             source,

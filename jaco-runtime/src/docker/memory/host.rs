@@ -30,7 +30,7 @@ pub(super) fn discard(directory: &Path) {
 /// Creates the directory and mounts a tmpfs on it, unless it already is in one.
 pub(super) fn ensure_tmpfs(directory: &Path) -> io::Result<()> {
     // Containers reach their files through bind mounts, so only root needs access here.
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    jaco_durable::create_private_directory(directory)?;
     let kind = statfs(directory)?.f_type;
     #[allow(clippy::unnecessary_cast, reason = "its width differs between platforms")]
     if MEMORY_FS_TYPES.contains(&(kind as i64 & 0xffff_ffff)) {
@@ -54,7 +54,7 @@ pub(super) fn ensure_tmpfs(directory: &Path) -> io::Result<()> {
 /// Writes a file or unpacks a directory. It appears at its path only with its final owner and mode.
 pub(super) fn write(path: &Path, file: &AssignedFile) -> io::Result<()> {
     let parent = path.parent().unwrap_or(path);
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(parent)?;
+    jaco_durable::create_private_directory(parent)?;
     let draft = path.with_extension("new");
     if file.is_directory() {
         let _ = fs::remove_dir_all(&draft);

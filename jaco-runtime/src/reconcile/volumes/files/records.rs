@@ -46,10 +46,9 @@ impl RecordStore {
     pub(super) fn remove(&self, key: &str) -> io::Result<()> {
         match self {
             Self::Memory(records) => drop(records.lock_anyway().remove(key)),
-            Self::Directory(directory) => match fs::remove_file(directory.join(name_file(key))) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                removed => removed.and_then(|()| fs::File::open(directory)?.sync_all())?,
-            },
+            Self::Directory(directory) => {
+                jaco_durable::remove_file(&directory.join(name_file(key)))?;
+            }
         }
         Ok(())
     }
