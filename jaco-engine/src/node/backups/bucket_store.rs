@@ -10,13 +10,11 @@ use std::{
 
 use http::StatusCode;
 use jaco_api::error::ApiError;
+use jaco_s3::{BucketClient, StoreError, Upload};
 use jaco_volumes::backup::BackupStore;
 use tokio::runtime::Handle;
 
-use super::{
-    error::TargetError,
-    s3::{BucketClient, Upload},
-};
+use super::error::TargetError;
 use crate::retry::Backoff;
 
 /// A backup has thousands of requests, and stores expect clients to repeat a few of them.
@@ -47,7 +45,7 @@ impl BucketStore {
         request: impl Fn(Arc<BucketClient>, String) -> F,
     ) -> io::Result<T>
     where
-        F: Future<Output = Result<T, TargetError>> + Send + 'static,
+        F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
         let mut delays = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
         let mut attempts = 1..MAX_ATTEMPTS;
@@ -57,17 +55,17 @@ impl BucketStore {
                 Err(error) => error,
             };
             let (may_pass, kind) = match &error {
-                TargetError::Refused { reason, .. } if reason.starts_with("NoSuchKey") => {
+                StoreError::Refused { reason, .. } if reason.starts_with("NoSuchKey") => {
                     (false, io::ErrorKind::NotFound)
                 }
-                TargetError::Refused { status, .. } => (
+                StoreError::Refused { status, .. } => (
                     status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS,
                     io::ErrorKind::Other,
                 ),
-                other => (matches!(other, TargetError::Request(..)), io::ErrorKind::Other),
+                other => (matches!(other, StoreError::Request(..)), io::ErrorKind::Other),
             };
             if !may_pass || attempts.next().is_none() {
-                return Err(io::Error::new(kind, ApiError::from(error).message));
+                return Err(io::Error::new(kind, ApiError::from(TargetError::from(error)).message));
             }
             let delay = delays.pause();
             wait_for(&self.1, async move { tokio::time::sleep(delay).await })?;

@@ -31,14 +31,8 @@ pub(crate) enum TargetError {
     Backup(#[from] BackupError),
     #[error("cannot {operation} {}", path.display())]
     File { operation: &'static str, path: PathBuf, source: io::Error },
-    #[error("the store {0} cannot be called")]
-    Request(String, #[source] Box<dyn Error + Send + Sync>),
-    #[error("the store {0} did not respond in time")]
-    TimedOut(String),
-    #[error("the store {store} refuses to {operation}: {status} {reason}")]
-    Refused { store: String, operation: &'static str, status: http::StatusCode, reason: String },
-    #[error("the store {0} returns another file than it has received")]
-    Changed(String),
+    #[error(transparent)]
+    Store(#[from] jaco_s3::StoreError),
 }
 
 impl From<TargetError> for ApiError {

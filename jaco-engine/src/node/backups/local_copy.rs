@@ -1,7 +1,7 @@
 //! A backup on this host, from which it is sent to a store.
 
 use std::{
-    fs::{self, File, OpenOptions},
+    fs::{self, OpenOptions},
     io::{self, Read, Seek as _},
     os::unix::fs::OpenOptionsExt as _,
     path::Path,
@@ -9,6 +9,7 @@ use std::{
 
 use jaco_api::model::Digest;
 use jaco_backup::check_archive;
+use jaco_s3::LocalCopy;
 use md5::Md5;
 use sha2::{Digest as _, Sha256};
 
@@ -17,16 +18,6 @@ use crate::backup::BackupSource;
 
 /// Name of the file for the moment between its creation and its removal.
 const FILE_NAME: &str = "backup.tmp";
-
-/// A complete backup in a file without a name, which disappears with this value or with the process.
-#[derive(Debug)]
-pub(super) struct LocalCopy {
-    pub(super) file: File,
-    /// Its length.
-    pub(super) bytes: u64,
-    pub(super) digest: Digest,
-    pub(super) md5: [u8; 16],
-}
 
 /// Computes the digest of everything that is read.
 struct DigestReader<R> {
@@ -44,21 +35,19 @@ impl<R: Read> Read for DigestReader<R> {
     }
 }
 
-impl LocalCopy {
-    /// Writes a backup into a file of this directory, and checks it.
-    pub(super) fn create(source: &BackupSource, directory: &Path) -> Result<Self, TargetError> {
-        let path = directory.join(FILE_NAME);
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(true).mode(0o600);
-        let mut file = options.open(&path).map_err(failed("create", &path))?;
-        fs::remove_file(&path).map_err(failed("delete", &path))?;
-        source.write(&mut file)?;
-        file.rewind().map_err(failed("read", &path))?;
-        let mut reader = DigestReader { source: &file, digest: Sha256::new(), md5: Md5::new() };
-        let bytes = check_archive(&mut reader)?;
-        let digest = Digest(reader.digest.finalize().into());
-        let md5 = reader.md5.finalize().into();
-        file.rewind().map_err(failed("read", &path))?;
-        Ok(Self { file, bytes, digest, md5 })
-    }
+/// Writes a backup into a file of this directory, and checks it.
+pub(super) fn create(source: &BackupSource, directory: &Path) -> Result<LocalCopy, TargetError> {
+    let path = directory.join(FILE_NAME);
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(&path).map_err(failed("create", &path))?;
+    fs::remove_file(&path).map_err(failed("delete", &path))?;
+    source.write(&mut file)?;
+    file.rewind().map_err(failed("read", &path))?;
+    let mut reader = DigestReader { source: &file, digest: Sha256::new(), md5: Md5::new() };
+    let bytes = check_archive(&mut reader)?;
+    let digest = Digest(reader.digest.finalize().into());
+    let md5 = reader.md5.finalize().into();
+    file.rewind().map_err(failed("read", &path))?;
+    Ok(LocalCopy { file, bytes, digest, md5 })
 }

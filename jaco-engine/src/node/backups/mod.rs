@@ -7,8 +7,6 @@ mod bucket_store;
 mod directory;
 mod error;
 mod local_copy;
-mod s3;
-mod signature;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +19,7 @@ use jaco_api::{
     pb,
     sync::LockExt as _,
 };
+use jaco_s3::{AccessKey, BucketClient};
 use jaco_volumes::backup::{BackupStore, DirectoryStore};
 use tokio::{runtime::Handle, task::spawn_blocking};
 
@@ -37,9 +36,6 @@ use crate::{
 use bucket_store::BucketStore;
 pub(super) use bucket_store::wait_for;
 use error::TargetError;
-use local_copy::LocalCopy;
-use s3::BucketClient;
-use signature::AccessKey;
 
 /// Opens the targets of backups, and writes the cluster's backups while this node is the leader.
 pub(crate) struct BackupTargets {
@@ -112,6 +108,7 @@ impl BackupTargets {
                 let settings = Arc::clone(self.membership.state.newest().backup_settings());
                 let key = self.access_key(&settings)?;
                 let clock = Arc::clone(&self.api.clock);
+                let clock = Arc::new(move || clock.now());
                 let client = BucketClient::new(bucket, settings.is_host_style, key, clock)?;
                 Ok(OpenTarget::Store(Box::new(client), self.data_dir.clone()))
             }
@@ -148,8 +145,8 @@ impl OpenTarget {
             }
             Self::Store(client, data_dir) => {
                 let data_dir = data_dir.clone();
-                let copy = in_background(move || LocalCopy::create(&source, &data_dir)).await?;
-                client.store(name, &copy).await?;
+                let copy = in_background(move || local_copy::create(&source, &data_dir)).await?;
+                client.store(name, &copy).await.map_err(TargetError::from)?;
                 Ok(copy.bytes)
             }
         }
@@ -162,9 +159,12 @@ impl OpenTarget {
                 let path = path.clone();
                 in_background(move || directory::list(&path)).await
             }
-            Self::Store(client, _) => {
-                Ok(client.list(beginning, false).await?.into_keys().collect())
-            }
+            Self::Store(client, _) => Ok(client
+                .list(beginning, false)
+                .await
+                .map_err(TargetError::from)?
+                .into_keys()
+                .collect()),
         }
     }
 
@@ -175,7 +175,7 @@ impl OpenTarget {
                 let name = name.to_owned();
                 in_background(move || directory::delete(&path, &name)).await
             }
-            Self::Store(client, _) => Ok(client.delete(name).await?),
+            Self::Store(client, _) => Ok(client.delete(name).await.map_err(TargetError::from)?),
         }
     }
 

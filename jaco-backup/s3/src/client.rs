@@ -10,11 +10,11 @@ use http::{
     Method, StatusCode,
     header::{AUTHORIZATION, CONTENT_LENGTH, HOST, RANGE},
 };
-use jaco_api::model::{BackupBucket, Digest};
 use jaco_https::{
     HttpsError, configure_client, load_system_roots, read_body,
     reqwest::{Body, Client, Response, redirect::Policy},
 };
+use jaco_model::model::{BackupBucket, Digest, Timestamp};
 use md5::Md5;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest as _, Sha256};
@@ -22,11 +22,9 @@ use tokio::{fs::File, time::timeout};
 use tokio_util::io::ReaderStream;
 
 use super::{
-    error::TargetError,
-    local_copy::LocalCopy,
+    error::StoreError,
     signature::{AccessKey, CONTENT_HEADER, DATE_HEADER, SignedRequest},
 };
-use crate::{backup::schedule::basic_time, clock::Clock};
 
 /// Maximum time for a request or a response, besides the time for its body.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -42,13 +40,13 @@ const MAX_ANSWER_BYTES: usize = 4 << 20;
 const PIECE_BYTES: usize = 256 << 10;
 
 /// Calls the store of one bucket.
-pub(in crate::node) struct BucketClient {
-    pub(super) http: Client,
-    pub(super) bucket: BackupBucket,
+pub struct BucketClient {
+    pub(crate) http: Client,
+    pub bucket: BackupBucket,
     /// True if the bucket's name is a part of the host name instead of the path.
     is_host_style: bool,
     key: AccessKey,
-    clock: Arc<dyn Clock>,
+    clock: Arc<dyn Fn() -> Timestamp + Send + Sync>,
 }
 
 /// One request to the store.
@@ -63,15 +61,25 @@ struct StoreCall<'a> {
 }
 
 /// The content of a file, with its length and its digests.
-pub(super) struct Upload {
+pub struct Upload {
     body: Body,
     bytes: u64,
     digest: Digest,
     md5: [u8; 16],
 }
 
+/// A complete backup in a file without a name, which disappears with this value or with the process.
+#[derive(Debug)]
+pub struct LocalCopy {
+    pub file: std::fs::File,
+    /// Its length.
+    pub bytes: u64,
+    pub digest: Digest,
+    pub md5: [u8; 16],
+}
+
 impl Upload {
-    pub(super) fn from_bytes(bytes: &[u8]) -> Self {
+    pub fn from_bytes(bytes: &[u8]) -> Self {
         Self {
             body: Bytes::copy_from_slice(bytes).into(),
             bytes: bytes.len() as u64,
@@ -83,20 +91,20 @@ impl Upload {
 
 impl BucketClient {
     /// Creates a client that trusts the CAs of the system.
-    pub(super) fn new(
+    pub fn new(
         bucket: BackupBucket,
         is_host_style: bool,
         key: AccessKey,
-        clock: Arc<dyn Clock>,
-    ) -> Result<Self, TargetError> {
+        clock: Arc<dyn Fn() -> Timestamp + Send + Sync>,
+    ) -> Result<Self, StoreError> {
         let client = configure_client(if bucket.tls { load_system_roots() } else { Vec::new() });
         let http = client.and_then(|client| Ok(client.redirect(Policy::none()).build()?));
-        let http = http.map_err(|error| TargetError::Request(bucket.to_string(), error.into()))?;
+        let http = http.map_err(|error| StoreError::Request(bucket.to_string(), error.into()))?;
         Ok(Self { http, bucket, is_host_style, key, clock })
     }
 
     /// Stores a backup and reads it back. Deletes it if the store returns something else.
-    pub(super) async fn store(&self, name: &str, backup: &LocalCopy) -> Result<(), TargetError> {
+    pub async fn store(&self, name: &str, backup: &LocalCopy) -> Result<(), StoreError> {
         let LocalCopy { bytes, digest, md5, .. } = *backup;
         let file = backup.file.try_clone().map_err(|error| self.failed(error))?;
         let body =
@@ -109,10 +117,10 @@ impl BucketClient {
         if let Err(error) = self.delete(name).await {
             tracing::warn!(%error, file = name, "a damaged backup stays in the store");
         }
-        Err(stored.err().unwrap_or_else(|| TargetError::Changed(self.bucket.to_string())))
+        Err(stored.err().unwrap_or_else(|| StoreError::Changed(self.bucket.to_string())))
     }
 
-    pub(super) async fn upload(&self, name: &str, upload: Upload) -> Result<(), TargetError> {
+    pub async fn upload(&self, name: &str, upload: Upload) -> Result<(), StoreError> {
         self.send(
             Method::PUT,
             StoreCall { file: Some(name), upload: Some(upload), ..StoreCall::default() },
@@ -121,7 +129,7 @@ impl BucketClient {
         .map(drop)
     }
 
-    async fn download_digest(&self, name: &str) -> Result<Digest, TargetError> {
+    async fn download_digest(&self, name: &str) -> Result<Digest, StoreError> {
         let mut response =
             self.send(Method::GET, StoreCall { file: Some(name), ..StoreCall::default() }).await?;
         let mut digest = Sha256::new();
@@ -132,11 +140,11 @@ impl BucketClient {
     }
 
     /// Returns a file, or as much of a range as it has.
-    pub(super) async fn download(
+    pub async fn download(
         &self,
         name: &str,
         range: Option<Range<u64>>,
-    ) -> Result<Vec<u8>, TargetError> {
+    ) -> Result<Vec<u8>, StoreError> {
         let response = match self
             .send(
                 Method::GET,
@@ -144,7 +152,7 @@ impl BucketClient {
             )
             .await
         {
-            Err(TargetError::Refused { status: StatusCode::RANGE_NOT_SATISFIABLE, .. }) => {
+            Err(StoreError::Refused { status: StatusCode::RANGE_NOT_SATISFIABLE, .. }) => {
                 return Ok(Vec::new());
             }
             response => response?,
@@ -160,11 +168,11 @@ impl BucketClient {
 
     /// Returns the last names and the sizes of the files whose paths have this beginning. Unless the list `is_recursive`, it has
     /// directories instead of the files in them.
-    pub(super) async fn list(
+    pub async fn list(
         &self,
         beginning: &str,
         is_recursive: bool,
-    ) -> Result<BTreeMap<String, u64>, TargetError> {
+    ) -> Result<BTreeMap<String, u64>, StoreError> {
         let mut files = BTreeMap::new();
         let mut token = String::new();
         let delimiter = if is_recursive { "" } else { "delimiter=%2F&" };
@@ -204,12 +212,12 @@ impl BucketClient {
     }
 
     /// Deletes a file.
-    pub(super) async fn delete(&self, name: &str) -> Result<(), TargetError> {
+    pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
         match self
             .send(Method::DELETE, StoreCall { file: Some(name), ..StoreCall::default() })
             .await
         {
-            Err(TargetError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(()),
+            Err(StoreError::Refused { status: StatusCode::NOT_FOUND, .. }) => Ok(()),
             other => other.map(drop),
         }
     }
@@ -219,14 +227,14 @@ impl BucketClient {
         &self,
         method: Method,
         StoreCall { file, query, range, upload }: StoreCall<'_>,
-    ) -> Result<Response, TargetError> {
+    ) -> Result<Response, StoreError> {
         let BackupBucket { tls, authority, name, .. } = &self.bucket;
         let (host, path) = match (self.is_host_style, file.map(|file| self.bucket.key(file))) {
             (true, key) => (format!("{name}.{authority}"), format!("/{}", key.unwrap_or_default())),
             (false, Some(key)) => (authority.clone(), format!("/{name}/{key}")),
             (false, None) => (authority.clone(), format!("/{name}")),
         };
-        let time = basic_time(self.clock.now());
+        let time = basic_time((self.clock)());
         let md5 = upload.as_ref().map(|upload| BASE64_STANDARD.encode(upload.md5));
         let (content, bytes) =
             upload.as_ref().map_or((Digest::of(b""), 0), |upload| (upload.digest, upload.bytes));
@@ -277,10 +285,10 @@ impl BucketClient {
             reason +=
                 "; write the target as s3://<host>/<bucket>, without the bucket in the host name";
         }
-        Err(TargetError::Refused { store: self.bucket.to_string(), operation, status, reason })
+        Err(StoreError::Refused { store: self.bucket.to_string(), operation, status, reason })
     }
 
-    async fn read(&self, response: Response, max_bytes: usize) -> Result<Vec<u8>, TargetError> {
+    async fn read(&self, response: Response, max_bytes: usize) -> Result<Vec<u8>, StoreError> {
         let expected =
             response.content_length().unwrap_or(MAX_ANSWER_BYTES as u64).min(max_bytes as u64);
         self.limit(expected, async {
@@ -289,17 +297,17 @@ impl BucketClient {
         .await
     }
 
-    fn failed(&self, error: impl Into<Box<dyn Error + Send + Sync>>) -> TargetError {
-        TargetError::Request(self.bucket.to_string(), error.into())
+    fn failed(&self, error: impl Into<Box<dyn Error + Send + Sync>>) -> StoreError {
+        StoreError::Request(self.bucket.to_string(), error.into())
     }
 
     /// Limits the time of work that transfers this number of bytes.
     async fn limit<T>(
         &self,
         bytes: u64,
-        work: impl Future<Output = Result<T, TargetError>>,
-    ) -> Result<T, TargetError> {
-        let timed_out = |_| Err(TargetError::TimedOut(self.bucket.to_string()));
+        work: impl Future<Output = Result<T, StoreError>>,
+    ) -> Result<T, StoreError> {
+        let timed_out = |_| Err(StoreError::TimedOut(self.bucket.to_string()));
         timeout(ANSWER_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND), work)
             .await
             .unwrap_or_else(timed_out)
@@ -312,4 +320,11 @@ fn elements<'x>(xml: &'x str, name: &str) -> Vec<&'x str> {
     let end = format!("</{name}>");
     let rests = xml.split(start.as_str()).skip(1);
     rests.filter_map(|rest| rest.split_once(end.as_str()).map(|(text, _)| text)).collect()
+}
+
+/// Formats a time as `20130524T000000Z`.
+fn basic_time(time: Timestamp) -> String {
+    let text = time.to_string();
+    let seconds = text.split('.').next().unwrap_or_default();
+    seconds.chars().filter(char::is_ascii_alphanumeric).chain(['Z']).collect()
 }

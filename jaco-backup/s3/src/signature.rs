@@ -3,7 +3,7 @@
 use std::fmt;
 
 use aws_lc_rs::hmac;
-use jaco_api::model::Digest;
+use jaco_model::model::Digest;
 use zeroize::Zeroizing;
 
 /// The headers that a signature covers, besides `host`.
@@ -13,7 +13,7 @@ const SIGNED_HEADERS: &str = "host;x-amz-content-sha256;x-amz-date";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
 /// The access key of a store.
-pub(super) struct AccessKey {
+pub struct AccessKey {
     id: String,
     secret: Zeroizing<String>,
 }
@@ -44,7 +44,7 @@ pub(super) struct SignedRequest<'a> {
 
 impl AccessKey {
     /// Parses `<access key>:<secret key>`. Returns `None` if it is something else.
-    pub(super) fn parse(text: &[u8]) -> Option<Self> {
+    pub fn parse(text: &[u8]) -> Option<Self> {
         let (id, secret) = std::str::from_utf8(text).ok()?.trim().split_once(':')?;
         let is_valid = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_graphic());
         (is_valid(id) && is_valid(secret))

@@ -1,0 +1,148 @@
+//! A store on the loopback interface, for tests.
+#![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use axum::{
+    Router,
+    body::{Body, to_bytes},
+    extract::{Request, State},
+    http::{HeaderMap, Method, Response, StatusCode, header},
+};
+use base64::prelude::*;
+use jaco_model::model::{BackupTarget, Digest, Timestamp};
+use md5::{Digest as _, Md5};
+use tokio::net::TcpListener;
+
+use crate::{
+    AccessKey, BucketClient,
+    signature::{CONTENT_HEADER, DATE_HEADER, SignedRequest},
+};
+
+/// Number of files in one answer of the store.
+const PAGE: usize = 2;
+
+pub(crate) fn access_key(secret: &str) -> AccessKey {
+    AccessKey::parse(format!("id:{secret}").as_bytes()).unwrap()
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Fault {
+    None,
+    /// Stores another byte at the end of each file.
+    Damage,
+    /// Redirects every request.
+    Redirect,
+}
+
+/// A bucket in memory that checks signatures.
+pub struct FakeStore {
+    pub files: Mutex<BTreeMap<String, Vec<u8>>>,
+    pub fault: Mutex<Fault>,
+    pub requests: Mutex<usize>,
+}
+
+impl FakeStore {
+    /// Starts a store, and returns it with a client whose secret key is `secret`.
+    pub async fn start(secret: &str) -> (Arc<Self>, BucketClient) {
+        let files = Mutex::default();
+        let fault = Mutex::new(Fault::None);
+        let requests = Mutex::default();
+        let store = Arc::new(Self { files, fault, requests });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let router = Router::new().fallback(answer).with_state(store.clone());
+        tokio::spawn(async move { axum::serve(listener, router).await });
+        let target = format!("s3+http://{address}/backups/jaco").parse::<BackupTarget>();
+        let Ok(BackupTarget::Bucket(bucket)) = target else { panic!("{target:?}") };
+        let client =
+            BucketClient::new(bucket, false, access_key(secret), Arc::new(|| Timestamp(0)));
+        (store, client.unwrap())
+    }
+
+    pub fn names(&self) -> Vec<String> {
+        self.files.lock().unwrap().keys().cloned().collect()
+    }
+
+    fn list(&self, query: &str) -> String {
+        let parameter = |name: &str| {
+            let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+            pairs.find(|(key, _)| *key == name).map(|(_, value)| value.replace("%2F", "/"))
+        };
+        let prefix = parameter("prefix").unwrap();
+        let after = parameter("continuation-token");
+        let mut names = self.names();
+        names.retain(|name| name.starts_with(&prefix) && Some(name) > after.as_ref());
+        let is_truncated = names.len() > PAGE;
+        names.truncate(PAGE);
+        let keys: String =
+            names.iter().map(|name| format!("<Contents><Key>{name}</Key></Contents>")).collect();
+        let last = names.pop().unwrap_or_default();
+        format!(
+            "<ListBucketResult><IsTruncated>{is_truncated}</IsTruncated>{keys}\
+             <NextContinuationToken>{last}</NextContinuationToken></ListBucketResult>"
+        )
+    }
+}
+
+async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Response<Body> {
+    *store.requests.lock().unwrap() += 1;
+    let fault = *store.fault.lock().unwrap();
+    let (head, body) = request.into_parts();
+    let body = to_bytes(body, usize::MAX).await.unwrap();
+    let query = head.uri.query().unwrap_or_default();
+    let answer = |status: StatusCode, body: Vec<u8>| {
+        Response::builder()
+            .status(status)
+            .header(header::LOCATION, "/elsewhere")
+            .body(body.into())
+            .unwrap()
+    };
+    if !is_signed(&head.method, head.uri.path(), query, &head.headers, &body) {
+        let error = "<Error><Code>SignatureDoesNotMatch</Code><Message>Check it</Message></Error>";
+        return answer(StatusCode::FORBIDDEN, error.into());
+    }
+    let bucket = if head.headers["host"] == "backups.store.test" { "/" } else { "/backups/" };
+    let file = head.uri.path().strip_prefix(bucket).unwrap_or_default().to_owned();
+    match (fault, head.method) {
+        (Fault::Redirect, _) => answer(StatusCode::TEMPORARY_REDIRECT, Vec::new()),
+        (_, Method::PUT) => {
+            let mut body = body.to_vec();
+            body.extend((fault == Fault::Damage).then_some(0_u8));
+            store.files.lock().unwrap().insert(file, body);
+            answer(StatusCode::OK, Vec::new())
+        }
+        (_, Method::DELETE) => {
+            store.files.lock().unwrap().remove(&file);
+            answer(StatusCode::NO_CONTENT, Vec::new())
+        }
+        (_, _) if file.is_empty() => answer(StatusCode::OK, store.list(query).into_bytes()),
+        (_, _) => {
+            let content = store.files.lock().unwrap().get(&file).cloned();
+            answer(StatusCode::OK, content.unwrap_or_default())
+        }
+    }
+}
+
+/// Returns whether the request has the signature of the right key.
+fn is_signed(method: &Method, path: &str, query: &str, headers: &HeaderMap, body: &[u8]) -> bool {
+    let text = |name: &str| headers[name].to_str().unwrap();
+    let content = Digest::of(body);
+    // A bucket with Object Lock requires this header.
+    let md5 = (method == Method::PUT).then(|| BASE64_STANDARD.encode(Md5::digest(body)));
+    let signed = SignedRequest {
+        md5: md5.as_deref(),
+        method: method.as_str(),
+        path,
+        query,
+        host: text("host"),
+        content,
+        time: text(DATE_HEADER),
+    };
+    text(CONTENT_HEADER) == content.to_string()
+        && md5.as_ref().is_none_or(|md5| text("content-md5") == md5)
+        && text("authorization") == access_key("right").sign(&signed, "us-east-1")
+}
