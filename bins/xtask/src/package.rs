@@ -20,6 +20,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-net",
     "jaco-https",
     "jaco-ingress",
+    "jaco-registry",
     "jaco-s3",
     "jaco-volumes",
     "jaco-state",

@@ -53,8 +53,6 @@ pub use data_check::check_data;
 pub(crate) use data_dir::DataDirectory;
 pub use dependencies::IngressOptions;
 pub use error::NodeError;
-#[cfg(any(test, feature = "testing"))]
-pub(crate) use images::registries::LoginChallenge;
 pub use metrics::NotReady;
 pub use network::{dns_zone::Naming, mesh::Mesh};
 pub use restore::RestoreError;

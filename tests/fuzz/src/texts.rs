@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use jaco_api::{manifest::fuzzing, model::BackupTarget};
-use jaco_engine::testing::fuzzing::token_realm;
+use jaco_registry::fuzzing::token_realm;
 
 fn variables() -> BTreeMap<String, String> {
     [("A", "one"), ("B", "$A"), ("EMPTY", "")].map(|(k, v)| (k.to_owned(), v.to_owned())).into()

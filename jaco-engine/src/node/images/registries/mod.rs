@@ -3,15 +3,9 @@
 //! In: the logins of the cluster, or a new one. Out: the login for each pull, and the answer of a registry that was asked if
 //! it accepts a login. The container engine fetches the images itself.
 
-mod challenge;
-mod check;
-mod client;
-mod error;
 mod logins;
 #[cfg(test)]
 mod tests;
 
-#[cfg(any(test, feature = "testing"))]
-pub(crate) use challenge::LoginChallenge;
-pub(crate) use check::{ENGINE_CERTIFICATES, ask_engine, check_login};
+pub(crate) use jaco_registry::{ENGINE_CERTIFICATES, ask_engine, check_login};
 pub(crate) use logins::ClusterLogins;

@@ -2,11 +2,11 @@
 
 use std::{error::Error, io};
 
-use jaco_api::error::{ApiError, ErrorCode};
+use jaco_model::error::{ApiError, ErrorCode};
 
 /// The reason why a registry has not accepted a login, or could not be asked.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RegistryError {
+pub enum RegistryError {
     /// The server is the registry itself, or that of its tokens.
     #[error("cannot reach {server}")]
     Unreachable { server: String, registry: String, source: Box<dyn Error + Send + Sync> },

@@ -7,7 +7,7 @@ use http::{
     Request, StatusCode, Uri,
     header::{AUTHORIZATION, CONTENT_TYPE, WWW_AUTHENTICATE},
 };
-use jaco_api::model::RegistryPath;
+use jaco_model::model::RegistryPath;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::Credential};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
@@ -20,13 +20,13 @@ use super::{
 };
 
 /// The directory in which Docker finds the certificates of private registries, by host.
-pub(crate) const ENGINE_CERTIFICATES: &str = "/etc/docker/certs.d";
+pub const ENGINE_CERTIFICATES: &str = "/etc/docker/certs.d";
 /// Maximum time for all requests together.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Asks a registry if it accepts a login. Returns false if it asks nobody for one. `allows_plain` also tries without TLS;
 /// `certificates` is the engine's directory with the CAs of private registries.
-pub(crate) async fn check_login(
+pub async fn check_login(
     registry: &RegistryPath,
     credential: &Credential,
     allows_plain: bool,
@@ -43,7 +43,7 @@ pub(crate) async fn check_login(
 }
 
 /// Lets the engine try a registry that the node has not reached. It may have a proxy, a CA or a client certificate for it.
-pub(crate) async fn ask_engine(
+pub async fn ask_engine(
     engine: &dyn ContainerRuntime,
     registry: &RegistryPath,
     credential: &Credential,
