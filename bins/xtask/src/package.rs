@@ -23,6 +23,7 @@ const PUBLISHED: &[&str] = &[
     "jaco-registry",
     "jaco-s3",
     "jaco-volumes",
+    "jaco-monitoring",
     "jaco-state",
     "jaco-raft",
     "jaco-control",

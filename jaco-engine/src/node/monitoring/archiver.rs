@@ -8,6 +8,7 @@ use jaco_api::{
     model::{ContainerSpec, ReplicaId, Timestamp},
     pb,
 };
+use jaco_monitoring::logs::{LogArchive, SEGMENT_BYTES};
 use jaco_runtime::{
     ContainerRuntime, RuntimeError,
     container::{ContainerLogQuery, label},
@@ -16,8 +17,6 @@ use tokio::{
     task::spawn_blocking,
     time::{Instant, timeout_at},
 };
-
-use super::archive::{LogArchive, SEGMENT_BYTES};
 
 /// A successor may be waiting for the removal, so only the last lines are read: one for this number of the archive's bytes.
 const BYTES_PER_LINE: u64 = 2048;

@@ -1,11 +1,8 @@
 //! Records the node's usage and the logs of its removed containers, and sends notifications. See `docs/design/monitoring.md`.
 
-mod archive;
 mod archiver;
-mod channels;
 mod notifier;
 mod recorder;
-mod rings;
 
 use std::{
     collections::BTreeMap,
@@ -24,10 +21,11 @@ use jaco_api::{
     pb,
     sync::LockExt as _,
 };
+use jaco_monitoring::{logs::LogArchive, notifications, usage::UsageRings};
 use jaco_runtime::ContainerRuntime;
 pub(super) use notifier::send_notifications;
 
-use self::{archive::LogArchive, archiver::ArchivingEngine, rings::UsageRings};
+use self::archiver::ArchivingEngine;
 use crate::rpc::OwnMonitoring;
 
 /// The last measurements, for the metrics.
@@ -85,7 +83,7 @@ impl OwnMonitoring for NodeMonitoring {
     }
 
     fn check_channel(&self, channel: &NotificationChannel) -> Result<String, ApiError> {
-        channels::check(channel).map_err(|error| {
+        notifications::check(channel).map_err(|error| {
             ApiError::new(ErrorCode::ValidationFailed, error.to_string())
                 .with("hint", "`jaco notify add --help` has examples")
         })
@@ -96,7 +94,7 @@ impl OwnMonitoring for NodeMonitoring {
         channel: &NotificationChannel,
         message: &Notification,
     ) -> Result<(), ApiError> {
-        channels::send(channel, Some(message), message.at).await.map_err(|error| {
+        notifications::send(channel, Some(message), message.at).await.map_err(|error| {
             ApiError::new(ErrorCode::PeerUnreachable, format!("cannot notify the target: {error}"))
                 .with("hint", "check its address; `jaco notify add` with the same name replaces it")
         })

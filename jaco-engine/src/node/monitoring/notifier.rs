@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jaco_api::model::{Actor, NotificationKind};
+use jaco_monitoring::notifications::{self, ChannelError};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::channels::{self, ChannelError};
 use crate::{
     clock::Clock,
     command::UpdateMonitoring,
@@ -90,7 +90,7 @@ async fn deliver(membership: Arc<Membership>, clock: Arc<dyn Clock>, name: Strin
             && let Ok(channel) = open_channel(&membership, target)
         {
             let message = target.outbox.front();
-            let failure = channels::send(&channel, message, clock.now()).await.err();
+            let failure = notifications::send(&channel, message, clock.now()).await.err();
             let done = message
                 .filter(|_| failure.as_ref().is_none_or(ChannelError::is_about_message))
                 .map(|message| message.id());

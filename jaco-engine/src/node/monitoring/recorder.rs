@@ -7,10 +7,11 @@ use jaco_api::{
     sync::LockExt as _,
 };
 use jaco_ingress::proxy::{Ingress, RouteKey};
+use jaco_monitoring::usage::NODE;
 use jaco_runtime::{ContainerRuntime, container::Stats, pressure::NodeSampler};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{NodeMonitoring, rings::NODE};
+use super::NodeMonitoring;
 use crate::{clock::Clock, command::UpdateMonitoring, durable, rpc::Membership, state::State};
 
 const SAMPLE_INTERVAL_MS: u64 = USAGE_RESOLUTIONS[0].0.0;

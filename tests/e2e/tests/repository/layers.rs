@@ -11,7 +11,7 @@ use std::{
 /// The crates that act on the host.
 const NODE_SIDE_CRATES: &[&str] = &["jaco_runtime", "jaco_net", "jaco_ingress"];
 /// The sources of the engine's parts, relative to those of the engine.
-const PARTS: &[&str] = &["../state/src", "../raft/src", "../control/src"];
+const PARTS: &[&str] = &["../state/src", "../raft/src", "../control/src", "../monitoring/src"];
 /// The only module of these parts that may name such a crate.
 const ISSUER: &str = "../control/src/control/certificates/";
 

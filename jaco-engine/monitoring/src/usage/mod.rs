@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use jaco_api::{
+use jaco_model::{
     model::{Timestamp, USAGE_RESOLUTIONS, UsageHistory, UsagePoint},
     pb,
 };
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// Beyond this number, the series that has been idle for the longest time is dropped.
 const MAX_SERIES: usize = 512;
 /// The name of the node's own series.
-pub(super) const NODE: &str = "";
+pub const NODE: &str = "";
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Slot {
@@ -22,10 +22,10 @@ struct Slot {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct UsageRings(BTreeMap<String, [VecDeque<Slot>; 3]>);
+pub struct UsageRings(BTreeMap<String, [VecDeque<Slot>; 3]>);
 
 impl UsageRings {
-    pub(super) fn record(&mut self, at: Timestamp, points: &BTreeMap<String, UsagePoint>) {
+    pub fn record(&mut self, at: Timestamp, points: &BTreeMap<String, UsagePoint>) {
         for (name, point) in points {
             for (ring, (unit, kept)) in
                 self.0.entry(name.clone()).or_default().iter_mut().zip(USAGE_RESOLUTIONS)
@@ -55,13 +55,13 @@ impl UsageRings {
     }
 
     /// Drops the series of other deployments.
-    pub(super) fn retain(&mut self, exists: impl Fn(&str) -> bool) {
+    pub fn retain(&mut self, exists: impl Fn(&str) -> bool) {
         self.0.retain(|name, _| {
             name.split_once('/').is_none_or(|(deployment, _)| exists(deployment))
         });
     }
 
-    pub(super) fn read(&self, request: &pb::UsageHistoryRequest) -> UsageHistory {
+    pub fn read(&self, request: &pb::UsageHistoryRequest) -> UsageHistory {
         let step = (request.period_ms / u64::from(request.points.max(1))).max(1);
         let mut history = UsageHistory::default();
         let tier = USAGE_RESOLUTIONS

@@ -5,11 +5,11 @@ use std::{net::IpAddr, time::Duration};
 use aws_lc_rs::hmac;
 use base64::prelude::*;
 use http::{StatusCode, header::CONTENT_TYPE};
-use jaco_api::model::{Notification, NotificationChannel, NotificationKind as Kind, Timestamp};
 use jaco_https::{
     HttpsError, configure_client, load_system_roots,
     reqwest::{Client, RequestBuilder, Url, redirect::Policy},
 };
+use jaco_model::model::{Notification, NotificationChannel, NotificationKind as Kind, Timestamp};
 use lettre::{
     AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor,
     message::{MessageBuilder, header::ContentType},
@@ -19,7 +19,7 @@ use serde_json::json;
 const SEND_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ChannelError {
+pub enum ChannelError {
     #[error("the URL must look like {0}")]
     Url(&'static str),
     #[error("the secret of a webhook is `whsec_` followed by 24 to 64 bytes in Base64")]
@@ -40,7 +40,7 @@ pub(super) enum ChannelError {
 
 impl ChannelError {
     /// Returns whether the target will never take this message, but may take the next.
-    pub(super) fn is_about_message(&self) -> bool {
+    pub fn is_about_message(&self) -> bool {
         matches!(
             self,
             Self::Status(
@@ -64,7 +64,7 @@ fn parse_url(channel: &NotificationChannel) -> Result<Url, ChannelError> {
 }
 
 /// Returns the host of a valid channel.
-pub(super) fn check(channel: &NotificationChannel) -> Result<String, ChannelError> {
+pub fn check(channel: &NotificationChannel) -> Result<String, ChannelError> {
     let url = parse_url(channel)?;
     match channel.kind {
         Kind::Webhook => drop(sign(&channel.secret, "")?),
@@ -182,7 +182,7 @@ fn build_request(
 }
 
 /// Sends a message, or a heartbeat.
-pub(super) async fn send(
+pub async fn send(
     channel: &NotificationChannel,
     message: Option<&Notification>,
     now: Timestamp,
@@ -230,7 +230,7 @@ mod tests {
 
     #[test]
     fn hostile_texts_stay_short_and_on_their_lines() {
-        let mut problem = jaco_api::model::ClusterProblem::default();
+        let mut problem = jaco_model::model::ClusterProblem::default();
         let text = "é\r\nBcc: \u{1b}[2J".repeat(999);
         problem.title = text.clone();
         problem.cause = text.clone();

@@ -9,7 +9,7 @@ use std::{
     sync::Mutex,
 };
 
-use jaco_api::{
+use jaco_model::{
     model::{ReplicaId, Timestamp},
     pb,
     sync::LockExt as _,
@@ -17,7 +17,7 @@ use jaco_api::{
 use prost::Message as _;
 
 /// The size in memory at which a segment or a message is complete.
-pub(super) const SEGMENT_BYTES: usize = 512 << 10;
+pub const SEGMENT_BYTES: usize = 512 << 10;
 /// Small segments count as larger, so that there are never more.
 const MAX_SEGMENTS: u64 = 4096;
 
@@ -71,19 +71,19 @@ fn record_loss(directory: &Path, until: u64) -> io::Result<()> {
     fs::write(directory.join("gone"), until.max(read_loss(directory)).to_string())
 }
 
-pub(super) struct LogArchive {
+pub struct LogArchive {
     directory: PathBuf,
-    pub(super) max_bytes: u64,
+    pub max_bytes: u64,
     writer: Mutex<()>,
 }
 
 impl LogArchive {
-    pub(super) fn new(directory: PathBuf, max_bytes: u64) -> Self {
+    pub fn new(directory: PathBuf, max_bytes: u64) -> Self {
         Self { directory, max_bytes, writer: Mutex::default() }
     }
 
     /// Stores the lines of a container up to the line `number`, and records if lines up to a time are `gone`.
-    pub(super) fn store(
+    pub fn store(
         &self,
         replica: &ReplicaId,
         generation: u64,
@@ -144,14 +144,14 @@ impl LogArchive {
     }
 
     /// Deletes the logs of other deployments, and whatever exceeds a limit that was lowered.
-    pub(super) fn retain(&self, exists: impl Fn(&str) -> bool) {
+    pub fn retain(&self, exists: impl Fn(&str) -> bool) {
         let _turn = self.writer.lock_anyway();
         let mut deleted = list_paths(&self.directory)
             .filter(|path| !exists(&path.file_name().unwrap_or_default().to_string_lossy()));
         let _ = deleted.try_for_each(fs::remove_dir_all).and_then(|()| self.evict());
     }
 
-    pub(super) fn read(&self, request: pb::LogsRequest) -> ArchiveReader {
+    pub fn read(&self, request: pb::LogsRequest) -> ArchiveReader {
         let directory = self.directory.join(&request.deployment);
         let service = request.service.parse().ok();
         let mut newer = BTreeMap::new();
@@ -183,7 +183,7 @@ impl LogArchive {
 }
 
 /// Merges segments by time, and has only those in memory that overlap.
-pub(super) struct ArchiveReader {
+pub struct ArchiveReader {
     /// The newest first, each with the time and the index of its first wanted line.
     unopened: Vec<(Segment, u64, u64)>,
     /// By the time of the next line, and then by age.
