@@ -2,15 +2,60 @@
 
 use std::error::Error;
 
-/// The reason why a request to a store has failed.
+use http::StatusCode;
+
+use crate::{request::Operation, responses::Refusal};
+
+/// The reason why a request to a store has failed. It contains no secret.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreError {
-    #[error("the store {0} cannot be called")]
-    Request(String, #[source] Box<dyn Error + Send + Sync>),
-    #[error("the store {0} did not respond in time")]
-    TimedOut(String),
-    #[error("the store {store} refuses to {operation}: {status} {reason}")]
-    Refused { store: String, operation: &'static str, status: http::StatusCode, reason: String },
-    #[error("the store {0} returns another file than it has received")]
-    Changed(String),
+#[error(transparent)]
+pub struct StoreError(#[from] pub(crate) StoreFailure);
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum StoreFailure {
+    #[error("the store {store} cannot be called")]
+    Request { store: String, source: Box<dyn Error + Send + Sync> },
+    #[error("the store {store} did not respond in time")]
+    TimedOut { store: String },
+    #[error(
+        "the store {store} refuses to {operation}: {status} {refusal}{}",
+        suggest_remedy(*operation, *status)
+    )]
+    Refused { store: String, operation: Operation, status: StatusCode, refusal: Refusal },
+    #[error("the store {store} returns another file than it has received")]
+    Changed { store: String },
+}
+
+fn suggest_remedy(operation: Operation, status: StatusCode) -> &'static str {
+    if operation == Operation::List && status == StatusCode::NOT_FOUND {
+        "; write the target as s3://<host>/<bucket>, without the bucket in the host name"
+    } else {
+        ""
+    }
+}
+
+impl StoreError {
+    /// Returns whether the file does not exist. A bucket that does not exist is a different error.
+    #[must_use]
+    pub fn is_missing_file(&self) -> bool {
+        matches!(&self.0, StoreFailure::Refused { refusal, .. } if refusal.code == "NoSuchKey")
+    }
+
+    /// Returns whether the request should be repeated after a short delay.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        match &self.0 {
+            StoreFailure::Request { .. } => true,
+            StoreFailure::Refused { status, .. } => {
+                status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
+            }
+            // A request that timed out has already kept its backup waiting for long.
+            StoreFailure::TimedOut { .. } | StoreFailure::Changed { .. } => false,
+        }
+    }
+
+    /// Returns whether the store has refused the request with this status.
+    pub(crate) fn has_status(&self, expected: StatusCode) -> bool {
+        matches!(&self.0, StoreFailure::Refused { status, .. } if *status == expected)
+    }
 }

@@ -1,13 +1,18 @@
 #![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
 
 mod client;
 mod error;
+mod request;
+mod responses;
 mod signature;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod upload;
 
-pub use client::{BucketClient, LocalCopy, Upload};
+pub use client::{BucketClient, ListDepth};
 pub use error::StoreError;
 pub use signature::AccessKey;
+pub use upload::UploadFile;

@@ -3,12 +3,12 @@
 use std::fmt;
 
 use aws_lc_rs::hmac;
-use jaco_model::model::Digest;
+use jaco_model::model::{Digest, Timestamp};
 use zeroize::Zeroizing;
 
 /// The headers that a signature covers, besides `host`.
-pub(super) const CONTENT_HEADER: &str = "x-amz-content-sha256";
-pub(super) const DATE_HEADER: &str = "x-amz-date";
+pub(crate) const CONTENT_HEADER: &str = "x-amz-content-sha256";
+pub(crate) const DATE_HEADER: &str = "x-amz-date";
 const SIGNED_HEADERS: &str = "host;x-amz-content-sha256;x-amz-date";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 
@@ -26,56 +26,76 @@ impl fmt::Debug for AccessKey {
 
 /// The parts of a request that its signature covers.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct SignedRequest<'a> {
-    pub(super) method: &'a str,
+pub(crate) struct SignedRequest<'a> {
+    pub(crate) method: &'a str,
     /// The encoded path.
-    pub(super) path: &'a str,
+    pub(crate) path: &'a str,
     /// The encoded parameters in alphabetical order.
-    pub(super) query: &'a str,
+    pub(crate) query: &'a str,
     /// The value of the header `host`.
-    pub(super) host: &'a str,
+    pub(crate) host: &'a str,
     /// The SHA-256 of the body.
-    pub(super) content: Digest,
+    pub(crate) content: Digest,
     /// The value of the header `content-md5`, which buckets with Object Lock require.
-    pub(super) md5: Option<&'a str>,
+    pub(crate) md5: Option<&'a str>,
     /// The time in the basic format of ISO 8601.
-    pub(super) time: &'a str,
+    pub(crate) time: &'a str,
 }
 
 impl AccessKey {
     /// Parses `<access key>:<secret key>`. Returns `None` if it is something else.
+    #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         let (id, secret) = std::str::from_utf8(text).ok()?.trim().split_once(':')?;
         let is_valid = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_graphic());
-        (is_valid(id) && is_valid(secret))
-            .then(|| Self { id: id.to_owned(), secret: Zeroizing::new(secret.to_owned()) })
+        if !is_valid(id) || !is_valid(secret) {
+            return None;
+        }
+        Some(Self { id: id.to_owned(), secret: Zeroizing::new(secret.to_owned()) })
     }
 
     /// Returns the value of the header `authorization`.
-    pub(super) fn sign(&self, request: &SignedRequest<'_>, region: &str) -> String {
+    pub(crate) fn sign(&self, request: &SignedRequest<'_>, region: &str) -> String {
         let SignedRequest { method, path, query, host, content, md5, time } = request;
-        let (md5_line, md5_name) =
-            md5.map(|md5| (format!("content-md5:{md5}\n"), "content-md5;")).unwrap_or_default();
-        let canonical = format!(
-            "{method}\n{path}\n{query}\n{md5_line}host:{host}\n{CONTENT_HEADER}:{content}\n{DATE_HEADER}:{time}\n\n\
-             {md5_name}{SIGNED_HEADERS}\n{content}"
-        );
+
+        // The canonical request lists the signed headers in alphabetical order.
+        let mut headers =
+            format!("host:{host}\n{CONTENT_HEADER}:{content}\n{DATE_HEADER}:{time}\n");
+        let mut names = SIGNED_HEADERS.to_owned();
+        if let Some(md5) = md5 {
+            headers.insert_str(0, &format!("content-md5:{md5}\n"));
+            names.insert_str(0, "content-md5;");
+        }
+        let canonical = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{content}");
+
         let date = time.get(..8).unwrap_or(time);
-        let scope = format!("{date}/{region}/s3/aws4_request");
+        let scope = [date, region, "s3", "aws4_request"];
+        let key = self.derive_key(scope);
+        let scope = scope.join("/");
+
         let digest = Digest::of(canonical.as_bytes());
-        let text = format!("{ALGORITHM}\n{time}\n{scope}\n{digest}");
-        let secret = Zeroizing::new(format!("AWS4{}", self.secret.as_str()));
-        let parts = [date, region, "s3", "aws4_request", text.as_str()];
-        let first = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
-        let (_, signature) = parts.iter().fold((first, String::new()), |(key, _), part| {
-            let tag = hmac::sign(&key, part.as_bytes());
-            (hmac::Key::new(hmac::HMAC_SHA256, tag.as_ref()), hex::encode(tag.as_ref()))
-        });
+        let message = format!("{ALGORITHM}\n{time}\n{scope}\n{digest}");
+        let signature = hex::encode(hmac::sign(&key, message.as_bytes()));
         let id = &self.id;
-        format!(
-            "{ALGORITHM} Credential={id}/{scope}, SignedHeaders={md5_name}{SIGNED_HEADERS}, Signature={signature}"
-        )
+        format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}")
     }
+
+    /// Derives the key that is valid for one day, region and service.
+    fn derive_key(&self, scope: [&str; 4]) -> hmac::Key {
+        let secret = Zeroizing::new(format!("AWS4{}", self.secret.as_str()));
+        let mut key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+        for part in scope {
+            key = hmac::Key::new(hmac::HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref());
+        }
+        key
+    }
+}
+
+/// Formats a time for the header `x-amz-date`, such as `20130524T000000Z`.
+pub(crate) fn format_time(time: Timestamp) -> String {
+    let extended = time.to_string();
+    let seconds = extended.split_once('.').map_or(extended.as_str(), |(seconds, _)| seconds);
+    seconds.chars().filter(char::is_ascii_alphanumeric).chain(['Z']).collect()
 }
 
 #[cfg(test)]
@@ -112,6 +132,11 @@ mod tests {
                 )
             );
         }
+    }
+
+    #[test]
+    fn a_time_has_the_basic_format() {
+        assert_eq!(format_time(Timestamp(1_369_353_600_500)), "20130524T000000Z");
     }
 
     #[test]

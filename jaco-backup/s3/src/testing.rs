@@ -22,15 +22,18 @@ use crate::{
     signature::{CONTENT_HEADER, DATE_HEADER, SignedRequest},
 };
 
-/// Number of files in one answer of the store.
-const PAGE: usize = 2;
+/// Number of files in one response of the store.
+const FILES_PER_PAGE: usize = 2;
 
 pub(crate) fn access_key(secret: &str) -> AccessKey {
     AccessKey::parse(format!("id:{secret}").as_bytes()).unwrap()
 }
 
+/// The way in which a fake store misbehaves.
 #[derive(Debug, Clone, Copy, PartialEq)]
+#[non_exhaustive]
 pub enum Fault {
+    /// Behaves correctly.
     None,
     /// Stores another byte at the end of each file.
     Damage,
@@ -39,9 +42,14 @@ pub enum Fault {
 }
 
 /// A bucket in memory that checks signatures.
+#[derive(Debug)]
+#[non_exhaustive]
 pub struct FakeStore {
+    /// The files by their keys.
     pub files: Mutex<BTreeMap<String, Vec<u8>>>,
+    /// Its current fault.
     pub fault: Mutex<Fault>,
+    /// The number of requests so far.
     pub requests: Mutex<usize>,
 }
 
@@ -54,15 +62,15 @@ impl FakeStore {
         let store = Arc::new(Self { files, fault, requests });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let router = Router::new().fallback(answer).with_state(store.clone());
+        let router = Router::new().fallback(respond).with_state(store.clone());
         tokio::spawn(async move { axum::serve(listener, router).await });
         let target = format!("s3+http://{address}/backups/jaco").parse::<BackupTarget>();
         let Ok(BackupTarget::Bucket(bucket)) = target else { panic!("{target:?}") };
-        let client =
-            BucketClient::new(bucket, false, access_key(secret), Arc::new(|| Timestamp(0)));
+        let client = BucketClient::new(bucket, false, access_key(secret), || Timestamp(0));
         (store, client.unwrap())
     }
 
+    /// Returns the keys of all files.
     pub fn names(&self) -> Vec<String> {
         self.files.lock().unwrap().keys().cloned().collect()
     }
@@ -76,8 +84,8 @@ impl FakeStore {
         let after = parameter("continuation-token");
         let mut names = self.names();
         names.retain(|name| name.starts_with(&prefix) && Some(name) > after.as_ref());
-        let is_truncated = names.len() > PAGE;
-        names.truncate(PAGE);
+        let is_truncated = names.len() > FILES_PER_PAGE;
+        names.truncate(FILES_PER_PAGE);
         let keys: String =
             names.iter().map(|name| format!("<Contents><Key>{name}</Key></Contents>")).collect();
         let last = names.pop().unwrap_or_default();
@@ -88,13 +96,13 @@ impl FakeStore {
     }
 }
 
-async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Response<Body> {
+async fn respond(State(store): State<Arc<FakeStore>>, request: Request) -> Response<Body> {
     *store.requests.lock().unwrap() += 1;
     let fault = *store.fault.lock().unwrap();
     let (head, body) = request.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();
     let query = head.uri.query().unwrap_or_default();
-    let answer = |status: StatusCode, body: Vec<u8>| {
+    let respond = |status: StatusCode, body: Vec<u8>| {
         Response::builder()
             .status(status)
             .header(header::LOCATION, "/elsewhere")
@@ -103,26 +111,28 @@ async fn answer(State(store): State<Arc<FakeStore>>, request: Request) -> Respon
     };
     if !is_signed(&head.method, head.uri.path(), query, &head.headers, &body) {
         let error = "<Error><Code>SignatureDoesNotMatch</Code><Message>Check it</Message></Error>";
-        return answer(StatusCode::FORBIDDEN, error.into());
+        return respond(StatusCode::FORBIDDEN, error.into());
     }
     let bucket = if head.headers["host"] == "backups.store.test" { "/" } else { "/backups/" };
     let file = head.uri.path().strip_prefix(bucket).unwrap_or_default().to_owned();
     match (fault, head.method) {
-        (Fault::Redirect, _) => answer(StatusCode::TEMPORARY_REDIRECT, Vec::new()),
+        (Fault::Redirect, _) => respond(StatusCode::TEMPORARY_REDIRECT, Vec::new()),
         (_, Method::PUT) => {
             let mut body = body.to_vec();
-            body.extend((fault == Fault::Damage).then_some(0_u8));
+            if fault == Fault::Damage {
+                body.push(0);
+            }
             store.files.lock().unwrap().insert(file, body);
-            answer(StatusCode::OK, Vec::new())
+            respond(StatusCode::OK, Vec::new())
         }
         (_, Method::DELETE) => {
             store.files.lock().unwrap().remove(&file);
-            answer(StatusCode::NO_CONTENT, Vec::new())
+            respond(StatusCode::NO_CONTENT, Vec::new())
         }
-        (_, _) if file.is_empty() => answer(StatusCode::OK, store.list(query).into_bytes()),
+        (_, _) if file.is_empty() => respond(StatusCode::OK, store.list(query).into_bytes()),
         (_, _) => {
             let content = store.files.lock().unwrap().get(&file).cloned();
-            answer(StatusCode::OK, content.unwrap_or_default())
+            respond(StatusCode::OK, content.unwrap_or_default())
         }
     }
 }

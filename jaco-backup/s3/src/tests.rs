@@ -1,26 +1,24 @@
 //! Tests the client against a store on the loopback interface.
 
-use std::sync::Arc;
-
 use jaco_model::model::Timestamp;
 
 use crate::{
-    BucketClient, Upload,
+    BucketClient, ListDepth,
     testing::{FakeStore, access_key},
 };
 
 #[tokio::test]
 async fn the_bucket_can_be_in_the_host_name() {
-    let (store, BucketClient { mut bucket, .. }) = FakeStore::start("right").await;
+    let (store, client) = FakeStore::start("right").await;
+    let mut bucket = client.bucket().clone();
     let address =
         std::mem::replace(&mut bucket.authority, "store.test".to_owned()).parse().unwrap();
-    let mut client =
-        BucketClient::new(bucket, true, access_key("right"), Arc::new(|| Timestamp(0))).unwrap();
+    let mut client = BucketClient::new(bucket, true, access_key("right"), || Timestamp(0)).unwrap();
     let http = jaco_https::configure_client(Vec::new()).unwrap().no_proxy();
     client.http =
         http.resolve("backups.store.test", address).resolve("store.test", address).build().unwrap();
-    client.upload("file", Upload::from_bytes(b"content")).await.unwrap();
+    client.upload("file", "content".into()).await.unwrap();
     assert_eq!(store.names(), ["jaco/file"]);
-    assert!(client.list("", false).await.unwrap().contains_key("file"));
+    assert!(client.list("", ListDepth::OneLevel).await.unwrap().contains_key("file"));
     assert_eq!(client.download("file", Some(3..99)).await.unwrap(), b"tent");
 }

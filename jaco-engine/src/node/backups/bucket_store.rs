@@ -1,44 +1,34 @@
-//! Keeps a repository of volume backups in a bucket.
+//! Lets a repository of volume backups, whose calls block, use a bucket.
 
-use std::{
-    collections::BTreeMap,
-    fmt, io,
-    ops::Range,
-    sync::{Arc, mpsc},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc, time::Duration};
 
-use http::StatusCode;
+use bytes::Bytes;
 use jaco_api::error::ApiError;
-use jaco_s3::{BucketClient, StoreError, Upload};
+use jaco_s3::{BucketClient, ListDepth, StoreError};
 use jaco_volumes::backup::BackupStore;
 use tokio::runtime::Handle;
 
-use super::error::TargetError;
+use super::{blocking::wait_for, error::TargetError};
 use crate::retry::Backoff;
 
 /// A backup has thousands of requests, and stores expect clients to repeat a few of them.
 const MAX_ATTEMPTS: usize = 5;
+const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
 
-/// Waits for async work on a thread outside the runtime. Unlike `block_on`, it fails cleanly if the runtime stops.
-pub(in crate::node) fn wait_for<T: Send + 'static>(
-    runtime: &Handle,
-    work: impl Future<Output = T> + Send + 'static,
-) -> io::Result<T> {
-    let (sender, result) = mpsc::channel();
-    runtime.spawn(async move { drop(sender.send(work.await)) });
-    result.recv().map_err(io::Error::other)
+pub(super) struct BucketStore {
+    pub(super) client: Arc<BucketClient>,
+    pub(super) runtime: Handle,
 }
-
-pub(super) struct BucketStore(pub(super) Arc<BucketClient>, pub(super) Handle);
 
 impl fmt::Debug for BucketStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.bucket.fmt(f)
+        self.client.fmt(f)
     }
 }
 
 impl BucketStore {
+    /// Sends a request about a path, and repeats it after transient errors.
     fn call<T: Send + 'static, F>(
         &self,
         path: &str,
@@ -47,38 +37,37 @@ impl BucketStore {
     where
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
-        let mut delays = Backoff::new(Duration::from_millis(500), Duration::from_secs(8));
-        let mut attempts = 1..MAX_ATTEMPTS;
+        let mut delays = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
+        let mut attempt = 1;
         loop {
-            let error = match wait_for(&self.1, request(Arc::clone(&self.0), path.to_owned()))? {
+            let response = request(Arc::clone(&self.client), path.to_owned());
+            let error = match wait_for(&self.runtime, response)? {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
-            let (may_pass, kind) = match &error {
-                StoreError::Refused { reason, .. } if reason.starts_with("NoSuchKey") => {
-                    (false, io::ErrorKind::NotFound)
-                }
-                StoreError::Refused { status, .. } => (
-                    status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS,
-                    io::ErrorKind::Other,
-                ),
-                other => (matches!(other, StoreError::Request(..)), io::ErrorKind::Other),
-            };
-            if !may_pass || attempts.next().is_none() {
-                return Err(io::Error::new(kind, ApiError::from(TargetError::from(error)).message));
+            if !error.is_transient() || attempt == MAX_ATTEMPTS {
+                return Err(convert_store_error(error));
             }
+
+            tracing::debug!(%error, path, attempt, "repeating a request to the store");
             let delay = delays.pause();
-            wait_for(&self.1, async move { tokio::time::sleep(delay).await })?;
+            wait_for(&self.runtime, async move { tokio::time::sleep(delay).await })?;
+            attempt += 1;
         }
     }
 }
 
+/// Converts an error. Repositories recognize a missing file by the error's kind.
+fn convert_store_error(error: StoreError) -> io::Error {
+    let kind = if error.is_missing_file() { io::ErrorKind::NotFound } else { io::ErrorKind::Other };
+    io::Error::new(kind, ApiError::from(TargetError::Store(error)).message)
+}
+
 impl BackupStore for BucketStore {
     fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
-        self.call(
-            directory,
-            |client, path| async move { client.list(&format!("{path}/"), true).await },
-        )
+        self.call(&format!("{directory}/"), |client, beginning| async move {
+            client.list(&beginning, ListDepth::Recursive).await
+        })
     }
 
     fn read(&self, path: &str, range: Option<Range<u64>>) -> io::Result<Vec<u8>> {
@@ -89,9 +78,10 @@ impl BackupStore for BucketStore {
     }
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
+        let content = Bytes::copy_from_slice(bytes);
         self.call(path, |client, path| {
-            let upload = Upload::from_bytes(bytes);
-            async move { client.upload(&path, upload).await }
+            let content = content.clone();
+            async move { client.upload(&path, content).await }
         })
     }
 

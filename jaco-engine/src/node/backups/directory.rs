@@ -1,20 +1,71 @@
 //! Keeps backups in a directory of this host.
 
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
+use async_trait::async_trait;
+use jaco_api::error::ApiError;
 use jaco_backup::OutputFile;
+use jaco_volumes::backup::{BackupStore, DirectoryStore};
 
-use super::error::TargetError;
-use crate::backup::BackupSource;
+use super::{blocking::run_blocking, error::TargetError, target::OpenTarget};
+use crate::{
+    backup::BackupSource,
+    durable,
+    mount_table::{MountTable, PathRestriction},
+};
 
-/// Writes a backup and reads it back. Creates the directory if it is missing. Returns the length of the backup.
-pub(super) fn write(
-    source: &BackupSource,
-    directory: &Path,
-    name: &str,
-) -> Result<u64, TargetError> {
-    let created = crate::durable::create_private_directory(directory);
-    created.map_err(failed("create", directory))?;
+/// A directory for backups, which need not exist yet.
+pub(super) struct DirectoryTarget(pub(super) PathBuf);
+
+impl DirectoryTarget {
+    /// Refuses a directory in which backups would be lost when they are needed.
+    pub(super) fn open(path: PathBuf, data_dir: &Path) -> Result<Self, TargetError> {
+        if path.starts_with(data_dir) {
+            return Err(TargetError::InDataDirectory(path));
+        }
+        // An earlier version, or a node with other mounts, may have accepted the setting.
+        if MountTable::from_process().find_restriction(&path) == Some(PathRestriction::PrivateTmp) {
+            return Err(TargetError::InPrivateTmp(path));
+        }
+        Ok(Self(path))
+    }
+}
+
+#[async_trait]
+impl OpenTarget for DirectoryTarget {
+    async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
+        let directory = self.0.clone();
+        let name = name.to_owned();
+        run_blocking(move || write_backup(&source, &directory, &name)).await
+    }
+
+    async fn list(&self, _beginning: &str) -> Result<Vec<String>, ApiError> {
+        let directory = self.0.clone();
+        run_blocking(move || list_names(&directory)).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), ApiError> {
+        let path = self.0.join(name);
+        run_blocking(move || fs::remove_file(&path).map_err(TargetError::file("delete", &path)))
+            .await
+    }
+
+    fn location(&self, node: &str, name: &str) -> String {
+        format!("{node}:{}", self.0.join(name).display())
+    }
+
+    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore> {
+        Arc::new(DirectoryStore(self.0))
+    }
+}
+
+fn write_backup(source: &BackupSource, directory: &Path, name: &str) -> Result<u64, TargetError> {
+    durable::create_private_directory(directory).map_err(TargetError::file("create", directory))?;
+
     let mut file = OutputFile::create(&directory.join(name))?;
     source.write(&mut file)?;
     let bytes = file.check()?;
@@ -22,27 +73,11 @@ pub(super) fn write(
     Ok(bytes)
 }
 
-/// Lists the files of the directory.
-pub(super) fn list(directory: &Path) -> Result<Vec<String>, TargetError> {
+fn list_names(directory: &Path) -> Result<Vec<String>, TargetError> {
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.map_err(failed("read", directory))?,
+        entries => entries.map_err(TargetError::file("read", directory))?,
     };
-    let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    Ok(names.collect())
-}
-
-/// Deletes a file of the directory.
-pub(super) fn delete(directory: &Path, name: &str) -> Result<(), TargetError> {
-    let path = directory.join(name);
-    fs::remove_file(&path).map_err(failed("delete", &path))
-}
-
-/// Returns a function that adds an operation and its file to an error of the operating system.
-pub(super) fn failed(
-    operation: &'static str,
-    path: &Path,
-) -> impl FnOnce(io::Error) -> TargetError + use<> {
-    let path = path.to_owned();
-    move |source| TargetError::File { operation, path, source }
+    // A name that is not UTF-8 does not belong to a backup.
+    Ok(entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect())
 }

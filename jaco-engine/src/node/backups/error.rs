@@ -1,6 +1,10 @@
 //! Defines why a scheduled backup was not written.
 
-use std::{error::Error, io, path::PathBuf};
+use std::{
+    error::Error,
+    io,
+    path::{Path, PathBuf},
+};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
@@ -15,9 +19,16 @@ use crate::{mount_table::PathRestriction, seal::SealError};
 pub(crate) enum TargetError {
     #[error("`backup_target` is not set")]
     NoTarget,
-    #[error("{} is in the data directory, which a recovery deletes; choose another one", .0.display())]
+    #[error(
+        "{} is in the data directory, which a recovery deletes; choose another one",
+        .0.display()
+    )]
     InDataDirectory(PathBuf),
-    #[error("{} {}; set `backup_target` to a directory such as /var/backups/jaco", .0.display(), PathRestriction::PrivateTmp)]
+    #[error(
+        "{} {}; set `backup_target` to a directory such as /var/backups/jaco",
+        .0.display(),
+        PathRestriction::PrivateTmp
+    )]
     InPrivateTmp(PathBuf),
     #[error("`backup_credentials` is not set")]
     NoCredentialsSet,
@@ -33,6 +44,17 @@ pub(crate) enum TargetError {
     File { operation: &'static str, path: PathBuf, source: io::Error },
     #[error(transparent)]
     Store(#[from] jaco_s3::StoreError),
+}
+
+impl TargetError {
+    /// Returns a function that adds an operation and its file to an error of the operating system.
+    pub(super) fn file(
+        operation: &'static str,
+        path: &Path,
+    ) -> impl FnOnce(io::Error) -> Self + use<> {
+        let path = path.to_owned();
+        move |source| Self::File { operation, path, source }
+    }
 }
 
 impl From<TargetError> for ApiError {

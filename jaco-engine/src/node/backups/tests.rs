@@ -2,12 +2,12 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::Path};
 
-use jaco_api::model::ClusterId;
+use jaco_api::{error::ErrorCode, model::ClusterId};
 use jaco_backup::{RecoveryKey, check_archive};
 use jaco_s3::testing::{FakeStore, Fault};
 
 use super::*;
-use crate::{contents::ContentStore, seal::Keyring, testing::world::World};
+use crate::{backup::BackupSource, contents::ContentStore, seal::Keyring, testing::world::World};
 
 fn cluster() -> ClusterId {
     ClusterId(uuid::Uuid::from_u128(7))
@@ -32,7 +32,7 @@ fn source(directory: &Path) -> BackupSource {
 async fn a_store_keeps_lists_and_deletes_backups() {
     let dir = tempfile::tempdir().unwrap();
     let (store, client) = FakeStore::start("right").await;
-    let target = OpenTarget::Store(Box::new(client), dir.path().to_owned());
+    let target = BucketTarget { client, scratch: dir.path().to_owned() };
     let names: Vec<String> =
         (1..=5).map(|hour| file_name(cluster(), Timestamp(hour * 3_600_000))).collect();
     for name in &names {
@@ -52,7 +52,7 @@ async fn a_store_keeps_lists_and_deletes_backups() {
 async fn a_backup_that_a_store_damages_or_refuses_does_not_count() {
     let dir = tempfile::tempdir().unwrap();
     let (store, client) = FakeStore::start("right").await;
-    let target = OpenTarget::Store(Box::new(client), dir.path().to_owned());
+    let target = BucketTarget { client, scratch: dir.path().to_owned() };
     for (fault, reason) in [
         (Fault::Damage, "returns another file than it has received"),
         (Fault::Redirect, "refuses to store a backup: 307 Temporary Redirect"),
@@ -66,7 +66,7 @@ async fn a_backup_that_a_store_damages_or_refuses_does_not_count() {
     assert_eq!(*store.requests.lock().unwrap(), 4, "it follows no redirect");
 
     let (_, client) = FakeStore::start("wrong").await;
-    let target = OpenTarget::Store(Box::new(client), dir.path().to_owned());
+    let target = BucketTarget { client, scratch: dir.path().to_owned() };
     let error = target.write(source(dir.path()), "x").await.unwrap_err();
     let reason = "403 Forbidden SignatureDoesNotMatch: Check it";
     assert!(error.message.contains(reason), "{}", error.message);
@@ -77,7 +77,7 @@ async fn a_backup_that_a_store_damages_or_refuses_does_not_count() {
 async fn a_directory_is_created_for_the_daemon_alone() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("backups/jaco");
-    let target = OpenTarget::Directory(path.clone());
+    let target = DirectoryTarget(path.clone());
     let backup = file_name(cluster(), Timestamp(1_000_000));
     let bytes = target.write(source(dir.path()), &backup).await.unwrap();
     assert_eq!(fs::metadata(path.join(&backup)).unwrap().len(), bytes);
@@ -87,7 +87,7 @@ async fn a_directory_is_created_for_the_daemon_alone() {
     target.delete(&backup).await.unwrap();
     assert_eq!(target.list("").await.unwrap(), [""; 0]);
 
-    let blocked = OpenTarget::Directory(path.join("file/below"));
+    let blocked = DirectoryTarget(path.join("file/below"));
     fs::write(path.join("file"), "").unwrap();
     let error = blocked.write(source(dir.path()), &backup).await.unwrap_err();
     assert!(error.message.contains("file/below"), "{}", error.message);

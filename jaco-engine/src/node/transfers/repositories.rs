@@ -83,7 +83,10 @@ impl NodeTransfers {
     }
 
     /// Opens a target, or a directory in it. That fails only because of the settings.
-    pub(super) fn open_target(&self, target: &BackupTarget) -> Result<OpenTarget, TransferError> {
+    pub(super) fn open_target(
+        &self,
+        target: &BackupTarget,
+    ) -> Result<Box<dyn OpenTarget>, TransferError> {
         self.targets.open(target).map_err(|error| TransferError::Fail(error.into()))
     }
 

@@ -20,6 +20,7 @@ const DECIDING: &[&str] = &[
     "jaco-api/model/src/model",
     "jaco-api/manifest/src",
     "jaco-api/model/src/convert",
+    "jaco-backup/s3/src/responses.rs",
     "jaco-backup/s3/src/signature.rs",
     "jaco-engine/state/src/command",
     "jaco-engine/state/src/state",

@@ -1,0 +1,105 @@
+//! Keeps backups in a bucket, with the access key that the cluster stores.
+
+use std::{
+    fs::{self, File, OpenOptions},
+    io::Seek as _,
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+use jaco_api::{
+    error::ApiError,
+    model::{BackupBucket, FileId, FileKind},
+};
+use jaco_backup::check_archive;
+use jaco_s3::{AccessKey, BucketClient, ListDepth, UploadFile};
+use jaco_volumes::backup::BackupStore;
+use tokio::runtime::Handle;
+
+use super::{
+    blocking::run_blocking, bucket_store::BucketStore, error::TargetError, target::OpenTarget,
+};
+use crate::{backup::BackupSource, clock::Clock, rpc::Membership, seal, state::State};
+
+/// The name of the local copy, for the moment between its creation and its removal.
+const LOCAL_COPY: &str = "backup.tmp";
+
+/// A bucket for backups.
+pub(super) struct BucketTarget {
+    pub(super) client: BucketClient,
+    /// The directory for a local copy, because a signature needs the digest of the whole backup.
+    pub(super) scratch: PathBuf,
+}
+
+impl BucketTarget {
+    pub(super) fn open(
+        bucket: &BackupBucket,
+        membership: &Membership,
+        clock: Arc<dyn Clock>,
+        scratch: &Path,
+    ) -> Result<Self, TargetError> {
+        let state = membership.state.newest();
+        let key = open_access_key(&state, membership)?;
+        let is_host_style = state.backup_settings().is_host_style;
+        let client = BucketClient::new(bucket.clone(), is_host_style, key, move || clock.now())?;
+        Ok(Self { client, scratch: scratch.to_owned() })
+    }
+}
+
+#[async_trait]
+impl OpenTarget for BucketTarget {
+    async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
+        let path = self.scratch.join(LOCAL_COPY);
+        let copy = run_blocking(move || write_local_copy(&source, &path)).await?;
+        let bytes = copy.bytes();
+        self.client.upload_checked(name, copy).await.map_err(TargetError::Store)?;
+        Ok(bytes)
+    }
+
+    async fn list(&self, beginning: &str) -> Result<Vec<String>, ApiError> {
+        let files = self.client.list(beginning, ListDepth::OneLevel).await;
+        Ok(files.map_err(TargetError::Store)?.into_keys().collect())
+    }
+
+    async fn delete(&self, name: &str) -> Result<(), ApiError> {
+        Ok(self.client.delete(name).await.map_err(TargetError::Store)?)
+    }
+
+    fn location(&self, _node: &str, name: &str) -> String {
+        self.client.bucket().url_of(name)
+    }
+
+    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore> {
+        Arc::new(BucketStore { client: Arc::new(self.client), runtime: Handle::current() })
+    }
+}
+
+/// Decrypts the secret that the setting `backup_credentials` refers to.
+fn open_access_key(state: &State, membership: &Membership) -> Result<AccessKey, TargetError> {
+    let name = state.backup_settings().credentials.clone().ok_or(TargetError::NoCredentialsSet)?;
+    let id = FileId { kind: FileKind::Secret, name: name.clone() };
+    let secret = state.file(&id).ok_or_else(|| TargetError::NoCredentials(name.clone()))?;
+    let plain = membership.keyring.open(seal::FILE, &secret.content)?;
+    AccessKey::parse(&plain).ok_or(TargetError::InvalidCredentials(name))
+}
+
+/// Writes a backup to the disk, and checks it.
+fn write_local_copy(source: &BackupSource, path: &Path) -> Result<UploadFile, TargetError> {
+    let mut file = create_unnamed_file(path)?;
+    source.write(&mut file)?;
+
+    file.rewind().map_err(TargetError::file("read", path))?;
+    check_archive(&file)?;
+    UploadFile::from_file(file).map_err(TargetError::file("read", path))
+}
+
+/// Creates a file that disappears with its handle, also if the process dies.
+fn create_unnamed_file(path: &Path) -> Result<File, TargetError> {
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(true).mode(0o600);
+    let file = options.open(path).map_err(TargetError::file("create", path))?;
+    fs::remove_file(path).map_err(TargetError::file("delete", path))?;
+    Ok(file)
+}

@@ -1,0 +1,28 @@
+//! Defines what backups need from a directory or a bucket.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use jaco_api::error::ApiError;
+use jaco_volumes::backup::BackupStore;
+
+use crate::backup::BackupSource;
+
+/// A target of backups that this node can use.
+#[async_trait]
+pub(in crate::node) trait OpenTarget: Send + Sync {
+    /// Writes a backup of the cluster and reads it back. Returns its length.
+    async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError>;
+
+    /// Lists at least the files and directories whose names have this beginning.
+    async fn list(&self, beginning: &str) -> Result<Vec<String>, ApiError>;
+
+    /// Deletes a file.
+    async fn delete(&self, name: &str) -> Result<(), ApiError>;
+
+    /// Returns the place of a file: its URL, or its path after the name of this node.
+    fn location(&self, node: &str, name: &str) -> String;
+
+    /// Returns the target as the store of a repository of volume backups.
+    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore>;
+}
