@@ -156,7 +156,7 @@ impl BucketClient {
 
             let Some(token) = page.continuation else { return Ok(files) };
             // A store that repeats a token would never reach the end.
-            if tokens.last() == Some(&token) {
+            if tokens.contains(&token) {
                 return Err(self.wrap_error(InvalidList::Incomplete));
             }
             tokens.push(token);
