@@ -1,8 +1,11 @@
-//! Records the node's usage and the logs of its removed containers, and sends notifications. See `docs/design/monitoring.md`.
+//! Connects the stores and senders of `jaco-monitoring` with the container engine, the ingress and
+//! the cluster's state. See `docs/design/monitoring.md`.
 
-mod archiver;
+mod archive;
+mod disks;
 mod notifier;
 mod recorder;
+mod sampler;
 
 use std::{
     collections::BTreeMap,
@@ -11,21 +14,17 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{
-    StreamExt as _,
-    stream::{self, BoxStream},
-};
+use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{Notification, NotificationChannel, UsageHistory, UsagePoint},
     pb,
-    sync::LockExt as _,
 };
-use jaco_monitoring::{logs::LogArchive, notifications, usage::UsageRings};
+use jaco_monitoring::{notifications as senders, usage::UsageStore};
 use jaco_runtime::ContainerRuntime;
-pub(super) use notifier::send_notifications;
 
-use self::archiver::ArchivingEngine;
+use self::archive::NodeLogArchive;
+pub(super) use self::notifier::send_notifications;
 use crate::rpc::OwnMonitoring;
 
 /// The last measurements, for the metrics.
@@ -37,19 +36,21 @@ pub(super) struct LatestUsage {
     pub(super) disks: Vec<(&'static str, f32)>,
 }
 
+/// What a node has recorded about itself.
 pub(crate) struct NodeMonitoring {
+    /// A directory directly in the data directory, which need not exist yet.
     directory: PathBuf,
-    rings: Mutex<UsageRings>,
-    archive: Arc<LogArchive>,
+    history: UsageStore,
+    archive: NodeLogArchive,
     pub(super) latest: Mutex<LatestUsage>,
 }
 
 impl NodeMonitoring {
     pub(super) fn new(directory: PathBuf, archive_bytes: u64) -> Self {
         Self {
-            archive: Arc::new(LogArchive::new(directory.join("logs"), archive_bytes)),
+            history: UsageStore::new(&directory),
+            archive: NodeLogArchive::new(directory.join("logs"), archive_bytes),
             directory,
-            rings: Mutex::default(),
             latest: Mutex::default(),
         }
     }
@@ -57,33 +58,24 @@ impl NodeMonitoring {
     /// Returns an engine that archives the output of a container before it removes it.
     pub(super) fn archive_logs_of(
         &self,
-        inner: Arc<dyn ContainerRuntime>,
+        engine: Arc<dyn ContainerRuntime>,
     ) -> Arc<dyn ContainerRuntime> {
-        if self.archive.max_bytes == 0 {
-            inner
-        } else {
-            Arc::new(ArchivingEngine { inner, archive: Arc::clone(&self.archive) })
-        }
+        self.archive.wrap_engine(engine)
     }
 }
 
 #[async_trait]
 impl OwnMonitoring for NodeMonitoring {
     fn read_history(&self, request: &pb::UsageHistoryRequest) -> UsageHistory {
-        self.rings.lock_anyway().read(request)
+        self.history.read(request)
     }
 
     fn read_archive(&self, request: pb::LogsRequest) -> BoxStream<'static, pb::RelayLines> {
-        let messages = std::iter::once((Arc::clone(&self.archive), request))
-            .flat_map(|(archive, request)| archive.read(request));
-        stream::unfold(messages, |mut rest| async {
-            tokio::task::spawn_blocking(|| Some((rest.next()?, rest))).await.ok()?
-        })
-        .boxed()
+        self.archive.read(request)
     }
 
     fn check_channel(&self, channel: &NotificationChannel) -> Result<String, ApiError> {
-        notifications::check(channel).map_err(|error| {
+        senders::check(channel).map_err(|error| {
             ApiError::new(ErrorCode::ValidationFailed, error.to_string())
                 .with("hint", "`jaco notify add --help` has examples")
         })
@@ -94,7 +86,7 @@ impl OwnMonitoring for NodeMonitoring {
         channel: &NotificationChannel,
         message: &Notification,
     ) -> Result<(), ApiError> {
-        notifications::send(channel, Some(message), message.at).await.map_err(|error| {
+        senders::send(channel, Some(message), message.at).await.map_err(|error| {
             ApiError::new(ErrorCode::PeerUnreachable, format!("cannot notify the target: {error}"))
                 .with("hint", "check its address; `jaco notify add` with the same name replaces it")
         })

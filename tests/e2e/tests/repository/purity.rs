@@ -46,6 +46,8 @@ const DECIDING: &[&str] = &[
     "jaco-engine/src/node/transfers/operation.rs",
     "jaco-engine/src/node/transfers/retry.rs",
     "jaco-engine/src/node/transfers/step.rs",
+    "jaco-engine/monitoring/src/notifications/wording.rs",
+    "jaco-engine/monitoring/src/usage/rings.rs",
     "jaco-engine/raft/src/raft/voters.rs",
     "jaco-engine/state/src/restore.rs",
     "jaco-engine/control/src/rpc/exec/target.rs",

@@ -1,0 +1,59 @@
+//! Measures the disks of the container engine and the data directory, and reports one that fills up.
+
+use std::path::Path;
+
+use jaco_api::model::{Actor, Feature};
+use jaco_runtime::ContainerRuntime;
+
+use crate::{command::UpdateMonitoring, rpc::Membership, state::State};
+
+/// The used share at which a disk is reported.
+const REPORT_SHARE: f32 = 0.9;
+/// The used share below which the report is withdrawn. It is lower, so that the report does not flap.
+const WITHDRAW_SHARE: f32 = 0.87;
+
+/// How full the disk of a directory is.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct DiskUsage {
+    pub(super) directory: &'static str,
+    pub(super) used_share: f32,
+}
+
+impl DiskUsage {
+    /// Takes both amounts in any one unit. Like `df`, it ignores the space that is reserved for root.
+    fn new(directory: &'static str, used: u64, available: u64) -> Self {
+        Self { directory, used_share: used as f32 / (used + available).max(1) as f32 }
+    }
+}
+
+/// Measures both disks. Returns `None` if one is unknown, as that of an engine on another host is.
+pub(super) async fn measure_disks(
+    runtime: &dyn ContainerRuntime,
+    data_dir: &Path,
+) -> Option<[DiskUsage; 2]> {
+    let Ok(Some(engine)) = runtime.image_disk().await else { return None };
+    let Ok(data) = rustix::fs::statvfs(data_dir) else { return None };
+    Some([
+        DiskUsage::new("engine", engine.used_bytes, engine.available_bytes),
+        DiskUsage::new("data", data.f_blocks.saturating_sub(data.f_bfree), data.f_bavail),
+    ])
+}
+
+/// Reports that a disk is nearly full, or no longer is, unless the cluster knows that already.
+pub(super) async fn report_disks(membership: &Membership, state: &State, disks: &[DiskUsage]) {
+    let is_reported = state.monitoring().filling_disks.contains_key(&membership.id);
+    let threshold = if is_reported { WITHDRAW_SHARE } else { REPORT_SHARE };
+    let filling = disks.iter().find(|disk| disk.used_share >= threshold);
+    if filling.is_some() == is_reported || !state.supports(Feature::Monitoring) {
+        return;
+    }
+
+    let report = filling.map(|DiskUsage { directory, used_share }| {
+        format!("the disk of its {directory} directory has reached {:.0}%", used_share * 100.0)
+    });
+    let actor = Actor::system(Some(membership.name.clone()));
+    let change = UpdateMonitoring::ReportDisk(membership.id, report);
+    if let Err(error) = membership.submitter.submit(actor, None, change.into()).await {
+        tracing::debug!(%error, "cannot report the disk usage; the next check tries again");
+    }
+}
