@@ -1,4 +1,4 @@
-//! Reads from the answer of a registry how it wants clients to log in. Pure.
+//! Reads from the response of a registry how it wants clients to log in. Pure.
 
 use std::collections::BTreeMap;
 
@@ -20,17 +20,19 @@ pub(crate) enum LoginChallenge {
 }
 
 impl LoginChallenge {
-    /// Reads the `WWW-Authenticate` headers of an answer. Of several ways, the one with a token is taken, like in
+    /// Reads the `WWW-Authenticate` headers of a response. Of several ways, the one with a token is taken, like in
     /// container engines. Returns `None` if all are unknown.
     pub(crate) fn from_headers<'h>(headers: impl IntoIterator<Item = &'h str>) -> Option<Self> {
         let offers: Vec<Offer> = headers.into_iter().flat_map(read_offers).collect();
-        let bearer = offers.iter().filter(|offer| offer.scheme == "bearer");
-        let mut bearer = bearer.filter_map(|offer| {
-            let service = offer.parameters.get("service").cloned();
-            Some(Self::Bearer { realm: offer.parameters.get("realm")?.clone(), service })
-        });
-        let basic = || offers.iter().any(|offer| offer.scheme == "basic").then_some(Self::Basic);
-        bearer.next().or_else(basic)
+        for offer in &offers {
+            if offer.scheme == "bearer"
+                && let Some(realm) = offer.parameters.get("realm")
+            {
+                let service = offer.parameters.get("service").cloned();
+                return Some(Self::Bearer { realm: realm.clone(), service });
+            }
+        }
+        if offers.iter().any(|offer| offer.scheme == "basic") { Some(Self::Basic) } else { None }
     }
 }
 
@@ -49,6 +51,8 @@ fn read_offers(header: &str) -> Vec<Offer> {
         if rest.is_empty() {
             return offers;
         }
+
+        // A word is the name of a parameter if `=` follows it, and otherwise begins an offer.
         let end = rest.find(|c: char| c == '=' || SEPARATORS.contains(&c)).unwrap_or(rest.len());
         let (word, after) = rest.split_at(end);
         let word = word.to_ascii_lowercase();
@@ -57,6 +61,7 @@ fn read_offers(header: &str) -> Vec<Offer> {
             rest = after;
             continue;
         };
+
         let (value, after) = read_value(value.trim_start());
         if let Some(offer) = offers.last_mut() {
             offer.parameters.insert(word, value);
@@ -94,7 +99,10 @@ mod tests {
 
     #[test]
     fn a_token_is_preferred_to_a_login_in_each_request() {
-        let hub = r#"Bearer realm="https://auth.docker.io/token",service="registry.docker.io",scope="a,b""#;
+        let hub = concat!(
+            r#"Bearer realm="https://auth.docker.io/token","#,
+            r#"service="registry.docker.io",scope="a,b""#
+        );
         let expected = bearer("https://auth.docker.io/token", Some("registry.docker.io"));
         assert_eq!(LoginChallenge::from_headers([hub]), expected);
         assert_eq!(LoginChallenge::from_headers([r#"Basic realm="x""#, hub]), expected);

@@ -1,50 +1,59 @@
-//! Defines why a registry has not accepted a login.
+//! Defines why a registry has not accepted credentials.
 
 use std::{error::Error, io};
 
 use jaco_model::error::{ApiError, ErrorCode};
 
-/// The reason why a registry has not accepted a login, or could not be asked.
+/// The reason why a registry has not accepted credentials, or could not be asked.
 #[derive(Debug, thiserror::Error)]
-pub enum RegistryError {
+#[error(transparent)]
+pub struct RegistryError(#[from] pub(crate) RegistryFailure);
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RegistryFailure {
     /// The server is the registry itself, or that of its tokens.
     #[error("cannot reach {server}")]
     Unreachable { server: String, registry: String, source: Box<dyn Error + Send + Sync> },
     #[error("{0} did not respond in time")]
     TimedOut(String),
-    #[error("{host} does not respond like a registry: {answer}")]
-    Unexpected { host: String, answer: String },
+    #[error("{host} does not respond like a registry: {response}")]
+    Unexpected { host: String, response: String },
     #[error("{0} does not support password authentication")]
     UnknownChallenge(String),
     #[error("{host} asks for the password to be sent without encryption, to {realm}")]
     PlainRealm { host: String, realm: String },
-    #[error("{host} rejected the credentials of {username}: {answer}")]
-    Refused { host: String, username: String, answer: String },
+    #[error("{host} rejected the credentials of {username}: {response}")]
+    Refused { host: String, username: String, response: String },
+}
+
+impl RegistryError {
+    /// Returns whether another client would fail too. Otherwise, one with a proxy, a CA or a client
+    /// certificate for the registry may succeed.
+    #[must_use]
+    pub fn is_final(&self) -> bool {
+        matches!(self.0, RegistryFailure::Refused { .. } | RegistryFailure::PlainRealm { .. })
+    }
 }
 
 impl From<RegistryError> for ApiError {
-    fn from(error: RegistryError) -> Self {
-        let code = match &error {
-            RegistryError::Refused { .. } => ErrorCode::RegistryLoginRefused,
-            _ => ErrorCode::RegistryUnreachable,
-        };
-        let mut message = error.to_string();
+    fn from(RegistryError(failure): RegistryError) -> Self {
+        let mut message = failure.to_string();
         let mut has_unknown_issuer = false;
-        let mut cause = error.source();
-        while let Some(inner) = cause {
-            message = format!("{message}: {inner}");
-            has_unknown_issuer |= is_certificate_error(inner);
-            cause = inner.source();
+        for cause in std::iter::successors(failure.source(), |&cause| cause.source()) {
+            message = format!("{message}: {cause}");
+            has_unknown_issuer |= is_certificate_error(cause);
         }
-        let answer = Self::new(code, message);
-        match &error {
-            RegistryError::Unreachable { registry, .. } if has_unknown_issuer => answer.with(
-                "hint",
-                format!(
-                    "store the CA certificate as /etc/docker/certs.d/{registry}/ca.crt on every node"
-                ),
-            ),
-            _ => answer,
+
+        match failure {
+            RegistryFailure::Refused { .. } => Self::new(ErrorCode::RegistryLoginRefused, message),
+            RegistryFailure::Unreachable { registry, .. } if has_unknown_issuer => {
+                let hint = format!(
+                    "store the CA certificate as /etc/docker/certs.d/{registry}/ca.crt \
+                     on every node"
+                );
+                Self::new(ErrorCode::RegistryUnreachable, message).with("hint", hint)
+            }
+            _ => Self::new(ErrorCode::RegistryUnreachable, message),
         }
     }
 }

@@ -1,4 +1,5 @@
 #![doc = include_str!("../README.md")]
+#![deny(missing_docs)]
 
 mod challenge;
 mod check;
@@ -9,5 +10,5 @@ pub mod fuzzing;
 #[cfg(test)]
 mod tests;
 
-pub use check::{ENGINE_CERTIFICATES, ask_engine, check_login};
+pub use check::{DOCKER_CERTIFICATES, check_login};
 pub use error::RegistryError;

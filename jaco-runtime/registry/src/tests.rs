@@ -18,7 +18,7 @@ use jaco_model::{
 use jaco_runtime::container::Credential;
 use tokio::net::TcpListener;
 
-use crate::{RegistryError, check_login};
+use crate::{RegistryError, check_login, error::RegistryFailure};
 
 /// The header for `bob` with the password `right`.
 const BOB: &str = "Basic Ym9iOnJpZ2h0";
@@ -148,7 +148,10 @@ async fn what_is_no_registry_gets_no_password() {
     let path: RegistryPath = registry.address.parse().unwrap();
     let login = Credential { username: "bob".to_owned(), password: "right".to_owned() };
     let refused = check_login(&path, &login, false, Path::new("/nonexistent")).await;
-    assert!(matches!(refused, Err(RegistryError::Unreachable { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(RegistryError(RegistryFailure::Unreachable { .. }))),
+        "{refused:?}"
+    );
     assert_eq!(registry.requests.lock().unwrap().len(), 0);
 }
 

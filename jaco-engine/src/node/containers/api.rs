@@ -2,7 +2,6 @@
 //! engine.
 
 use std::{
-    path::Path,
     sync::{Arc, Weak},
     time::Duration,
 };
@@ -23,7 +22,7 @@ use super::{exec, tasks::TaskEngine, volumes::inventory::NodeVolumes};
 use crate::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
-    node::images::registries::{ENGINE_CERTIFICATES, ask_engine, check_login},
+    node::images::registries::check_login,
     rpc::{
         Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, OwnImages,
         OwnMonitoring, RunningCommand, VolumeData,
@@ -174,14 +173,7 @@ impl Containers for EngineContainers {
         let username = username.to_owned();
         let password = password.to_owned();
         let credential = Credential { username, password };
-        // An engine that does not answer does not allow it either.
-        let allows_plain = self.runtime.allows_plain_registry(registry.host()).await;
-        let allows_plain = allows_plain.unwrap_or_default();
-        let certificates = Path::new(ENGINE_CERTIFICATES);
-        match check_login(registry, &credential, allows_plain, certificates).await {
-            Ok(checked) => Ok(checked),
-            Err(error) => Ok(ask_engine(&*self.runtime, registry, &credential, error).await?),
-        }
+        check_login(&*self.runtime, registry, &credential).await
     }
 
     fn contents(&self) -> Option<Arc<ContentStore>> {

@@ -40,12 +40,13 @@ impl ClusterLogins {
         let stored = |state: &State| -> Vec<Arc<NamedFile>> {
             logins(state).map(|(_, login)| Arc::clone(login)).collect()
         };
+
         let mut state = self.state.subscribe();
         let mut known: Vec<Arc<NamedFile>> = Vec::new();
         while let Ok(newest) = state.changed().await {
-            let present = stored(&newest);
-            if present != known {
-                known = present;
+            let current = stored(&newest);
+            if current != known {
+                known = current;
                 self.changes.send_modify(|changes| *changes += 1);
             }
         }
@@ -65,6 +66,7 @@ impl ClusterLogins {
             let description = describe_anonymous(&others.collect::<Vec<_>>());
             return Ok(PullLogin { credential: None, description });
         };
+
         let secret = LoginSecret::open(&self.keyring, login).map_err(|error| {
             let message =
                 format!("the cluster's registry credentials cannot be decrypted: {error}");
@@ -98,6 +100,7 @@ impl Credentials for ClusterLogins {
 
 /// Describes as whom an image is pulled, and since when the login is stored.
 fn describe(username: &str, registry: &RegistryPath, updated_at: Timestamp) -> String {
+    // People need no milliseconds.
     let since = Timestamp(updated_at.0 / 1000 * 1000).to_string().replace(".000Z", "Z");
     match username {
         Credential::IDENTITY_TOKEN => format!("with the token for {registry} stored at {since}"),

@@ -1,11 +1,12 @@
-//! Logins at image registries, as this node uses them.
+//! Connects the cluster's registry credentials with the container engine, which pulls the images.
 //!
-//! In: the logins of the cluster, or a new one. Out: the login for each pull, and the answer of a registry that was asked if
-//! it accepts a login. The container engine fetches the images itself.
+//! In: the stored credentials, or new ones. Out: the credentials for each pull, and whether a
+//! registry accepts new ones.
 
+mod check;
 mod logins;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use jaco_registry::{ENGINE_CERTIFICATES, ask_engine, check_login};
+pub(crate) use check::check_login;
 pub(crate) use logins::ClusterLogins;
