@@ -4,5 +4,5 @@
 
 #[doc(inline)]
 pub use jaco_client::*;
-#[cfg(feature = "engine")]
+#[cfg(feature = "engine-core")]
 pub use jaco_engine as engine;

@@ -288,6 +288,7 @@ impl Builder {
         let advertised = Arc::new(watch::Sender::new(addresses));
         let refusal = watch::Sender::new(None);
         let stop = CancellationToken::new();
+        super::optional::OptionalPart::log_missing();
         let monitoring = Arc::new(NodeMonitoring::new(
             data_dir.history(),
             if reports_load { config.log_archive_bytes } else { 0 },

@@ -22,6 +22,7 @@ mod membership;
 mod metrics;
 mod monitoring;
 mod network;
+mod optional;
 mod parts;
 mod restore;
 mod sockets;

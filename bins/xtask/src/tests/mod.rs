@@ -31,6 +31,11 @@ const SHIPPED_LINTS: &[&str] =
 /// The client as programs on the local socket build it.
 const LOCAL_CLIENT_LINTS: &[&str] =
     &["clippy", "-q", "-p", "jaco-client", "--no-default-features", "--", "-D", "warnings"];
+/// The engine without its optional parts. Many dependencies are compiled again, so it needs `--all`.
+const SMALL_ENGINE_LINTS: &[&str] =
+    &["clippy", "-q", "-p", "jaco-engine", "--no-default-features", "--", "-D", "warnings"];
+const SMALL_ENGINE_TESTS: &[&str] =
+    &["test", "-q", "-p", "jaco-engine", "--no-default-features", "--test", "left_out"];
 /// The name of the step that every tier has.
 const IN_PROCESS: &str = "Tests in process, generated files, example stacks";
 /// Number of new seeds to simulate. It is not a time, because background checks get little of the processor.
@@ -191,6 +196,10 @@ impl Test {
         let mut steps = vec![step("Released items", released::items::check)];
         if self.all {
             steps.push(step("Packages", packages));
+            steps.push(step("The engine without optional parts", || {
+                run(&mut cargo(SMALL_ENGINE_LINTS))?;
+                run(&mut cargo(SMALL_ENGINE_TESTS))
+            }));
         }
         if self.sim_minutes.is_none_or(|minutes| minutes > 0.0) {
             steps.push(step("Simulator: fresh seeds", || simulate(self.sim_minutes, seed)));

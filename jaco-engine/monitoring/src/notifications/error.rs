@@ -28,6 +28,9 @@ pub enum ChannelError {
     /// The mail could not be built, or the mail server has not accepted it.
     #[error(transparent)]
     Mail(Box<dyn Error + Send + Sync>),
+    /// This build has no mail sender.
+    #[error("the node cannot send e-mail: it was built without the feature `mail` of jaco-engine")]
+    MailLeftOut,
     /// The target is too slow.
     #[error("it did not respond in time")]
     TimedOut,

@@ -2,6 +2,7 @@
 
 mod chats;
 mod error;
+#[cfg(feature = "mail")]
 mod mail;
 mod webhook;
 mod wording;
@@ -27,7 +28,10 @@ pub fn check(channel: &NotificationChannel) -> Result<String, ChannelError> {
     let url = parse_url(channel)?;
     match channel.kind {
         NotificationKind::Webhook => webhook::check(channel)?,
+        #[cfg(feature = "mail")]
         NotificationKind::Email => mail::check(channel, url.clone())?,
+        #[cfg(not(feature = "mail"))]
+        NotificationKind::Email => return Err(ChannelError::MailLeftOut),
         _ => {}
     }
     Ok(url.host_str().unwrap_or_default().to_owned())
@@ -57,6 +61,9 @@ async fn deliver(
     let request = match (channel.kind, message) {
         (NotificationKind::Heartbeat, _) => client.get(url),
         (_, None) => return Ok(()),
+        #[cfg(not(feature = "mail"))]
+        (NotificationKind::Email, Some(_)) => return Err(ChannelError::MailLeftOut),
+        #[cfg(feature = "mail")]
         (NotificationKind::Email, Some(message)) => return mail::send(channel, url, message).await,
         (NotificationKind::Slack, Some(message)) => chats::post_to_slack(&client, url, message),
         (NotificationKind::Discord, Some(message)) => chats::post_to_discord(&client, url, message),

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use jaco_api::{
     error::ApiError,
-    model::{BackupBucket, FileId, FileKind},
+    model::{BackupBucket, FileId, FileKind, FileName},
 };
 use jaco_backup::check_archive;
 use jaco_s3::{AccessKey, BucketClient, ListDepth, UploadFile};
@@ -31,6 +31,19 @@ pub(super) struct BucketTarget {
     pub(super) client: BucketClient,
     /// The directory for a local copy, because a signature needs the digest of the whole backup.
     pub(super) scratch: PathBuf,
+}
+
+/// The reason why the access key of a store is not available.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CredentialsError {
+    #[error("`backup_credentials` is not set")]
+    NotSet,
+    #[error("the secret {0}, which `backup_credentials` refers to, does not exist")]
+    Missing(FileName),
+    #[error("the secret {0} is not of the form <access key>:<secret key>")]
+    Invalid(FileName),
+    #[error("the access key of the store cannot be decrypted")]
+    Seal(#[from] seal::SealError),
 }
 
 impl BucketTarget {
@@ -77,12 +90,12 @@ impl OpenTarget for BucketTarget {
 }
 
 /// Decrypts the secret that the setting `backup_credentials` refers to.
-fn open_access_key(state: &State, membership: &Membership) -> Result<AccessKey, TargetError> {
-    let name = state.backup_settings().credentials.clone().ok_or(TargetError::NoCredentialsSet)?;
+fn open_access_key(state: &State, membership: &Membership) -> Result<AccessKey, CredentialsError> {
+    let name = state.backup_settings().credentials.clone().ok_or(CredentialsError::NotSet)?;
     let id = FileId { kind: FileKind::Secret, name: name.clone() };
-    let secret = state.file(&id).ok_or_else(|| TargetError::NoCredentials(name.clone()))?;
+    let secret = state.file(&id).ok_or_else(|| CredentialsError::Missing(name.clone()))?;
     let plain = membership.keyring.open(seal::FILE, &secret.content)?;
-    AccessKey::parse(&plain).ok_or(TargetError::InvalidCredentials(name))
+    AccessKey::parse(&plain).ok_or(CredentialsError::Invalid(name))
 }
 
 /// Writes a backup to the disk, and checks it.

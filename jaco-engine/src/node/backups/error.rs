@@ -6,13 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::{
-    error::{ApiError, ErrorCode},
-    model::FileName,
-};
+use jaco_api::error::{ApiError, ErrorCode};
 use jaco_backup::BackupError;
 
-use crate::{mount_table::PathRestriction, seal::SealError};
+use crate::{mount_table::PathRestriction, node::optional::OptionalPart};
 
 /// The reason why a target has no new backup, or why old ones were not deleted.
 #[derive(Debug, thiserror::Error)]
@@ -30,20 +27,18 @@ pub(crate) enum TargetError {
         PathRestriction::PrivateTmp
     )]
     InPrivateTmp(PathBuf),
-    #[error("`backup_credentials` is not set")]
-    NoCredentialsSet,
-    #[error("the secret {0}, which `backup_credentials` refers to, does not exist")]
-    NoCredentials(FileName),
-    #[error("the secret {0} is not of the form <access key>:<secret key>")]
-    InvalidCredentials(FileName),
-    #[error("the access key of the store cannot be decrypted")]
-    Seal(#[from] SealError),
     #[error(transparent)]
     Backup(#[from] BackupError),
     #[error("cannot {operation} {}", path.display())]
     File { operation: &'static str, path: PathBuf, source: io::Error },
+    #[cfg(feature = "s3")]
+    #[error(transparent)]
+    Credentials(#[from] super::bucket::CredentialsError),
+    #[cfg(feature = "s3")]
     #[error(transparent)]
     Store(#[from] jaco_s3::StoreError),
+    #[error(transparent)]
+    LeftOut(#[from] OptionalPart),
 }
 
 impl TargetError {

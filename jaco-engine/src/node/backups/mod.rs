@@ -6,12 +6,14 @@
 //! when that happens.
 
 mod blocking;
+#[cfg(feature = "s3")]
 mod bucket;
+#[cfg(feature = "s3")]
 mod bucket_store;
 mod directory;
 mod error;
 mod target;
-#[cfg(test)]
+#[cfg(all(test, feature = "s3"))]
 mod tests;
 
 use std::{path::PathBuf, sync::Arc};
@@ -25,7 +27,7 @@ use jaco_api::{
 };
 
 pub(super) use self::{blocking::wait_for, target::OpenTarget};
-use self::{bucket::BucketTarget, directory::DirectoryTarget, error::TargetError};
+use self::{directory::DirectoryTarget, error::TargetError};
 use crate::{
     backup::schedule::{file_name, outdated_files},
     control::TakeBackup,
@@ -79,10 +81,15 @@ impl BackupTargets {
             BackupTarget::Directory(path) => {
                 Ok(Box::new(DirectoryTarget::open(path.into(), &self.data_dir)?))
             }
+            #[cfg(feature = "s3")]
             BackupTarget::Bucket(bucket) => {
                 let clock = Arc::clone(&self.api.clock);
-                Ok(Box::new(BucketTarget::open(bucket, &self.membership, clock, &self.data_dir)?))
+                let target =
+                    bucket::BucketTarget::open(bucket, &self.membership, clock, &self.data_dir)?;
+                Ok(Box::new(target))
             }
+            #[cfg(not(feature = "s3"))]
+            BackupTarget::Bucket(_) => Err(super::optional::OptionalPart::S3.into()),
         }
     }
 

@@ -6,7 +6,7 @@ use jaco_api::{error::ErrorCode, model::ClusterId};
 use jaco_backup::{RecoveryKey, check_archive};
 use jaco_s3::testing::{FakeStore, Fault};
 
-use super::*;
+use super::{bucket::BucketTarget, *};
 use crate::{backup::BackupSource, contents::ContentStore, seal::Keyring, testing::world::World};
 
 fn cluster() -> ClusterId {

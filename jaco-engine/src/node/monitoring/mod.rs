@@ -1,8 +1,10 @@
 //! Connects the stores and senders of `jaco-monitoring` with the container engine, the ingress and
 //! the cluster's state. See `docs/design/monitoring.md`.
 
+#[cfg(feature = "log-archive")]
 mod archive;
 mod disks;
+mod left_out;
 mod notifier;
 mod recorder;
 mod sampler;
@@ -20,10 +22,18 @@ use jaco_api::{
     model::{Notification, NotificationChannel, UsageHistory, UsagePoint},
     pb,
 };
-use jaco_monitoring::{notifications as senders, usage::UsageStore};
+#[cfg(feature = "notifications")]
+use jaco_monitoring::notifications as senders;
+#[cfg(feature = "usage-history")]
+use jaco_monitoring::usage;
 use jaco_runtime::ContainerRuntime;
 
-use self::archive::NodeLogArchive;
+#[cfg(not(feature = "log-archive"))]
+use self::left_out::archive;
+#[cfg(not(feature = "notifications"))]
+use self::left_out::senders;
+#[cfg(not(feature = "usage-history"))]
+use self::left_out::usage;
 pub(super) use self::notifier::send_notifications;
 use crate::rpc::OwnMonitoring;
 
@@ -40,16 +50,16 @@ pub(super) struct LatestUsage {
 pub(crate) struct NodeMonitoring {
     /// A directory directly in the data directory, which need not exist yet.
     directory: PathBuf,
-    history: UsageStore,
-    archive: NodeLogArchive,
+    history: usage::UsageStore,
+    archive: archive::NodeLogArchive,
     pub(super) latest: Mutex<LatestUsage>,
 }
 
 impl NodeMonitoring {
     pub(super) fn new(directory: PathBuf, archive_bytes: u64) -> Self {
         Self {
-            history: UsageStore::new(&directory),
-            archive: NodeLogArchive::new(directory.join("logs"), archive_bytes),
+            history: usage::UsageStore::new(&directory),
+            archive: archive::NodeLogArchive::new(directory.join("logs"), archive_bytes),
             directory,
             latest: Mutex::default(),
         }
@@ -66,8 +76,15 @@ impl NodeMonitoring {
 
 #[async_trait]
 impl OwnMonitoring for NodeMonitoring {
-    fn read_history(&self, request: &pb::UsageHistoryRequest) -> UsageHistory {
-        self.history.read(request)
+    #[cfg(feature = "usage-history")]
+    fn read_history(&self, request: &pb::UsageHistoryRequest) -> Result<UsageHistory, ApiError> {
+        Ok(self.history.read(request))
+    }
+
+    #[cfg(not(feature = "usage-history"))]
+    fn read_history(&self, _: &pb::UsageHistoryRequest) -> Result<UsageHistory, ApiError> {
+        let part = super::optional::OptionalPart::USAGE_HISTORY;
+        Err(ApiError::new(ErrorCode::Internal, part.to_string()))
     }
 
     fn read_archive(&self, request: pb::LogsRequest) -> BoxStream<'static, pb::RelayLines> {

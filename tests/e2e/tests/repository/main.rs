@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod documentation;
+mod features;
 mod layers;
 mod purity;
 mod source_text;

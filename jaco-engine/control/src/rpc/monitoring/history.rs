@@ -47,7 +47,7 @@ pub(super) async fn collect(
     let request = &request;
     let responses = ask_all(&nodes, ANSWER_TIMEOUT, "history", |node| async move {
         if node.name == api.node {
-            return Ok(api.monitoring()?.read_history(request));
+            return api.monitoring()?.read_history(request);
         }
         Ok(RelayClient::new(api.peers.channel(node)?)
             .history(request.clone())

@@ -33,7 +33,10 @@ const BACKUP_GRACE: Duration = Duration::from_mins(10);
 #[async_trait]
 pub trait OwnMonitoring: Send + Sync {
     /// Returns the usage of this node and of its share of the services.
-    fn read_history(&self, request: &pb::UsageHistoryRequest) -> UsageHistory;
+    ///
+    /// # Errors
+    /// Fails if the node keeps no history.
+    fn read_history(&self, request: &pb::UsageHistoryRequest) -> Result<UsageHistory, ApiError>;
 
     /// Returns the lines of removed containers, ordered by time. The last message may have a gap.
     fn read_archive(&self, request: pb::LogsRequest) -> BoxStream<'static, pb::RelayLines>;

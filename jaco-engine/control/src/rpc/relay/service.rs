@@ -283,7 +283,7 @@ impl relay_server::Relay for RelayService {
         request: Request<pb::UsageHistoryRequest>,
     ) -> Result<Response<pb::UsageHistory>, Status> {
         self.member(&request)?;
-        Ok(Response::new(self.0.monitoring()?.read_history(request.get_ref()).into()))
+        Ok(Response::new(self.0.monitoring()?.read_history(request.get_ref())?.into()))
     }
 
     async fn archived_logs(

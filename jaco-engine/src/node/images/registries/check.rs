@@ -1,6 +1,6 @@
 //! Checks new credentials with their registry: directly, or else through the container engine.
 
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
@@ -12,6 +12,7 @@ use tokio::time::timeout;
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Asks a registry whether it accepts credentials. Returns false if it requires none.
+#[cfg(feature = "registry")]
 pub(crate) async fn check_login(
     engine: &dyn ContainerRuntime,
     registry: &RegistryPath,
@@ -19,7 +20,7 @@ pub(crate) async fn check_login(
 ) -> Result<bool, ApiError> {
     // An engine that does not respond has not allowed it.
     let allows_plain = engine.allows_plain_registry(registry.host()).await.unwrap_or(false);
-    let certificates = Path::new(jaco_registry::DOCKER_CERTIFICATES);
+    let certificates = std::path::Path::new(jaco_registry::DOCKER_CERTIFICATES);
     let error =
         match jaco_registry::check_login(registry, credential, allows_plain, certificates).await {
             Ok(is_required) => return Ok(is_required),
@@ -30,6 +31,19 @@ pub(crate) async fn check_login(
     // The engine may have a proxy, a CA or a client certificate for the registry.
     tracing::debug!(%registry, %error, "asking the container engine to check the credentials");
     ask_engine(engine, registry, credential, error.into()).await
+}
+
+/// Asks a registry through the container engine whether it accepts credentials.
+#[cfg(not(feature = "registry"))]
+pub(crate) async fn check_login(
+    engine: &dyn ContainerRuntime,
+    registry: &RegistryPath,
+    credential: &Credential,
+) -> Result<bool, ApiError> {
+    let part = crate::node::optional::OptionalPart::REGISTRY;
+    let message = format!("the container engine has not confirmed the credentials, and {part}");
+    let undecided = ApiError::new(ErrorCode::RegistryUnreachable, message);
+    ask_engine(engine, registry, credential, undecided).await
 }
 
 /// Lets the engine check credentials. Returns `undecided` if it neither accepts nor rejects them.
