@@ -5,6 +5,9 @@
 
 mod blob_table;
 mod crypto;
+#[cfg(any(test, feature = "fuzzing"))]
+#[doc(hidden)]
+pub mod fuzzing;
 mod index;
 mod lock;
 mod pack;

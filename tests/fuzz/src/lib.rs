@@ -8,9 +8,12 @@
 
 mod backup;
 mod configuration;
+mod dashboard;
 mod disk;
 mod manifest;
 mod messages;
+mod repository;
+mod s3;
 mod texts;
 mod volumes;
 
@@ -25,6 +28,7 @@ pub const TARGETS: &[Target] = &[
     ("check", manifest::check),
     ("command", disk::command),
     ("contexts_yaml", configuration::contexts),
+    ("dashboard", dashboard::request),
     ("disk_log", disk::log),
     ("dns", jaco_net::testing::fuzzing::dns),
     ("doctor", jaco_net::testing::fuzzing::doctor),
@@ -34,8 +38,10 @@ pub const TARGETS: &[Target] = &[
     ("jacod_yaml", configuration::daemon),
     ("messages", messages::messages),
     ("proxy_header", jaco_ingress::testing::fuzzing::proxy_header),
+    ("repository", repository::read),
     ("resolve", manifest::resolve),
     ("route", jaco_ingress::testing::fuzzing::route),
+    ("s3_response", s3::response),
     ("sent_directory", jaco_runtime::testing::fuzz_sent_directory),
     ("snapshot", disk::snapshot),
     ("tokens", configuration::tokens),
