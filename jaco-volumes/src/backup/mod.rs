@@ -16,6 +16,8 @@ mod reader;
 mod repository;
 mod restore;
 mod store;
+#[cfg(test)]
+mod tests;
 mod tree;
 mod upkeep;
 mod writer;

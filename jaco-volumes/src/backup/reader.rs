@@ -2,9 +2,10 @@
 
 use std::{
     collections::VecDeque,
-    io::{self, BufReader, Seek as _},
+    io::{self, BufReader, Read, Seek as _, Write as _},
 };
 
+use aws_lc_rs::digest::{Context, SHA256};
 use tempfile::SpooledTempFile;
 use zstd::bulk::Decompressor;
 
@@ -19,6 +20,8 @@ use crate::error::{CopyError, Result};
 
 /// Reads begin and end at multiples of this size, because the next blobs are usually close by.
 const WINDOW_BYTES: usize = 256 << 10;
+/// restic's chunks have at most 8 MiB, and ours less. An index must not make a reader allocate more.
+const MAX_CHUNK_BYTES: u32 = 8 << 20;
 const MAX_CACHED_BYTES: usize = 2 * PACK_BYTES;
 
 pub(super) struct BlobReader<'a> {
@@ -67,6 +70,7 @@ impl<'a> BlobReader<'a> {
     pub(super) fn read_data(&mut self, id: ContentId) -> Result<Vec<u8>> {
         let chunk = match self.fetch(BlobKind::Data, id)? {
             (PackedBlob { uncompressed_length: 0, .. }, plain) => Some(plain),
+            (blob, _) if blob.uncompressed_length > MAX_CHUNK_BYTES => None,
             (blob, packed) => {
                 self.decompressor.decompress(&packed, blob.uncompressed_length as usize).ok()
             }
@@ -76,17 +80,33 @@ impl<'a> BlobReader<'a> {
             .ok_or_else(|| CopyError::Damaged(format!("blob {id}")))
     }
 
+    /// Returns the entries of a directory, after comparing them with their id.
     pub(super) fn read_tree(
         &mut self,
         id: ContentId,
     ) -> Result<impl Iterator<Item = io::Result<TreeNode>> + use<>> {
+        let damaged = || CopyError::Damaged(format!("blob {id}"));
+        let (blob, content) = self.fetch(BlobKind::Tree, id)?;
+        let mut source: Box<dyn Read> = match blob.uncompressed_length {
+            0 => Box::new(content.as_slice()),
+            length => Box::new(zstd::Decoder::with_buffer(content.as_slice())?.take(length.into())),
+        };
+
         let mut json = SpooledTempFile::new_in(SPOOL_BYTES, &self.repository.scratch);
-        match self.fetch(BlobKind::Tree, id)? {
-            (PackedBlob { uncompressed_length: 0, .. }, plain) => {
-                io::Write::write_all(&mut json, &plain)?
+        let mut hash = Context::new(&SHA256);
+        let mut buffer = [0; 16 << 10];
+        loop {
+            let length = source.read(&mut buffer).map_err(|_| damaged())?;
+            if length == 0 {
+                break;
             }
-            (_, packed) => zstd::stream::copy_decode(&packed[..], &mut json)?,
+            hash.update(&buffer[..length]);
+            json.write_all(&buffer[..length])?;
         }
+        if ContentId::from(hash.finish()) != id {
+            return Err(damaged());
+        }
+
         json.rewind()?;
         Ok(parse_nodes(BufReader::new(json))?)
     }

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    io,
+    io::{self, Read as _},
     ops::Range,
     path::{Path, PathBuf},
     sync::Arc,
@@ -22,6 +22,8 @@ use crate::{
 
 /// The first byte of a file that is compressed.
 const COMPRESSED: u8 = 2;
+/// The largest JSON files are indexes of some megabytes. A few compressed kilobytes can claim gigabytes.
+const MAX_JSON_BYTES: u64 = 128 << 20;
 /// restic requires an irreducible polynomial, although it only uses it for its own backups.
 const CHUNKER_POLYNOMIAL: &str = "3da3358b4dc173";
 
@@ -138,7 +140,7 @@ impl Repository {
 
     pub(super) fn read_json<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let plain = self.key.open(&self.read(path, None)?).and_then(|plain| match &plain[..] {
-            [COMPRESSED, rest @ ..] => zstd::decode_all(rest).ok(),
+            [COMPRESSED, rest @ ..] => decompress_json(rest),
             _ => Some(plain),
         });
         plain
@@ -176,6 +178,14 @@ impl Repository {
         self.write_checked(&format!("damaged/{path}"), bytes)?;
         Ok(self.store.remove(path)?)
     }
+}
+
+/// Returns `None` if the bytes are damaged or expand beyond the limit.
+fn decompress_json(compressed: &[u8]) -> Option<Vec<u8>> {
+    let mut decoder = zstd::Decoder::with_buffer(compressed).ok()?.take(MAX_JSON_BYTES);
+    let mut json = Vec::new();
+    decoder.read_to_end(&mut json).ok()?;
+    if decoder.limit() == 0 { None } else { Some(json) }
 }
 
 /// Returns `None` for damage, which another attempt would meet again.
