@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Turns a host into a rented server, in mount and UTS namespaces of its own: server.sh DIRECTORY NAME PUBLIC_KEY ENGINE_SOCKET
 set -eu
 home=$1
@@ -13,6 +14,7 @@ echo 'nameserver 127.0.0.1' >/etc/resolv.conf
 echo "127.0.0.1 localhost $2" >/etc/hosts
 ln -s "$4" /run/docker.sock
 for user in ann bob; do useradd --home-dir / "$user"; done
+# shellcheck disable=SC2016 # The password contains a dollar sign.
 printf '%s\n' 'ann:unused' 'bob:open se$ame' | chpasswd
 printf '%s\n' 'ann ALL=(ALL) NOPASSWD: ALL' 'bob ALL=(ALL) ALL' >/etc/sudoers.d/rig
 install -m 644 "$3" /etc/ssh/rig_keys

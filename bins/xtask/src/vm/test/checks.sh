@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Functions that check something and print `ok …` or `FAILED …`.
 
 # The disk with this script.

@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # checks.sh sets the shared variables.
 # Describes a host, to find out what an installation leaves behind.
 
 # What changes on a host without JACO: the records of the package manager, logs, caches, the data of the container engine
@@ -29,6 +30,7 @@ describe_host() {
   findmnt -rno TARGET,FSTYPE | grep -Ev '^/(var/lib/docker|run/docker|run/credentials|proc/sys/fs)/' | sort >"$1/mounts"
   { docker ps -a --format '{{.Names}}'; docker network ls --format '{{.Name}} {{.Driver}}'; } | sort >"$1/engine"
   # The workers of the kernel belong to no interface, but keep the name of the last one that they have worked for.
+  # shellcheck disable=SC2009 # The names are compared, so pgrep's process ids would differ.
   ps -eo comm= | grep jaco | grep -v '^kworker/[0-9u]' >"$1/processes"
 }
 

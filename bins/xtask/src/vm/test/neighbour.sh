@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # checks.sh sets the shared variables.
 # A second node with its own engine, in the network namespace that lan.service has created.
 
 neighbour_data=$state/node-b
@@ -44,5 +45,6 @@ neighbour_has_no_mesh() {
 stop_neighbour() {
   systemctl stop node-b node-b-engine
   rm -rf "$neighbour_data" "$neighbour_run"
+  # shellcheck disable=SC2034 # checks.sh uses it.
   second_engine=$engine
 }

@@ -2,11 +2,16 @@
 # Installs, uses, upgrades and removes JACO as the documentation says.
 #
 # installation-test.service runs it as root, and again after the host has restarted.
+# shellcheck disable=SC2317,SC2329 # The steps are called through a variable.
 set -uo pipefail
 
+# shellcheck source=bins/xtask/src/vm/test/checks.sh
 . /media/checks.sh
+# shellcheck source=bins/xtask/src/vm/test/host.sh
 . /media/host.sh
+# shellcheck source=bins/xtask/src/vm/test/neighbour.sh
 . /media/neighbour.sh
+# shellcheck source=/dev/null # xtask writes it.
 . /media/settings
 
 package=$(basename "$shared"/release/jaco_*_amd64.deb)

@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Fills the home directory of the laptop: laptop.sh REPOSITORY JACO JACOD
 ssh-keygen -q -t ed25519 -N '' -f key
 ssh-keygen -q -t ed25519 -N '' -f wrong
