@@ -30,6 +30,7 @@ const TEST_PROGRAMS: &[(&str, &str)] = &[
     ("rsync", "rsync"),
     ("mkfs.xfs", "xfsprogs"),
     ("restic", "restic"),
+    ("shellcheck", "shellcheck"),
 ];
 /// The servers that only tests need. Their packages start a service if the machine has systemd.
 const TEST_SERVERS: &[(&str, &str)] = &[("named", "bind9"), ("docker-registry", "docker-registry")];

@@ -1,6 +1,7 @@
 //! Implements `test`, which runs a tier of tests and names those that it leaves out.
 
 mod rig;
+mod scripts;
 mod tier;
 
 use std::{num::NonZeroUsize, panic::resume_unwind, path::Path, thread};
@@ -194,6 +195,7 @@ impl Test {
         }
         // First those that cargo does not start: the tests in process begin with a look at what is built.
         let mut steps = vec![step("Released items", released::items::check)];
+        steps.push(step("Shell scripts", scripts::check));
         if self.all {
             steps.push(step("Packages", packages));
             steps.push(step("The engine without optional parts", || {
