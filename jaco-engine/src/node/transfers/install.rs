@@ -1,7 +1,7 @@
 //! Turns a copy into volumes by renaming directories. Each step may be repeated after a crash.
 
 use std::{
-    fs, io,
+    fs,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
@@ -16,12 +16,9 @@ use jaco_volumes::{CopyError, Mirror};
 use super::{NodeTransfers, error::TransferError, step::InstallPlan, store::locate_data_in_copy};
 use crate::{
     admission::document_of,
+    durable,
     state::{State, is_host_path},
 };
-
-fn sync_parent(path: &Path) -> io::Result<()> {
-    fs::File::open(path.parent().unwrap_or(path))?.sync_all()
-}
 
 /// The renames that give one volume its new data.
 struct DataExchange {
@@ -46,7 +43,7 @@ impl DataExchange {
             }
             fs::rename(&self.staged, &directory)?;
         }
-        Ok(sync_parent(&directory)?)
+        Ok(durable::flush_directory_of(&directory)?)
     }
 }
 
@@ -94,7 +91,7 @@ impl NodeTransfers {
                 mirror
                     .run(move |_| {
                         symlink(directory, &link)?;
-                        Ok(sync_parent(&link)?)
+                        Ok(durable::flush_directory_of(&link)?)
                     })
                     .await?;
             }
