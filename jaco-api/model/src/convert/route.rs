@@ -48,8 +48,7 @@ impl TryFrom<pb::Route> for model::RouteSpec<Hidden> {
 
 impl From<model::RouteOptions<Hidden>> for pb::RouteOptions {
     fn from(mut o: model::RouteOptions<Hidden>) -> Self {
-        let none = model::RouteExtras::default();
-        let extras = Some(o.replace_extras(&none)).filter(|extras| *extras != none);
+        let extras = encode_extras(&o.headers.take_extras());
         let texts = |nets: Vec<IpNet>| nets.iter().map(ToString::to_string).collect();
         Self {
             strip_path: o.strip_path,
@@ -76,7 +75,7 @@ impl From<model::RouteOptions<Hidden>> for pb::RouteOptions {
             }),
             allow: texts(o.allow),
             deny: texts(o.deny),
-            extras: extras.and_then(|extras| serde_json::to_string(&extras).ok()),
+            extras,
             compress: o.compress,
             protocol: match o.protocol {
                 model::RouteProtocol::Http => pb::RouteProtocol::Unspecified,
@@ -123,12 +122,19 @@ impl TryFrom<pb::RouteOptions> for model::RouteOptions<Hidden> {
             },
         };
         if let Some(json) = o.extras {
-            options.replace_extras(
-                &serde_json::from_str(&json).map_err(|e| InvalidMessage::new("extras", e))?,
-            );
+            let extras =
+                serde_json::from_str(&json).map_err(|e| InvalidMessage::new("extras", e))?;
+            options.headers.put_extras(&extras);
         }
         Ok(options)
     }
+}
+
+fn encode_extras(extras: &model::RouteExtras) -> Option<String> {
+    if *extras == model::RouteExtras::default() {
+        return None;
+    }
+    Some(serde_json::to_string(extras).expect("the extras have only string keys"))
 }
 
 fn parse_networks(field: &'static str, texts: &[String]) -> Result<Vec<IpNet>, InvalidMessage> {

@@ -43,10 +43,8 @@ mod registry;
 mod replica;
 mod resource;
 mod route;
-mod route_extras;
 mod sealed;
 mod service;
-mod service_ingress;
 mod serving;
 mod settings;
 mod sidecar;
@@ -89,9 +87,12 @@ pub use container::*;
 pub use cron::{
     Concurrency, CronSchedule, CronStatus, Run, RunFate, RunHistory, RunState, RunStatus,
 };
+#[doc(hidden)]
+pub use deployment::DeploymentDefinition;
 pub use deployment::{
-    Deployment, DeploymentPhase, ManifestDocument, NetworkSpec, NetworkSummary, PlannedService,
-    Revision, RevisionOrigin, Rollout, RolloutPhase, VolumeSpec,
+    Deployment, DeploymentPhase, NetworkSpec, NetworkSummary, RevisionOrigin, Rollout,
+    RolloutPhase, VolumeSpec,
+    compat::{ManifestDocument, PlannedService, Revision},
 };
 pub use doctor::{Check, DoctorReport, Finding, FindingOutcome, UnknownCheck, after_repair};
 pub use domain::{Domain, InvalidDomain};
@@ -136,18 +137,24 @@ pub use registry::{RegistryLogin, RegistryPath};
 pub use replica::{Preparation, Replica, ReplicaEvent, Volume};
 pub use resource::{PortSummary, VolumeSummary};
 pub use route::{
-    HeaderChanges, HeaderRules, Hidden, Password, RedirectSpec, RequestRate, RouteOptions,
-    RouteProtocol, RouteSpec, Stickiness, TlsMode,
-};
-pub use route_extras::{
-    ForwardAuth, NO_ROUTE_TIMEOUT, PasswordScheme, RouteExtras, TlsPassthrough,
+    ForwardAuth, HeaderChanges, HeaderRules, Hidden, NO_ROUTE_TIMEOUT, Password, PasswordScheme,
+    RedirectSpec, RequestRate, RouteProtocol, Stickiness, TlsMode, TlsPassthrough,
+    compat::{RouteExtras, RouteOptions, RouteSpec, UnreadableRoute},
+    definition::{RouteDefinition, RouteSettings},
 };
 pub use sealed::Sealed;
 pub use service::{
-    DependencyCondition, EndpointMode, FailureAction, Mode, Placement, Protocol, ProxyProtocol,
-    PublishedPort, RestartCondition, RestartPolicy, ServiceSchedule, UpdateConfig, UpdateOrder,
+    BoundPort, DEFAULT_PAGE, DependencyCondition, EndpointMode, FailureAction, MAINTENANCE_PAGE,
+    Mode, Placement, Protocol, ProxyProtocol, PublishedPort, RestartCondition, RestartPolicy,
+    UpdateConfig, UpdateOrder, compat::schedule::ServiceSchedule,
 };
-pub use service_ingress::{BoundPort, DEFAULT_PAGE, MAINTENANCE_PAGE};
+// The engine's own types. They are not offered to programs, so that they can change with every release.
+#[doc(hidden)]
+pub use service::{
+    compat::UnreadableSettings,
+    definition::ServiceDefinition,
+    storage::{ServiceStorage, StorageAccess},
+};
 pub use serving::{
     Listener, NodeRoutes, RouteDetail, RouteMatch, ServedDomain, ServedRoute, ServedUpstream,
     StoredRoute, StoredRoutes,

@@ -109,32 +109,7 @@ pub struct Mount {
 /// Prefix of the path of a bind mount that refers to content stored in the cluster, not to a path of the host.
 pub const CONTENT_SCHEME: &str = "content:";
 
-/// Label of a mount that only records the name of an earlier volume, see [`Mount::kept`].
-const KEPT: &str = "jaco.kept";
-
 impl Mount {
-    /// Records the name of the volume that the replica had at a path before. Its next container mounts this volume
-    /// there if it has an anonymous volume at that path, and ignores the record otherwise.
-    #[must_use]
-    pub fn kept(name: &str, target: &str) -> Self {
-        let mut mount = Self::volume(name, target);
-        if let MountSource::Volume { labels, .. } = &mut mount.source {
-            labels.insert(KEPT.to_owned(), "true".to_owned());
-        }
-        mount
-    }
-
-    /// Returns the path and name of a recorded volume, see [`Mount::kept`].
-    #[must_use]
-    pub fn as_kept(&self) -> Option<(&str, &str)> {
-        match &self.source {
-            MountSource::Volume { name, labels, .. } if labels.contains_key(KEPT) => {
-                Some((&self.target, name))
-            }
-            _ => None,
-        }
-    }
-
     /// Returns the mount of content that the cluster stores: a file or directory that was sent with the
     /// manifest. It is available on every node.
     #[must_use]

@@ -4,11 +4,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::ContainerSpec;
-
-/// The label under which the check travels in an assignment. Containers do not get it.
-const LABEL: &str = "jaco.start_check";
-
 /// Decides when a new container gets clients.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -20,21 +15,4 @@ pub struct StartCheck {
     pub is_routed: bool,
     /// True if the container need not run for a minimum time.
     pub is_immediate: bool,
-}
-
-impl StartCheck {
-    /// Stores the check in the container specification of an assignment. The default check removes it.
-    pub fn attach(&self, spec: &mut ContainerSpec) {
-        spec.labels.remove(LABEL);
-        if *self != Self::default() {
-            let json = serde_json::to_string(self).expect("a check has only numbers and flags");
-            spec.labels.insert(LABEL.to_owned(), json);
-        }
-    }
-
-    /// Returns the check of a container specification.
-    #[must_use]
-    pub fn read(spec: &ContainerSpec) -> Self {
-        spec.labels.get(LABEL).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
-    }
 }

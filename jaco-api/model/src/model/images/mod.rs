@@ -1,6 +1,5 @@
 //! Images of container engines.
 
-mod platforms;
 pub(super) mod pruned;
 
 use std::{fmt, str::FromStr};

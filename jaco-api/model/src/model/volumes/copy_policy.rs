@@ -1,15 +1,12 @@
 //! The options of `jaco.yaml` for copies of a volume.
 //!
-//! The policy is a label of the volume's services. Hooks may contain secrets, so they are labels of the encrypted container.
+//! The policy is part of the schedules of the volume's services. Hooks may contain secrets, so they are part of the encrypted container.
 
-use std::{collections::BTreeMap, fmt};
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{BackupRetention, Hook, ServiceSchedule, Span};
-
-const POLICY_LABEL: &str = "jaco.io/copy.";
-const DUMP_LABEL: &str = "jaco.dump.";
+use crate::model::{BackupRetention, Span};
 
 named_enum! {
     /// The treatment of a volume's writers during the last pass of a copy, from the weakest to the strongest.
@@ -61,22 +58,6 @@ pub struct BackupPolicy {
     pub is_dump: bool,
 }
 
-impl BackupPolicy {
-    /// Adds the command that dumps a volume to the labels of a container.
-    pub fn set_dump(volume: &str, hook: &Hook, labels: &mut BTreeMap<String, String>) {
-        labels.insert(format!("{DUMP_LABEL}{volume}"), serde_json::json!(hook).to_string());
-    }
-
-    /// Returns the command that dumps a volume. It is never privileged.
-    #[must_use]
-    pub fn find_dump(volume: &str, labels: &BTreeMap<String, String>) -> Option<Hook> {
-        Some(Hook {
-            privileged: false,
-            ..serde_json::from_str(labels.get(&format!("{DUMP_LABEL}{volume}"))?).ok()?
-        })
-    }
-}
-
 /// The conditions of an automatic failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -118,20 +99,6 @@ impl CopyPolicy {
     }
 }
 
-impl ServiceSchedule {
-    /// Records the policy for one of the service's volumes.
-    pub fn set_copy_policy(&mut self, volume: &str, policy: &CopyPolicy) {
-        self.service_labels
-            .insert(format!("{POLICY_LABEL}{volume}"), serde_json::json!(policy).to_string());
-    }
-
-    /// Lists the volumes that have a policy.
-    pub fn copy_policies(&self) -> impl Iterator<Item = (&str, CopyPolicy)> {
-        self.labels_below(POLICY_LABEL)
-            .filter_map(|(volume, json)| Some((volume, serde_json::from_str(json).ok()?)))
-    }
-}
-
 named_enum! {
     /// The time at which a hook of a copy runs.
     CopyHookPoint {
@@ -140,27 +107,5 @@ named_enum! {
         Before = "before",
         /// After the last pass, even if the copy has failed.
         After = "after",
-    }
-}
-
-impl CopyHookPoint {
-    fn label(self) -> String {
-        format!("jaco.{self}_copy")
-    }
-
-    /// Returns the hooks in the labels of a container. They are never privileged.
-    #[must_use]
-    pub fn read(self, labels: &BTreeMap<String, String>) -> Vec<Hook> {
-        let hooks: Option<Vec<Hook>> =
-            labels.get(&self.label()).and_then(|json| serde_json::from_str(json).ok());
-        hooks.into_iter().flatten().map(|hook| Hook { privileged: false, ..hook }).collect()
-    }
-
-    /// Adds a hook to the labels of a container.
-    pub fn add(self, hook: Hook, labels: &mut BTreeMap<String, String>) {
-        let mut hooks = self.read(labels);
-        hooks.push(hook);
-        hooks.dedup();
-        labels.insert(self.label(), serde_json::json!(hooks).to_string());
     }
 }

@@ -1,14 +1,13 @@
 //! Volumes by the names that people know: their details for display, and what a node must know of them.
 
 pub(super) mod path;
-pub(super) mod service_storage;
 
 use std::path::Path;
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{ContainerSpec, DeploymentName, ReplicaId, ServiceName, VolumeSummary};
+use super::{DeploymentName, ReplicaId, ServiceName, VolumeSummary};
 
 pub(super) mod backup;
 pub(super) mod copy_policy;
@@ -159,9 +158,6 @@ pub fn shares_data(a: &str, b: &str) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }
 
-/// Label that carries [`AssignedVolumes`] from the assignment to the runtime agent.
-const ASSIGNED_LABEL: &str = "jaco.assigned_volumes";
-
 /// The facts about its volumes that a node needs to create and start the container of a replica.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -180,34 +176,4 @@ pub struct AssignedVolumes {
     /// True if the replica's previous container may write to data. It then stops even while the replica waits for a
     /// dependency, which may be waiting for that data.
     pub releases_data: bool,
-}
-
-impl AssignedVolumes {
-    /// Stores the facts in the container specification of an assignment.
-    pub fn attach(&self, spec: &mut ContainerSpec) {
-        let json = serde_json::to_string(self).expect("the facts have only string keys");
-        spec.labels.insert(ASSIGNED_LABEL.to_owned(), json);
-    }
-
-    /// Returns whether a container specification has such facts.
-    #[must_use]
-    pub fn are_attached(spec: &ContainerSpec) -> bool {
-        spec.labels.contains_key(ASSIGNED_LABEL)
-    }
-
-    /// Returns the facts of a container specification.
-    #[must_use]
-    pub fn read(spec: &ContainerSpec) -> Self {
-        spec.labels
-            .get(ASSIGNED_LABEL)
-            .and_then(|json| serde_json::from_str(json).ok())
-            .unwrap_or_default()
-    }
-
-    /// Removes the facts from a container specification and returns them.
-    pub fn detach(spec: &mut ContainerSpec) -> Self {
-        let facts = Self::read(spec);
-        spec.labels.remove(ASSIGNED_LABEL);
-        facts
-    }
 }

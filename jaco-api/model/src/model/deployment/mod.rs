@@ -1,12 +1,14 @@
 //! Deployments, their revisions and rollouts.
 
+pub(super) mod compat;
+
 use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Actor, ContainerSpec, DeploymentName, Digest, NetworkName, NodeName, Password, RouteSpec,
-    RunHistory, ServiceName, ServiceSchedule, Timestamp, VolumeName,
+    ContainerSpec, DeploymentName, NetworkName, NodeName, Password, RouteDefinition, RunHistory,
+    ServiceDefinition, ServiceName, Timestamp, VolumeName,
 };
 
 /// A network of a deployment.
@@ -37,34 +39,6 @@ pub struct NetworkSummary {
 }
 
 impl NetworkSpec {
-    /// The label of a shared network. Its value is the name of the network in the cluster, which every
-    /// deployment on it uses.
-    pub const SHARED_LABEL: &str = "jaco.io/shared";
-    /// The label of an external network that is the private network of another deployment, such as `infra/default`.
-    pub const JOINED_LABEL: &str = "jaco.io/joins";
-
-    /// The label that lets the containers of a network reach every port of their host.
-    pub const HOST_ACCESS_LABEL: &str = "jaco.io/host-access";
-
-    /// Returns whether its containers may reach every port of their host.
-    #[must_use]
-    pub fn has_host_access(&self) -> bool {
-        self.labels.get(Self::HOST_ACCESS_LABEL).is_some_and(|value| value == "true")
-    }
-
-    /// Returns the name in the cluster, if it is a shared network.
-    #[must_use]
-    pub fn shared_name(&self) -> Option<NetworkName> {
-        self.labels.get(Self::SHARED_LABEL).and_then(|name| NetworkName::new(name).ok())
-    }
-
-    /// Returns the private network that it joins, with the deployment of that network.
-    #[must_use]
-    pub fn joined_network(&self) -> Option<(DeploymentName, NetworkName)> {
-        let (deployment, network) = self.labels.get(Self::JOINED_LABEL)?.split_once('/')?;
-        deployment.parse().ok().zip(network.parse().ok())
-    }
-
     /// Returns the name of the network in the engine: `jaco_<deployment>_<network>`.
     #[must_use]
     pub fn engine_name(deployment: &DeploymentName, network: &NetworkName) -> String {
@@ -99,36 +73,25 @@ impl VolumeSpec {
     }
 }
 
-/// A resolved and valid manifest, as `apply` sends it to the cluster.
+/// A resolved and valid manifest.
 ///
 /// Each service has two parts: the schedule for the scheduler, which is stored unencrypted, and the
 /// specification of its containers, which is stored encrypted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ManifestDocument {
+pub struct DeploymentDefinition {
     /// The deployment's name.
     pub deployment: DeploymentName,
     /// Services by name.
-    pub services: BTreeMap<ServiceName, (ServiceSchedule, ContainerSpec)>,
+    pub services: BTreeMap<ServiceName, (ServiceDefinition, ContainerSpec)>,
     /// Networks in use, by compose key. Contains `default` if a service uses it.
     pub networks: BTreeMap<NetworkName, NetworkSpec>,
     /// Volumes in use, by compose key.
     pub volumes: BTreeMap<VolumeName, VolumeSpec>,
     /// Routes, in the order of the manifest.
-    pub routes: Vec<RouteSpec<Password>>,
+    pub routes: Vec<RouteDefinition<Password>>,
     /// Email address of the ACME account for its certificates; absent means the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acme_email: Option<String>,
-}
-
-/// A service of a revision: its schedule and the digest of its sealed container document.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedService {
-    /// The part for the scheduler.
-    pub schedule: ServiceSchedule,
-    /// Digest of the [`ContainerSpec`]. A replica with another digest is replaced.
-    pub container: Digest,
-    /// Rises with every `jaco restart`. A replica with a lower value is replaced.
-    pub epoch: u64,
 }
 
 /// The cause of a revision.
@@ -154,31 +117,6 @@ impl fmt::Display for RevisionOrigin {
             Self::Scale => f.pad("scale"),
         }
     }
-}
-
-/// One version of a deployment's content. It never changes; old revisions are deleted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Revision {
-    /// Its number, which is higher than those of all earlier revisions of the deployment: 1, 2, 3, …, and a much higher
-    /// one after the cluster was restored from a backup.
-    pub number: u64,
-    /// Its cause.
-    pub origin: RevisionOrigin,
-    /// Its author.
-    pub actor: Actor,
-    /// The time at which it was proposed.
-    pub at: Timestamp,
-    /// Services by name.
-    pub services: BTreeMap<ServiceName, PlannedService>,
-    /// Networks in use.
-    pub networks: BTreeMap<NetworkName, NetworkSpec>,
-    /// Volumes in use.
-    pub volumes: BTreeMap<VolumeName, VolumeSpec>,
-    /// Routes.
-    pub routes: Vec<RouteSpec>,
-    /// Email address of the ACME account for its certificates; absent means the cluster's.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub acme_email: Option<String>,
 }
 
 /// The lifecycle phase of a deployment.

@@ -4,10 +4,13 @@
 //! The serialized form omits fields with their default value, so that a new field does not change the
 //! digest of existing documents.
 
+mod compat;
+
 use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::compat::{ContainerLabels, UnreadableLabel};
 use super::{
     BlockIo, CgroupMode, Device, DeviceRequest, Digest, FileMount, Hook, HostNamespace, IpcMode,
     Mount, NetworkName, Sharing, Span,
@@ -328,9 +331,6 @@ pub struct ContainerSpec {
 }
 
 impl ContainerSpec {
-    /// The label of a one-off task that runs only while its client is attached.
-    pub const ATTACHED_LABEL: &str = "jaco.attached";
-
     /// Returns the canonical bytes: JSON without defaults, with keys in the order of declaration or sorted.
     #[must_use]
     pub fn to_canonical(&self) -> Vec<u8> {

@@ -1,0 +1,219 @@
+//! A route with a field for each of its options. The manifest, the state and the ingress of a node use this form.
+
+use std::{collections::BTreeMap, convert::Infallible};
+
+use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    ForwardAuth, HeaderRules, Hidden, RedirectSpec, RequestRate, RouteProtocol, Stickiness,
+    TlsMode, TlsPassthrough,
+};
+use crate::model::{Sealed, ServiceName, Span, container::is_default};
+
+/// A route: requests for a domain and path go to a service.
+///
+/// Manifests and responses contain routes as [`RouteSpec`](crate::model::RouteSpec), which has no fields for the newer
+/// options. Convert one to read or change them:
+///
+/// ```
+/// # use jaco_model::model::{Hidden, RouteDefinition, RouteSpec};
+/// # let spec: RouteSpec<Hidden> = serde_json::from_str(
+/// #     r#"{"domain": "shop.example", "path": "/", "service": "web", "port": 80, "tls": "auto",
+/// #         "auth": {"service": "sso", "port": 9091, "path": "/verify"}}"#,
+/// # )?;
+/// let mut route = RouteDefinition::try_from(spec)?;
+/// route.options.headers = Default::default();
+/// assert!(route.options.auth.is_some());
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RouteDefinition<P = Sealed> {
+    /// Domain; empty matches every domain.
+    pub domain: String,
+    /// Path prefix, which matches whole segments; `/` matches every path.
+    pub path: String,
+    /// The service.
+    pub service: ServiceName,
+    /// Port in its containers.
+    pub port: u16,
+    /// Its TLS setting.
+    pub tls: TlsMode,
+    /// Its options.
+    #[serde(flatten)]
+    pub options: RouteSettings<P>,
+}
+
+impl<P> RouteDefinition<P> {
+    /// Creates a route without options, whose certificate the cluster obtains. An empty `domain` matches every domain.
+    #[must_use]
+    pub fn new(domain: &str, path: &str, service: ServiceName, port: u16) -> Self {
+        Self {
+            domain: domain.to_owned(),
+            path: path.to_owned(),
+            service,
+            port,
+            tls: TlsMode::Auto,
+            options: RouteSettings::default(),
+        }
+    }
+
+    /// Replaces its TLS setting.
+    #[must_use]
+    pub fn with_tls(self, tls: TlsMode) -> Self {
+        Self { tls, ..self }
+    }
+
+    /// Replaces its options.
+    #[must_use]
+    pub fn with_options(self, options: RouteSettings<P>) -> Self {
+        Self { options, ..self }
+    }
+
+    /// Returns whether clients can use HTTPS, with a certificate of the cluster or of the service.
+    #[must_use]
+    pub fn has_https(&self) -> bool {
+        self.tls != TlsMode::Off || self.options.passthrough.is_some()
+    }
+
+    /// Returns the route's URL without a final slash. A route for every domain has the host `*`.
+    #[must_use]
+    pub fn url(&self) -> String {
+        format_url(self.has_https(), &self.domain, &self.path)
+    }
+
+    /// Converts the passwords of the route. `convert` gets each user with the password.
+    ///
+    /// # Errors
+    /// The first error of `convert`.
+    pub fn try_with_passwords<Q, E>(
+        self,
+        convert: impl FnMut(&str, P) -> Result<Q, E>,
+    ) -> Result<RouteDefinition<Q>, E> {
+        let Self { domain, path, service, port, tls, options } = self;
+        let options = RouteSettings {
+            basic_auth: convert_passwords(options.basic_auth, convert)?,
+            strip_path: options.strip_path,
+            redirect_to: options.redirect_to,
+            headers: options.headers,
+            auth: options.auth,
+            allow_preflight: options.allow_preflight,
+            exact_path: options.exact_path,
+            passthrough: options.passthrough,
+            timeout: options.timeout,
+            max_body: options.max_body,
+            sticky: options.sticky,
+            rate_limit: options.rate_limit,
+            allow: options.allow,
+            deny: options.deny,
+            compress: options.compress,
+            protocol: options.protocol,
+        };
+        Ok(RouteDefinition { domain, path, service, port, tls, options })
+    }
+
+    /// Replaces the passwords, so that the route can be shown to every caller.
+    #[must_use]
+    pub fn hidden(self) -> RouteDefinition<Hidden> {
+        let Ok(route) = self.try_with_passwords(|_, _| Ok::<_, Infallible>(Hidden));
+        route
+    }
+}
+
+/// The options of a route. By default, none is set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, bound(deserialize = "P: Deserialize<'de>"))]
+#[non_exhaustive]
+pub struct RouteSettings<P = Sealed> {
+    /// Removes the path of the route from the request before forwarding it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub strip_path: bool,
+    /// Responds with a redirect instead of forwarding the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redirect_to: Option<RedirectSpec>,
+    /// Changes of the headers of requests and responses.
+    #[serde(skip_serializing_if = "is_default")]
+    pub headers: HeaderRules,
+    /// Asks another service whether a request may pass.
+    #[serde(skip_serializing_if = "is_default")]
+    pub auth: Option<ForwardAuth>,
+    /// Lets CORS preflight requests pass without authentication.
+    #[serde(skip_serializing_if = "is_default")]
+    pub allow_preflight: bool,
+    /// Matches only the path itself, and nothing below it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub exact_path: bool,
+    /// Forwards the domain's TLS connections without decrypting them. The route's own TLS mode is then off.
+    #[serde(skip_serializing_if = "is_default")]
+    pub passthrough: Option<TlsPassthrough>,
+    /// Timeout from the last byte of the request to the head of the response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
+    /// Largest body of a request, in bytes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_body: Option<u64>,
+    /// Sends all requests of a client to the same replica.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sticky: Option<Stickiness>,
+    /// Requires HTTP basic authentication: passwords by user. Empty requires none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub basic_auth: BTreeMap<String, P>,
+    /// Limits the requests of one client, on each node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rate_limit: Option<RequestRate>,
+    /// Client addresses that are allowed. Empty allows all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<IpNet>,
+    /// Client addresses that are denied, even if they are in `allow`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deny: Vec<IpNet>,
+    /// Compresses responses for clients that accept it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub compress: bool,
+    /// The protocol between the ingress and the service.
+    #[serde(skip_serializing_if = "is_default")]
+    pub protocol: RouteProtocol,
+}
+
+// A derived implementation would require `P: Default`.
+impl<P> Default for RouteSettings<P> {
+    fn default() -> Self {
+        Self {
+            strip_path: false,
+            redirect_to: None,
+            headers: HeaderRules::default(),
+            auth: None,
+            allow_preflight: false,
+            exact_path: false,
+            passthrough: None,
+            timeout: None,
+            max_body: None,
+            sticky: None,
+            basic_auth: BTreeMap::new(),
+            rate_limit: None,
+            allow: Vec::new(),
+            deny: Vec::new(),
+            compress: false,
+            protocol: RouteProtocol::default(),
+        }
+    }
+}
+
+pub(super) fn format_url(has_https: bool, domain: &str, path: &str) -> String {
+    let scheme = if has_https { "https" } else { "http" };
+    let host = if domain.is_empty() { "*" } else { domain };
+    format!("{scheme}://{host}{}", path.trim_end_matches('/'))
+}
+
+pub(super) fn convert_passwords<P, Q, E>(
+    passwords: BTreeMap<String, P>,
+    mut convert: impl FnMut(&str, P) -> Result<Q, E>,
+) -> Result<BTreeMap<String, Q>, E> {
+    let mut converted = BTreeMap::new();
+    for (user, password) in passwords {
+        let password = convert(&user, password)?;
+        converted.insert(user, password);
+    }
+    Ok(converted)
+}

@@ -1,0 +1,128 @@
+use std::collections::BTreeMap;
+
+use crate::{
+    model::{HeaderRules, Hidden, Password, RouteDefinition, RouteOptions, RouteSpec, TlsMode},
+    pb,
+};
+
+/// A route with forward authentication and a header rule, as 0.1.2 stores it.
+const GUARDED: &str = concat!(
+    r#"{"domain":"a.test","path":"/","service":"web","port":80,"tls":"off","#,
+    r#""headers":{"request":{"remove":["x"]}},"#,
+    r#""auth":{"service":"sso","port":1,"path":"/"},"compress":true}"#,
+);
+
+/// A route with every option of 0.1.2, as that release stores it.
+const COMPLETE: &str = concat!(
+    r#"{"domain":"a.test","path":"/a","service":"web","port":80,"tls":{"imported":"own"},"#,
+    r#""strip_path":true,"redirect_to":{"url":"/b","permanent":true},"#,
+    r#""headers":{"request":{"remove":["x"]},"response":{"set":{"y":"z"}}},"#,
+    r#""auth":{"deployment":"infra","service":"sso","port":1,"path":"/","except":["/up"]},"#,
+    r#""allow_preflight":true,"exact_path":true,"passthrough":{"service":"web","port":443},"#,
+    r#""timeout":SPAN,"max_body":9,"sticky":"ip","basic_auth":{"ann":"secret"},"#,
+    r#""rate_limit":{"requests":1,"per":SPAN,"burst":2},"#,
+    r#""allow":["192.0.2.0/24"],"deny":["192.0.2.1/32"],"compress":true,"protocol":"h2c"}"#,
+);
+
+fn route(options: RouteOptions<Password>) -> RouteSpec<Password> {
+    RouteSpec {
+        domain: "shop.example".to_owned(),
+        path: "/".to_owned(),
+        service: "web".parse().unwrap(),
+        port: 80,
+        tls: TlsMode::Off,
+        options,
+    }
+}
+
+#[test]
+fn a_route_without_options_is_written_without_them() {
+    let plain = route(RouteOptions::default());
+    let text = serde_json::to_string(&plain).unwrap();
+    assert_eq!(
+        text,
+        r#"{"domain":"shop.example","path":"/","service":"web","port":80,"tls":"off"}"#
+    );
+    assert_eq!(serde_json::from_str::<RouteSpec<Password>>(&text).unwrap(), plain);
+}
+
+#[test]
+fn passwords_are_not_shown() {
+    let basic_auth = BTreeMap::from([("ann".to_owned(), Password("hunter2".to_owned()))]);
+    let plain = route(RouteOptions { basic_auth, strip_path: true, ..Default::default() });
+    assert!(!format!("{plain:?}").contains("hunter2"));
+    let hidden = plain.hidden();
+    assert!(hidden.options.strip_path);
+    let text = serde_json::to_string(&hidden).unwrap();
+    assert!(text.contains(r#""basic_auth":{"ann":"•••"}"#), "{text}");
+    assert_eq!(serde_json::from_str::<RouteSpec<Hidden>>(&text).unwrap(), hidden);
+}
+
+#[test]
+fn extras_are_ordinary_fields_in_json_and_protobuf() {
+    let json = GUARDED;
+    let route: RouteSpec<Hidden> = serde_json::from_str(json).unwrap();
+    let definition = RouteDefinition::try_from(route.clone()).unwrap();
+    assert_eq!(definition.options.auth.unwrap().service.as_str(), "sso");
+    assert_eq!(serde_json::to_string(&route).unwrap(), json);
+    let message = pb::Route::from(route.clone());
+    assert_eq!(message.options.clone().unwrap().request_headers.unwrap().remove, ["x"]);
+    assert_eq!(RouteSpec::try_from(message).unwrap(), route);
+}
+
+#[test]
+fn both_forms_of_a_route_are_stored_as_the_same_bytes() {
+    let span = serde_json::to_string(&crate::model::Span::secs(1)).unwrap();
+    let json = COMPLETE.replace("SPAN", &span);
+    let spec: RouteSpec<Password> = serde_json::from_str(&json).unwrap();
+    let definition: RouteDefinition<Password> = serde_json::from_str(&json).unwrap();
+
+    assert_eq!(serde_json::to_string(&spec).unwrap(), json);
+    assert_eq!(serde_json::to_string(&definition).unwrap(), json);
+    assert_eq!(RouteDefinition::try_from(spec.clone()).unwrap(), definition);
+    assert_eq!(RouteSpec::from(definition), spec);
+}
+
+#[test]
+fn changing_the_header_rules_keeps_the_guard() {
+    let spec: RouteSpec<Hidden> = serde_json::from_str(GUARDED).unwrap();
+    let mut route = RouteDefinition::try_from(spec).unwrap();
+    assert_eq!(route.options.headers.request.remove, ["x"]);
+
+    route.options.headers.request.remove.clear();
+    assert!(route.options.auth.is_some());
+
+    route.options.headers = HeaderRules::default();
+    let sent = pb::Route::from(RouteSpec::from(route));
+    let received = RouteDefinition::try_from(RouteSpec::try_from(sent).unwrap()).unwrap();
+    assert_eq!(received.options.auth.unwrap().service.as_str(), "sso");
+}
+
+#[test]
+fn unreadable_options_never_mean_no_authentication() {
+    for damaged in [r#"{"auth":{"service":"sso""#, r#"{"auth":{"service":"sso"}}"#, ""] {
+        let mut spec: RouteSpec<Hidden> = serde_json::from_str(GUARDED).unwrap();
+        spec.options.headers.request.remove = vec![format!(":extras {damaged}")];
+
+        let error = RouteDefinition::try_from(spec.clone()).unwrap_err();
+        assert!(error.to_string().contains("http://a.test cannot be read"), "{error}");
+
+        // Released functions cannot return the error, so they close the route.
+        #[expect(deprecated, reason = "released programs call it")]
+        let read = spec.options.extras().auth;
+        let json = serde_json::to_string(&spec).unwrap();
+        let stored = serde_json::from_str::<RouteDefinition<Hidden>>(&json).unwrap();
+        let received = RouteSpec::try_from(pb::Route::from(spec)).unwrap();
+        let received = RouteDefinition::try_from(received).unwrap();
+        for auth in [read, stored.options.auth, received.options.auth] {
+            assert_eq!(auth.unwrap().port, 0, "{damaged}");
+        }
+    }
+}
+
+#[test]
+fn a_stored_route_with_an_unreadable_guard_is_an_error() {
+    let json = GUARDED.replace(r#""port":1,"#, r#""port":"one","#);
+    assert!(serde_json::from_str::<RouteDefinition<Hidden>>(&json).is_err());
+    assert!(serde_json::from_str::<RouteSpec<Hidden>>(&json).is_err());
+}
