@@ -3,7 +3,7 @@
 mod protection;
 
 use jaco_model::model::{
-    BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, Hook, ManifestDocument, Mode,
+    BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, DeploymentDefinition, Hook, Mode,
     MountSource, Span, network_address,
 };
 
@@ -162,7 +162,7 @@ impl CopyDraft {
     /// Attaches the options to a document. Relative paths have a volume only once the daemon `knows_storage`.
     pub(super) fn attach(
         &self,
-        document: &mut ManifestDocument,
+        document: &mut DeploymentDefinition,
         knows_storage: bool,
         report: &mut ProblemList<'_>,
     ) {
@@ -205,7 +205,7 @@ impl CopyDraft {
                     "network volumes and volumes of global services cannot have a standing copy or backups",
                 );
             }
-            schedule.set_copy_policy(&name, &self.policy);
+            schedule.copy_policies.insert(name.clone(), self.policy.clone());
             let is_written = |source: &MountSource| matches!(source, MountSource::Volume { name: other, .. } if *other == name);
             let writes = if knows_storage {
                 schedule.written_data().contains(&&*name)

@@ -6,8 +6,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use jaco_model::model::{
-    Change, ContainerSpec, Difference, Digest, FileSource, Healthcheck, ManifestDocument, Mode,
-    MountSource, Password, RouteSpec, ServiceSchedule, UpdateOrder,
+    Change, ContainerSpec, DeploymentDefinition, Difference, Digest, FileSource, Healthcheck, Mode,
+    MountSource, Password, RouteDefinition, ServiceDefinition, UpdateOrder,
 };
 
 /// The placeholder for a secret.
@@ -23,11 +23,11 @@ type Changes = BTreeMap<String, (Option<String>, Option<String>)>;
 /// the passwords of routes always are.
 #[must_use]
 pub fn diff(
-    old: Option<&ManifestDocument>,
-    new: &ManifestDocument,
+    old: Option<&DeploymentDefinition>,
+    new: &DeploymentDefinition,
     show_secrets: bool,
 ) -> Vec<Difference> {
-    let none = ManifestDocument {
+    let none = DeploymentDefinition {
         deployment: new.deployment.clone(),
         services: BTreeMap::new(),
         networks: BTreeMap::new(),
@@ -51,7 +51,7 @@ pub fn diff(
 
 /// Replaces the passwords of routes by `•••`.
 #[must_use]
-pub fn mask_passwords(document: &ManifestDocument) -> ManifestDocument {
+pub fn mask_passwords(document: &DeploymentDefinition) -> DeploymentDefinition {
     let mut document = document.clone();
     for route in &mut document.routes {
         hide(route.options.basic_auth.values_mut().map(|password| &mut password.0));
@@ -62,7 +62,7 @@ pub fn mask_passwords(document: &ManifestDocument) -> ManifestDocument {
 /// Replaces every value that may be secret by `•••`: environment, arguments, contents of secrets and configs,
 /// options of drivers, passwords.
 #[must_use]
-pub fn mask(document: &ManifestDocument) -> ManifestDocument {
+pub fn mask(document: &DeploymentDefinition) -> DeploymentDefinition {
     let mut document = mask_passwords(document);
     for (_, spec) in document.services.values_mut() {
         mask_spec(spec);
@@ -79,7 +79,7 @@ pub fn mask(document: &ManifestDocument) -> ManifestDocument {
 /// Does the same as [`mask`], and also replaces the values of headers, labels, annotations and the options of network
 /// attachments. Proxies read passwords from labels. JACO's own labels stay.
 #[must_use]
-pub fn mask_for_viewers(document: &ManifestDocument) -> ManifestDocument {
+pub fn mask_for_viewers(document: &DeploymentDefinition) -> DeploymentDefinition {
     let mut document = mask(document);
     let services = document.services.values_mut();
     let labels = services
@@ -90,7 +90,7 @@ pub fn mask_for_viewers(document: &ManifestDocument) -> ManifestDocument {
             });
             let joined = spec.networks.iter_mut().map(|attachment| &mut attachment.driver_opts);
             mounted.chain(joined).chain([
-                &mut schedule.service_labels,
+                &mut schedule.labels,
                 &mut spec.labels,
                 &mut spec.annotations,
             ])
@@ -140,30 +140,38 @@ fn hide<'t>(texts: impl Iterator<Item = &'t mut String>) {
 }
 
 /// Returns the routes by domain and path.
-fn routes(document: &ManifestDocument) -> BTreeMap<String, &RouteSpec<Password>> {
-    let domain =
-        |r: &RouteSpec<Password>| if r.domain.is_empty() { "*" } else { &r.domain }.to_owned();
+fn routes(document: &DeploymentDefinition) -> BTreeMap<String, &RouteDefinition<Password>> {
+    let domain = |r: &RouteDefinition<Password>| {
+        if r.domain.is_empty() { "*" } else { &r.domain }.to_owned()
+    };
     document.routes.iter().map(|r| (format!("{}{}", domain(r), r.path), r)).collect()
 }
 
 /// Returns the ACME email address, by the subject of its difference.
-fn contact(document: &ManifestDocument) -> BTreeMap<&str, BTreeMap<&str, &String>> {
+fn contact(document: &DeploymentDefinition) -> BTreeMap<&str, BTreeMap<&str, &String>> {
     let email = document.acme_email.iter();
     email.map(|email| ("certificates", BTreeMap::from([("acme_email", email)]))).collect()
 }
 
-fn pages(document: &ManifestDocument) -> BTreeMap<&str, Value> {
-    let pages = document.services.values().flat_map(|(schedule, _)| schedule.pages());
-    pages
-        .map(|(name, html)| (name, json!({"digest": Digest::of(html.as_bytes()).short()})))
-        .collect()
+fn pages(document: &DeploymentDefinition) -> BTreeMap<&str, Value> {
+    let pages = document.services.values().flat_map(|(schedule, _)| &schedule.pages);
+    let describe = |html: &str| json!({"digest": Digest::of(html.as_bytes()).short()});
+    pages.map(|(name, html)| (name.as_str(), describe(html))).collect()
 }
 
-fn bound_ports(document: &ManifestDocument) -> BTreeMap<String, Value> {
-    let ports = document.services.iter().flat_map(|(name, (schedule, _))| {
-        schedule.bound_ports().into_iter().map(move |port| (name, port))
-    });
-    ports.map(|(name, port)| (port.to_string(), json!({"service": name, "target": port.target, "proxy_protocol": port.proxy_protocol}))).collect()
+fn bound_ports(document: &DeploymentDefinition) -> BTreeMap<String, Value> {
+    let mut ports = BTreeMap::new();
+    for (name, (schedule, _)) in &document.services {
+        for port in &schedule.bound_ports {
+            let fields = json!({
+                "service": name,
+                "target": port.target,
+                "proxy_protocol": port.proxy_protocol,
+            });
+            ports.insert(port.to_string(), fields);
+        }
+    }
+    ports
 }
 
 fn compare<K: Ord + ToString, V: Serialize>(
@@ -248,11 +256,8 @@ fn fields<V: Serialize>(value: Option<&V>) -> Fields {
             k.as_str(),
             "stateful" | "volumes" | "files" | "networks" | "networks_beside" | "beside.lead"
         );
-        let is_reserved = k.strip_prefix("service_labels.").is_some_and(|label| {
-            ServiceSchedule::is_storage_label(label)
-                || ServiceSchedule::is_ingress_label(label)
-                || label == ServiceSchedule::IMAGE_PLATFORMS_LABEL
-        });
+        let is_reserved =
+            k.strip_prefix("service_labels.").is_some_and(ServiceDefinition::is_derived_label);
         !k.starts_with("references.") && !derived && !is_reserved
     });
     out
@@ -311,7 +316,7 @@ fn shown(value: &Value) -> String {
     }
 }
 
-type Service = (ServiceSchedule, ContainerSpec);
+type Service = (ServiceDefinition, ContainerSpec);
 
 /// Describes the effect of a change of a service on its replicas.
 fn service_effect(old: Option<&Service>, new: Option<&Service>) -> Option<String> {
@@ -369,8 +374,8 @@ fn schedule_effect(old: Option<&Service>, new: Option<&Service>) -> Option<Strin
 }
 
 fn replacement(
-    before: &ServiceSchedule,
-    after: &ServiceSchedule,
+    before: &ServiceDefinition,
+    after: &ServiceDefinition,
     old: &ContainerSpec,
     new: &ContainerSpec,
 ) -> String {
@@ -399,7 +404,7 @@ fn replacement(
     text
 }
 
-fn describe_scaling(before: &ServiceSchedule, after: &ServiceSchedule) -> Option<String> {
+fn describe_scaling(before: &ServiceDefinition, after: &ServiceDefinition) -> Option<String> {
     if before.is_global() != after.is_global() {
         return Some(format!("then {}", replicas(after)));
     }
@@ -413,7 +418,7 @@ fn describe_scaling(before: &ServiceSchedule, after: &ServiceSchedule) -> Option
     })
 }
 
-fn replicas(schedule: &ServiceSchedule) -> String {
+fn replicas(schedule: &ServiceDefinition) -> String {
     if schedule.is_global() {
         "one replica on every node".to_owned()
     } else {

@@ -48,7 +48,7 @@ impl JacoDraft {
         let auth = self
             .routes
             .iter()
-            .filter_map(|route| route.extras.auth.as_ref())
+            .filter_map(|route| route.options.auth.as_ref())
             .filter(|auth| auth.deployment.is_none());
         listed
             .chain(auth.map(|auth| auth.service.as_str()))

@@ -41,6 +41,8 @@ mod schema;
 mod suggest;
 mod text;
 mod traefik;
+#[doc(hidden)]
+pub mod typed;
 mod unused;
 mod values;
 mod volumes;
@@ -49,7 +51,7 @@ mod yaml;
 use std::{collections::BTreeSet, fmt};
 
 pub use compat::*;
-pub use diff::{diff, mask, mask_for_viewers, mask_passwords};
+
 pub use explain::{Explanation, UnknownField, explain};
 pub use fields::{Supported, Treatment};
 pub use find::{COMPOSE_FILE_NAMES, ComposeFiles, find_compose_files, find_compose_files_with};
@@ -64,12 +66,13 @@ pub use naming::{
 };
 pub use normalize::{normalize, read_variable};
 pub use options::ResolveOptions;
-pub use preview::{PreviewRequest, list_preview_variables};
-pub use privilege::{HostRight, host_rights, name_rights, privileges};
+pub use preview::PreviewRequest;
+pub use privilege::{HostRight, name_rights, privileges};
 pub use render::render;
 use report::ProblemList;
 pub use schema::{schema, shaped};
 pub use text::{TextProblem, decode_text};
+use typed::CheckedManifest;
 pub use volumes::{
     BoundMount, BoundSource, BoundVolume, DeclaredVolume, PathMount, PathProposal, StorageBindings,
     StorageRequest, delivery_reference,
@@ -305,53 +308,18 @@ fn resolve_once(
         folded = Some(text);
     })?;
     Ok(Resolved {
-        document: checked.document,
+        document: checked.document.into(),
         jaco: jaco.text.clone(),
         compose: folded.unwrap_or_default(),
         warnings: checked.warnings,
     })
 }
 
-/// Checks a resolved manifest on the daemon. A `$` has no special meaning, and attributes that name files of the
-/// client (`env_file`, `label_file`, `extends`, `include`) are refused. Problems of the compose file do not quote
-/// its lines, because these contain values of variables.
-///
-/// # Errors
-/// All problems of both files, with warnings: those of `jaco.yaml` first, each ordered by position.
-pub fn check(jaco: &Source, compose: &Source) -> Result<Checked, Vec<Diagnostic>> {
-    check_resolved(jaco, compose, None).map(|(checked, _)| checked)
-}
-
-/// Does the same as [`check`], and also returns the storage that the manifest asks for.
-///
-/// # Errors
-/// The same as [`check`].
-pub fn read_storage(
-    jaco: &Source,
-    compose: &Source,
-) -> Result<(Checked, StorageRequest), Vec<Diagnostic>> {
-    let (checked, draft) = check_resolved(jaco, compose, None)?;
-    let request = volumes::request(&draft, &checked.document);
-    Ok((checked, request))
-}
-
-/// Does the same as [`check`], with the storage that the cluster has chosen.
-///
-/// # Errors
-/// The same as [`check`].
-pub fn check_with_storage(
-    jaco: &Source,
-    compose: &Source,
-    storage: &StorageBindings,
-) -> Result<Checked, Vec<Diagnostic>> {
-    check_resolved(jaco, compose, Some(storage)).map(|(checked, _)| checked)
-}
-
 fn check_resolved(
     jaco: &Source,
     compose: &Source,
     storage: Option<&StorageBindings>,
-) -> Result<(Checked, compose::ComposeDraft), Vec<Diagnostic>> {
+) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
     let how = ReadOptions { tags: yaml::Tags::Plain, rights_beyond: None, storage };
     let mut result = run(jaco, compose, how, |_, _, _, _| {});
     let found = match &mut result {
@@ -481,7 +449,7 @@ fn run(
         &mut ProblemList<'_>,
         &mut ProblemList<'_>,
     ),
-) -> Result<(Checked, compose::ComposeDraft), Vec<Diagnostic>> {
+) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
     let jaco_text = without_bom(&jaco.text);
     let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
@@ -512,7 +480,7 @@ fn run(
     found.extend(compose_report.finish());
     match document.zip(compose_draft) {
         Some((document, draft)) if found.iter().all(|d| d.severity == Severity::Warning) => {
-            Ok((Checked { document, warnings: found }, draft))
+            Ok((CheckedManifest { document, warnings: found }, draft))
         }
         _ => Err(found),
     }

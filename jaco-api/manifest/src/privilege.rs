@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use jaco_model::model::{
-    BindAllowlist, CgroupMode, ContainerSpec, DeviceRequest, IpcMode, ManifestDocument,
+    BindAllowlist, CgroupMode, ContainerSpec, DeploymentDefinition, DeviceRequest, IpcMode,
     MountSource, NetworkSpec, ServiceName, binds_host_directory, is_time_zone, network_address,
 };
 
@@ -121,7 +121,7 @@ impl fmt::Display for HostRight {
 /// Lists the rights that a manifest requires, the most dangerous first. Mounting a path that `allowed` covers
 /// requires none.
 #[must_use]
-pub fn host_rights(document: &ManifestDocument, allowed: &BindAllowlist) -> Vec<HostRight> {
+pub fn host_rights(document: &DeploymentDefinition, allowed: &BindAllowlist) -> Vec<HostRight> {
     let mut all: BTreeMap<(HostAccess, String), Vec<ServiceName>> = BTreeMap::new();
     for (name, (_, spec)) in &document.services {
         let networks =

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::compose::{ComposeDraft, MountDraft, VolumeDraft};
 use jaco_model::model::{
-    Digest, ManifestDocument, Mount, MountSource, NetworkName, NodeName, ServiceName, VolumeName,
-    VolumeSpec, directory_of_key, is_system_path, key_of_directory, unnamed_file_path,
+    DeploymentDefinition, Digest, Mount, MountSource, NetworkName, NodeName, ServiceName,
+    VolumeName, VolumeSpec, directory_of_key, is_system_path, key_of_directory, unnamed_file_path,
 };
 
 /// The storage that a manifest asks for.
@@ -148,7 +148,7 @@ pub(super) fn no_content() -> Digest {
 }
 
 /// Returns the storage that the deployed services of a valid manifest ask for.
-pub(super) fn request(compose: &ComposeDraft, document: &ManifestDocument) -> StorageRequest {
+pub(super) fn request(compose: &ComposeDraft, document: &DeploymentDefinition) -> StorageRequest {
     let external_networks = compose.external_networks.clone();
     let mut request = StorageRequest {
         external_networks,

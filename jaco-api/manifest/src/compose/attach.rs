@@ -192,9 +192,10 @@ pub(super) fn join_named_networks(compose: &mut ComposeDraft) {
             vec![AttachmentDraft { mark, network: key.to_string(), ..AttachmentDraft::default() }]
         });
         compose.networks.entry(key).or_insert_with(|| {
-            let labels = [(NetworkSpec::SHARED_LABEL.to_owned(), name.to_string())].into();
+            let mut spec = NetworkSpec::default();
+            spec.share_as(&name);
             compose.external_networks.insert(name);
-            (NetworkSpec { labels, ..NetworkSpec::default() }, mark)
+            (spec, mark)
         });
     }
 }

@@ -266,11 +266,11 @@ fn networks(draft: &mut ComposeDraft, node: &YamlNode, report: &mut ProblemList<
         };
         match (NetworkName::new(key), shared) {
             (Ok(name), Ok(shared)) => {
-                let label = shared
-                    .as_ref()
-                    .map(|name| (NetworkSpec::SHARED_LABEL.to_owned(), name.to_string()));
+                if let Some(shared) = &shared {
+                    network.spec.share_as(shared);
+                }
                 draft.external_networks.extend(shared.filter(|_| network.external));
-                network.spec.labels.extend(label);
+
                 draft.networks.insert(name, (network.spec, mark));
             }
             (Err(error), _) | (_, Err(error)) => report.error(mark, error.to_string()),

@@ -9,7 +9,8 @@ use crate::{
     suggest,
 };
 use jaco_model::model::{
-    ContainerSpec, FileId, FileKind, FileMount, FileName, FileSource, ServiceName, ServiceSchedule,
+    ContainerSpec, FileId, FileKind, FileMount, FileName, FileSource, ServiceDefinition,
+    ServiceName,
 };
 
 /// Default permission bits: readable by all users, as in Compose.
@@ -23,7 +24,7 @@ impl Merge<'_, '_, '_> {
         draft: &ServiceDraft,
         path: &str,
         spec: &mut ContainerSpec,
-        schedule: &mut ServiceSchedule,
+        schedule: &mut ServiceDefinition,
     ) {
         let mut targets: BTreeSet<String> = spec.mounts.iter().map(|m| m.target.clone()).collect();
         for usage in &draft.files {

@@ -10,8 +10,8 @@ use crate::{
 use jaco_model::{
     error::ErrorCode,
     model::{
-        ContainerSpec, DependencyCondition, NetworkName, RestartCondition, ServiceName,
-        ServiceSchedule,
+        ContainerSpec, DependencyCondition, NetworkName, RestartCondition, ServiceDefinition,
+        ServiceName,
     },
 };
 
@@ -170,7 +170,7 @@ impl<'a> Merge<'a, '_, '_> {
     /// Adds the aliases in `links` to their targets, on the networks that both services use.
     pub(super) fn link_aliases(
         &self,
-        services: &mut BTreeMap<ServiceName, (ServiceSchedule, ContainerSpec)>,
+        services: &mut BTreeMap<ServiceName, (ServiceDefinition, ContainerSpec)>,
     ) {
         let mut more: BTreeMap<&str, Vec<(NetworkName, &str)>> = BTreeMap::new();
         for (name, draft) in &self.compose.services {

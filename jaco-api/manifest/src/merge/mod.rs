@@ -1,6 +1,6 @@
 //! Merges both files: resolves references, applies the overrides of `jaco.yaml` and sets defaults.
 //!
-//! In: the drafts of both files. Out: the [`ManifestDocument`], which is valid only if neither report contains an
+//! In: the drafts of both files. Out: the [`DeploymentDefinition`], which is valid only if neither report contains an
 //! error.
 
 mod cron;
@@ -28,8 +28,8 @@ use super::{
 use jaco_model::{
     error::ErrorCode,
     model::{
-        BindAllowlist, ContainerSpec, DeploymentName, Digest, ManifestDocument, NetworkName,
-        NetworkSpec, NodeName, ServiceName, ServiceSchedule, VolumeName, VolumeSpec,
+        BindAllowlist, ContainerSpec, DeploymentDefinition, DeploymentName, Digest, NetworkName,
+        NetworkSpec, NodeName, ServiceDefinition, ServiceName, VolumeName, VolumeSpec,
     },
 };
 
@@ -64,7 +64,7 @@ pub(super) fn merge<'a>(
     rights_beyond: Option<&'a BindAllowlist>,
     jaco_report: &'a mut ProblemList<'_>,
     report: &'a mut ProblemList<'_>,
-) -> Option<ManifestDocument> {
+) -> Option<DeploymentDefinition> {
     // A missing name was reported. A placeholder allows finding other problems.
     let deployment = match &jaco.deployment {
         Some(name) => name.clone(),
@@ -138,8 +138,8 @@ impl<'a> Merge<'a, '_, '_> {
         out
     }
 
-    fn document(&mut self) -> ManifestDocument {
-        let mut document = ManifestDocument {
+    fn document(&mut self) -> DeploymentDefinition {
+        let mut document = DeploymentDefinition {
             deployment: self.deployment.clone(),
             services: BTreeMap::new(),
             networks: BTreeMap::new(),
@@ -163,8 +163,7 @@ impl<'a> Merge<'a, '_, '_> {
             let mut schedule =
                 self.schedule(name, draft, &path, &storage, completed.contains(name.as_str()));
             storage.describe(&mut schedule);
-            schedule
-                .set_bound_ports(&Vec::from_iter(draft.bound_ports.iter().map(|(port, _)| *port)));
+
             self.warn_about_engine_names(name, draft, &path);
             schedule.networks = spec.networks.iter().map(|a| a.network.clone()).collect();
             schedule.endpoint = self.endpoint(name, draft, &path, &schedule);
@@ -189,7 +188,7 @@ impl<'a> Merge<'a, '_, '_> {
         self.check_shared_names(&document.networks);
         document.routes = self.routes();
         if let Some((first, _)) = document.services.values_mut().next() {
-            compose.pages.iter().for_each(|(name, html)| first.set_page(name, html));
+            first.pages.extend(compose.pages.clone());
         }
         match &compose.preview {
             Some(preview) => {
@@ -204,7 +203,7 @@ impl<'a> Merge<'a, '_, '_> {
     fn stay_on_nodes(
         &self,
         nodes: &[(ServiceName, NodeName)],
-        services: &mut BTreeMap<ServiceName, (ServiceSchedule, ContainerSpec)>,
+        services: &mut BTreeMap<ServiceName, (ServiceDefinition, ContainerSpec)>,
     ) {
         for (service, node) in nodes {
             let placed = self.main_services.get(service.as_str()).map_or(service, |(main, _)| main);
@@ -217,7 +216,7 @@ impl<'a> Merge<'a, '_, '_> {
     }
 
     /// Warns about the rights over hosts that the manifest requires from the caller.
-    fn note_rights(&mut self, document: &ManifestDocument) {
+    fn note_rights(&mut self, document: &DeploymentDefinition) {
         let Some(allowed) = self.rights_beyond else { return };
         let rights = host_rights(document, allowed);
         if rights.is_empty() {

@@ -119,7 +119,7 @@ pub(super) fn declared(compose: &ComposeDraft) -> BTreeMap<NetworkName, (Network
     // Sharing a network does not affect containers, so the label is not part of the digest.
     let without_others = |spec: &NetworkSpec| {
         let mut spec = spec.clone();
-        spec.labels.remove(NetworkSpec::SHARED_LABEL);
+        spec.stop_sharing();
         digest(&spec)
     };
     let with_digest = |name: &NetworkName, spec: &NetworkSpec| {

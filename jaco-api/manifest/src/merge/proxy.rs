@@ -1,7 +1,7 @@
 //! Handles the services that bring their own proxy: those on ports 80 and 443, and those that watch the engine.
 
 use jaco_model::model::{
-    NetworkSpec, Password, RouteOptions, RouteSpec, ServiceName, TlsMode, TlsPassthrough,
+    NetworkSpec, Password, RouteDefinition, RouteSettings, ServiceName, TlsMode, TlsPassthrough,
 };
 
 use super::Merge;
@@ -10,7 +10,7 @@ use crate::{compose::ServiceDraft, privilege::reaches_engine, traefik};
 impl Merge<'_, '_, '_> {
     /// Gives the domains that no route claims to the services that publish port 80 or 443, because the ingress has these ports
     /// on every node. Skips services with routes.
-    pub(super) fn web_ports(&mut self, routes: &mut Vec<RouteSpec<Password>>) {
+    pub(super) fn web_ports(&mut self, routes: &mut Vec<RouteDefinition<Password>>) {
         let compose = self.compose;
         let routed = self.jaco.list_routed_services();
         let candidates = compose.services.iter().filter(|(name, _)| {
@@ -29,26 +29,21 @@ impl Merge<'_, '_, '_> {
             let present =
                 routes.iter().position(|route| route.domain.is_empty() && route.path == "/");
             if present.is_none() {
-                routes.push(RouteSpec {
-                    domain: String::new(),
-                    path: "/".to_owned(),
-                    service: name.clone(),
-                    port: target,
-                    tls: TlsMode::Off,
-                    options: RouteOptions::default(),
-                });
+                routes.push(
+                    RouteDefinition::new("", "/", name.clone(), target).with_tls(TlsMode::Off),
+                );
             }
             let at = present.unwrap_or(routes.len() - 1);
-            let RouteSpec { tls, options, .. } = &mut routes[at];
-            let message = if is_tls && *tls == TlsMode::Off && *options == RouteOptions::default() {
-                let mut extras = options.extras();
-                extras.passthrough = Some(TlsPassthrough {
+            let RouteDefinition { tls, options, .. } = &mut routes[at];
+            let message = if is_tls && *tls == TlsMode::Off && *options == RouteSettings::default()
+            {
+                options.passthrough = Some(TlsPassthrough {
                     service: name.clone(),
                     port: target,
                     proxy_protocol: port.proxy_protocol,
                     redirects_http: present.is_none(),
                 });
-                options.replace_extras(&extras);
+
                 format!(
                     "TLS connections for domains without a route are passed through to `{name}`, port {target}"
                 )

@@ -10,13 +10,13 @@ use crate::{
 };
 use jaco_model::{
     error::ErrorCode,
-    model::{Password, RouteSpec, ServiceName, TlsMode},
+    model::{Password, RouteDefinition, ServiceName, TlsMode},
 };
 
 impl Merge<'_, '_, '_> {
     /// Returns the routes in the order of the manifest.
-    pub(super) fn routes(&mut self) -> Vec<RouteSpec<Password>> {
-        let mut out: Vec<RouteSpec<Password>> = Vec::new();
+    pub(super) fn routes(&mut self) -> Vec<RouteDefinition<Password>> {
+        let mut out: Vec<RouteDefinition<Password>> = Vec::new();
         let mut tls_of: BTreeMap<String, String> = BTreeMap::new();
         let mut lines: BTreeMap<(String, String), u32> = BTreeMap::new();
         let jaco = self.jaco;
@@ -24,7 +24,7 @@ impl Merge<'_, '_, '_> {
             let path = format!("routes[{index}]");
             let route = self.route(draft, &path);
             let (domain, prefix, tls) = self.identity(draft);
-            let tls = if draft.extras.passthrough.is_some() {
+            let tls = if draft.options.passthrough.is_some() {
                 "passthrough".to_owned()
             } else {
                 shown(&tls)
@@ -68,7 +68,7 @@ impl Merge<'_, '_, '_> {
         (domain, path, draft.tls.as_ref().map_or(unset, |t| t.0.clone()))
     }
 
-    fn route(&mut self, draft: &RouteDraft, path: &str) -> Option<RouteSpec<Password>> {
+    fn route(&mut self, draft: &RouteDraft, path: &str) -> Option<RouteDefinition<Password>> {
         let (domain, prefix, tls) = self.identity(draft);
         if let (TlsMode::Auto, Some((_, mark)), true) = (&tls, &draft.tls, domain.is_empty()) {
             self.jaco_report.within(&format!("{path}.tls"), |report| {
@@ -78,7 +78,7 @@ impl Merge<'_, '_, '_> {
         }
         let (service, mark) = draft.service.as_ref()?;
         self.check_target(service, *mark, path);
-        if let Some(auth) = &draft.extras.auth {
+        if let Some(auth) = &draft.options.auth {
             if auth.deployment.is_none() {
                 self.check_target(auth.service.as_str(), draft.mark, &format!("{path}.auth"));
             }
@@ -95,23 +95,17 @@ impl Merge<'_, '_, '_> {
             }
         }
         let mut options = draft.options.clone();
-        let mut extras = draft.extras.clone();
-        if let Some(to) = &mut extras.passthrough {
+
+        if let Some(to) = &mut options.passthrough {
             let mut ports =
                 self.compose.services.get(&to.service).into_iter().flat_map(|s| &s.web_ports);
             to.proxy_protocol = ports
                 .find(|(port, _)| port.target == to.port)
                 .and_then(|(port, _)| port.proxy_protocol);
         }
-        options.replace_extras(&extras);
-        Some(RouteSpec {
-            domain,
-            path: prefix,
-            service: ServiceName::new(service).ok()?,
-            port: draft.port?,
-            tls,
-            options,
-        })
+        let service = ServiceName::new(service).ok()?;
+        let route = RouteDefinition::new(&domain, &prefix, service, draft.port?);
+        Some(route.with_tls(tls).with_options(options))
     }
 
     /// Checks that the ingress can send requests to a service.

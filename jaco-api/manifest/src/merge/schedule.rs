@@ -12,7 +12,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         EndpointMode, FailureAction, Healthcheck, Mode, Placement, Resources, RestartCondition,
-        RestartPolicy, ServiceName, ServiceSchedule, Span, UpdateConfig, UpdateOrder,
+        RestartPolicy, ServiceDefinition, ServiceName, Span, UpdateConfig, UpdateOrder,
     },
 };
 
@@ -24,7 +24,7 @@ impl Merge<'_, '_, '_> {
         path: &str,
         storage: &Storage,
         awaited: bool,
-    ) -> ServiceSchedule {
+    ) -> ServiceDefinition {
         let deploy = &draft.deploy;
         let own = override_of(self, name);
         let placement = self.placement(name, deploy, own);
@@ -57,9 +57,9 @@ impl Merge<'_, '_, '_> {
             storage.written.is_some() || singleton || restart.condition == RestartCondition::None;
         let update = update_config(&deploy.update, alone);
         let rollback = self.rollback_config(path, deploy, &update);
-        let service_labels = labels(deploy, storage);
-        ServiceSchedule {
-            image: draft.spec.image.clone(),
+        let mut labels = deploy.labels.clone();
+        labels.retain(|label, _| !ServiceDefinition::is_reserved_label(label));
+        ServiceDefinition {
             replicas,
             placement,
             constraints: own
@@ -73,23 +73,24 @@ impl Merge<'_, '_, '_> {
             depends_on: self.dependencies(draft),
             volumes: storage.volumes.clone(),
             stateful: storage.stateful,
-            files: BTreeSet::new(),
-            networks: BTreeSet::new(),
-            networks_beside: BTreeSet::new(),
+
             endpoint: deploy.endpoint.map(|(mode, _)| mode).unwrap_or_default(),
             ports: draft.ports.iter().map(|(p, _)| p.clone()).collect(),
             platform: draft.spec.platform.clone(),
             singleton,
             reschedule_after: deploy.scheduler_labels.reschedule_after.map(|(after, _)| after),
             spread_over: deploy.spread_over.clone(),
-            service_labels,
+            labels,
             reserved_cpu_millis: deploy.reservations.cpu_millis,
             reserved_memory_bytes: match deploy.reservations.memory_bytes {
                 0 => draft.old_resources.memory_reservation_bytes,
                 n => n,
             },
             cron,
-            beside: None,
+            bound_ports: draft.bound_ports.iter().map(|(port, _)| *port).collect(),
+            initial_contents: storage.contents.clone(),
+            mounted_contents: storage.mounted.clone(),
+            ..ServiceDefinition::new(&draft.spec.image)
         }
     }
 
@@ -100,7 +101,7 @@ impl Merge<'_, '_, '_> {
         name: &ServiceName,
         draft: &ServiceDraft,
         path: &str,
-        schedule: &ServiceSchedule,
+        schedule: &ServiceDefinition,
     ) -> EndpointMode {
         let why = if schedule.mode == Mode::Job {
             "it is a job"
@@ -338,24 +339,6 @@ r.warn(mark, message, Some("set `update_config.order`".to_owned()));
             }
         }
     }
-}
-
-/// Returns the labels of a service, with the digests of the content that it needs. A change of them does not restart
-/// containers.
-fn labels(deploy: &DeployDraft, storage: &Storage) -> BTreeMap<String, String> {
-    let mut labels = deploy.labels.clone();
-    labels.retain(|label, _| {
-        !ServiceSchedule::is_storage_label(label) && !ServiceSchedule::is_ingress_label(label)
-    });
-    if !storage.mounted.is_empty() {
-        labels.extend([ServiceSchedule::mounted_label(&storage.mounted)]);
-    }
-    let contents = storage.contents.iter();
-    labels
-        .extend(contents.map(|(volume, content)| {
-            (ServiceSchedule::content_label(volume), content.to_string())
-        }));
-    labels
 }
 
 /// Returns the number of replicas: that in jaco.yaml, else `deploy.replicas`, else `scale`, else one.

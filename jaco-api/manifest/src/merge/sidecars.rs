@@ -9,11 +9,11 @@ use crate::{
     report::{Mark, cut},
 };
 use jaco_model::model::{
-    Borrowed, ContainerSpec, DependencyCondition, IpcMode, Mode, ServiceName, ServiceSchedule,
+    Borrowed, ContainerSpec, DependencyCondition, IpcMode, Mode, ServiceDefinition, ServiceName,
     Sharing, UpdateOrder,
 };
 
-type Services = BTreeMap<ServiceName, (ServiceSchedule, ContainerSpec)>;
+type Services = BTreeMap<ServiceName, (ServiceDefinition, ContainerSpec)>;
 
 impl<'a> Merge<'a, '_, '_> {
     /// Finds the main service of each sidecar. Reports invalid references.
@@ -144,7 +144,7 @@ impl<'a> Merge<'a, '_, '_> {
             let message = format!("{relation} and cannot have a schedule of its own");
             self.jaco_report.within("services", |r| r.error_hint(*mark, message, "remove it"));
         }
-        let global = |o: &ServiceSchedule| o.is_global() && main_schedule.is_global();
+        let global = |o: &ServiceDefinition| o.is_global() && main_schedule.is_global();
         let at = given.and_then(|o| {
             let placement = o.placement.map(|p| p.1).filter(|_| !global(own));
             let constraints = o.constraints.as_ref().and(o.name.as_ref()).map(|n| n.1);
@@ -193,7 +193,7 @@ impl<'a> Merge<'a, '_, '_> {
         &mut self,
         name: &ServiceName,
         main: &ServiceName,
-        main_schedule: &ServiceSchedule,
+        main_schedule: &ServiceDefinition,
     ) {
         let Some(draft) = self.compose.services.get(name) else { return };
         let own = override_of(self, name).and_then(|o| o.replicas);

@@ -10,8 +10,8 @@ use crate::{
     suggest,
 };
 use jaco_model::model::{
-    ContainerSpec, DeploymentName, Digest, Mount, MountSource, NodeName, ServiceName,
-    ServiceSchedule, VolumeName, VolumeSpec, image_repository, is_system_path, network_address,
+    ContainerSpec, DeploymentName, Digest, Mount, MountSource, NodeName, ServiceDefinition,
+    ServiceName, VolumeName, VolumeSpec, image_repository, is_system_path, network_address,
 };
 
 /// The names of images whose processes must not share their files.
@@ -52,7 +52,7 @@ pub(super) struct Storage {
 
 impl Storage {
     /// Adds the description of the mounts to a schedule.
-    pub(super) fn describe(&self, schedule: &mut ServiceSchedule) {
+    pub(super) fn describe(&self, schedule: &mut ServiceDefinition) {
         for (mount, chosen) in &self.described {
             let source = match (&mount.source, chosen) {
                 (_, Some((volume, path))) => {

@@ -7,17 +7,17 @@ mod routes;
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    BindAllowlist, Digest, ManifestDocument, Mount, MountSource, NetworkSpec, PreviewSpec, TlsMode,
+    BindAllowlist, DeploymentDefinition, Digest, Mount, MountSource, PreviewSpec, TlsMode,
     VolumeName, is_system_path,
 };
 
-pub use self::routes::list_preview_variables;
+pub(crate) use self::routes::list_preview_variables;
 use crate::{
     compose::{ComposeDraft, MountDraft},
     fields::{Schema, accepted},
-    host_rights,
     jaco::JacoDraft,
     name_rights,
+    privilege::host_rights,
     report::{Mark, ProblemList, cut},
     route::place,
     values,
@@ -139,7 +139,7 @@ pub(super) fn isolate_storage(
 
 /// Isolates the rest of a preview. Refuses access to the hosts, which would lead to other deployments.
 pub(super) fn isolate(
-    document: &mut ManifestDocument,
+    document: &mut DeploymentDefinition,
     spec: &PreviewSpec,
     jaco: &JacoDraft,
     report: &mut ProblemList<'_>,
@@ -148,9 +148,9 @@ pub(super) fn isolate(
     let variables = list_preview_variables(document, spec);
     let [mut networks, mut ports, mut schedules]: [Vec<String>; 3] = Default::default();
     for network in document.networks.values_mut() {
-        networks.extend(network.labels.remove(NetworkSpec::SHARED_LABEL));
-        network.labels.remove(NetworkSpec::JOINED_LABEL);
-        network.labels.insert(NetworkSpec::HOST_ACCESS_LABEL.to_owned(), "false".to_owned());
+        networks.extend(network.stop_sharing());
+        network.leave();
+        network.set_host_access(false);
     }
     for (name, (schedule, container)) in &mut document.services {
         ports.extend(
@@ -160,8 +160,8 @@ pub(super) fn isolate(
                 .filter_map(|port| port.published.take())
                 .map(|port| port.to_string()),
         );
-        ports.extend(schedule.bound_ports().iter().map(|port| port.address.to_string()));
-        schedule.set_bound_ports(&[]);
+        ports.extend(schedule.bound_ports.drain(..).map(|port| port.address.to_string()));
+
         if schedule.cron.is_some() {
             schedule.replicas = 0;
             schedules.push(name.to_string());

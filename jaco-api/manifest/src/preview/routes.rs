@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{ManifestDocument, Password, PreviewSpec, RouteSpec, TlsMode};
+use jaco_model::model::{DeploymentDefinition, Password, PreviewSpec, RouteDefinition, TlsMode};
 
 use crate::{
     jaco::JacoDraft,
@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// Returns the route of the application itself: the first one for a whole domain that does not redirect.
-fn find_main(document: &ManifestDocument) -> Option<&RouteSpec<Password>> {
+fn find_main(document: &DeploymentDefinition) -> Option<&RouteDefinition<Password>> {
     document.routes.iter().min_by_key(|route| {
         (route.options.redirect_to.is_some(), route.domain.starts_with('*'), route.path != "/")
     })
@@ -21,13 +21,14 @@ fn find_main(document: &ManifestDocument) -> Option<&RouteSpec<Password>> {
 /// Returns the variables of an isolated preview: `JACO_PREVIEW` and, if it has routes, `JACO_URL`, `JACO_DOMAIN` and
 /// `JACO_URL_<SERVICE>`.
 #[must_use]
-pub fn list_preview_variables(
-    document: &ManifestDocument,
+pub(crate) fn list_preview_variables(
+    document: &DeploymentDefinition,
     spec: &PreviewSpec,
 ) -> BTreeMap<String, String> {
     let served = document.routes.iter().rev().filter(|route| route.options.redirect_to.is_none());
-    let name =
-        |route: &RouteSpec<_>| route.service.as_str().to_ascii_uppercase().replace(['-', '.'], "_");
+    let name = |route: &RouteDefinition<_>| {
+        route.service.as_str().to_ascii_uppercase().replace(['-', '.'], "_")
+    };
     let main = find_main(document)
         .into_iter()
         .flat_map(|route| [("JACO_URL", route.url()), ("JACO_DOMAIN", route.domain.clone())]);
@@ -39,7 +40,7 @@ pub fn list_preview_variables(
 
 /// Moves the routes, and the redirects between them, to the preview's domains.
 pub(super) fn rename(
-    document: &mut ManifestDocument,
+    document: &mut DeploymentDefinition,
     spec: &PreviewSpec,
     jaco: &JacoDraft,
     report: &mut ProblemList<'_>,
@@ -77,7 +78,7 @@ pub(super) fn rename(
         route.domain = domains[&route.domain].clone();
         let parent = route.domain.split_once('.').map(|(_, parent)| parent);
         route.tls = match (&route.tls, &jaco.previews.tls) {
-            _ if route.options.extras().passthrough.is_some() => TlsMode::Off,
+            _ if route.options.passthrough.is_some() => TlsMode::Off,
             (_, Some(tls)) => tls.clone(),
             (TlsMode::Imported(name), None) if name.strip_prefix("*.") != parent => {
                 if jaco.acme_off { TlsMode::Off } else { TlsMode::Auto }

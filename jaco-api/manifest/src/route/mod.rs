@@ -17,8 +17,8 @@ use super::{
     yaml::{Value, YamlNode},
 };
 use jaco_model::model::{
-    NO_ROUTE_TIMEOUT, Password, RouteExtras, RouteOptions, RouteProtocol, Span, Stickiness,
-    TlsMode, TlsPassthrough,
+    NO_ROUTE_TIMEOUT, Password, RouteProtocol, RouteSettings, Span, Stickiness, TlsMode,
+    TlsPassthrough,
 };
 
 /// Limit of `timeout`.
@@ -33,8 +33,8 @@ pub(super) struct RouteDraft {
     pub(super) port: Option<u16>,
     pub(super) path: Option<String>,
     pub(super) tls: Option<(TlsMode, Mark)>,
-    pub(super) options: RouteOptions<Password>,
-    pub(super) extras: RouteExtras,
+    pub(super) options: RouteSettings<Password>,
+
     http_port: Option<u16>,
     /// True if a part is invalid. Then checks that depend on it are skipped.
     pub(super) broken: bool,
@@ -70,7 +70,7 @@ static ROUTE: Schema<RouteDraft> = Schema {
         accepted(
             "exact_path",
             "`true` matches only `path` itself, and nothing below it.",
-            |o, n, r| o.extras.exact_path = values::boolean(n, r).unwrap_or_default(),
+            |o, n, r| o.options.exact_path = values::boolean(n, r).unwrap_or_default(),
         ),
         accepted(
             "tls",
@@ -135,12 +135,12 @@ static ROUTE: Schema<RouteDraft> = Schema {
         accepted(
             "auth",
             "Forward authentication: a service that must approve each request.",
-            |o, n, r| o.extras.auth = auth::decode(n, r),
+            |o, n, r| o.options.auth = auth::decode(n, r),
         ),
         accepted(
             "allow_preflight",
             "`true` lets CORS preflight requests pass `basic_auth` and `auth`.",
-            |o, n, r| o.extras.allow_preflight = values::boolean(n, r).unwrap_or_default(),
+            |o, n, r| o.options.allow_preflight = values::boolean(n, r).unwrap_or_default(),
         ),
         accepted(
             "rate_limit",
@@ -219,7 +219,7 @@ fn pass_tls_through(node: &YamlNode, route: &mut RouteDraft, report: &mut Proble
     }
     let service = route.service.as_ref().and_then(|(name, _)| name.parse().ok());
     let redirects_http = route.http_port.is_none();
-    route.extras.passthrough = service.zip(route.port).map(|(service, port)| TlsPassthrough {
+    route.options.passthrough = service.zip(route.port).map(|(service, port)| TlsPassthrough {
         service,
         port,
         proxy_protocol: None,

@@ -218,7 +218,7 @@ fn translate_all<'a>(
         let before = chosen.range((domain.clone(), String::new())..(domain.clone(), path.clone()));
         before
             .filter(|((_, prefix), other)| {
-                path.starts_with(prefix) && !other.draft.extras.exact_path
+                path.starts_with(prefix) && !other.draft.options.exact_path
             })
             .for_each(|(_, outer)| compare_nested(outer, route, path, report));
     }
@@ -246,7 +246,7 @@ fn compare_nested(
     let is_stricter = ["basic_auth", "auth", "allow"]
         .iter()
         .any(|key| !entry[key].is_null() && entry[key] != outer.translated.entry[key]);
-    if is_stricter && !inner.draft.extras.exact_path && entry["path"] == path {
+    if is_stricter && !inner.draft.options.exact_path && entry["path"] == path {
         let message = format!(
             "the router `{}` protects `{path}` and `{path}/…`, but unlike in Traefik not `{path}.php` or `{path}x`",
             cut(router.name)
@@ -271,7 +271,7 @@ fn settle_tls(
         (route.domain.clone().unwrap_or_default().0, route.tls.clone().map(|(tls, _)| tls))
     }));
     let drafts = routes.into_iter().map(|((domain, _), LabelRoute { mut draft, .. })| {
-        let tls = modes.get(&domain).filter(|_| draft.extras.passthrough.is_none());
+        let tls = modes.get(&domain).filter(|_| draft.options.passthrough.is_none());
         draft.mark = at;
         draft.tls = tls.cloned().unwrap_or(Some(TlsMode::Off)).map(|tls| (tls, at));
         draft.domain.iter_mut().chain(&mut draft.service).for_each(|(_, mark)| *mark = at);

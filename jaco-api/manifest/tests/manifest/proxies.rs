@@ -1,6 +1,6 @@
 //! Tests TLS passthrough, ports on one address, authentication and pages.
 
-use jaco_model::model::{NO_ROUTE_TIMEOUT, TlsMode};
+use jaco_model::model::{NO_ROUTE_TIMEOUT, RouteDefinition, TlsMode};
 
 use crate::support::{
     Memory, NAME, assert_error, assert_warning, document, resolved, service, web_with,
@@ -20,7 +20,7 @@ fn port_443_gets_the_tls_connections_and_never_plain_http() {
         let [route] = &document(&web_with(&format!("ports: [{ports}]"), other)).routes[..] else {
             panic!("{ports}")
         };
-        let to = route.options.extras().passthrough.unwrap();
+        let to = RouteDefinition::try_from(route.clone()).unwrap().options.passthrough.unwrap();
         assert_eq!((route.service.as_str(), route.port), http);
         assert_eq!((to.service.as_str(), to.port, to.redirects_http), ("web", 8443, redirects));
     }
@@ -31,7 +31,11 @@ fn a_route_passes_tls_through_without_options_that_need_its_requests() {
     let web = web_with("", "");
     let route = &resolved(&routed("tls: passthrough, http_port: 80"), &web, &()).document.routes[0];
     assert_eq!(
-        (&route.tls, route.port, route.options.extras().passthrough.unwrap().port),
+        (
+            &route.tls,
+            route.port,
+            RouteDefinition::try_from(route.clone()).unwrap().options.passthrough.unwrap().port
+        ),
         (&TlsMode::Off, 80, 443)
     );
     for option in ["basic_auth: {a: b}", "path: /x", "auth: {service: web, port: 1, path: /}"] {

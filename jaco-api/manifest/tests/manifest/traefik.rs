@@ -1,5 +1,7 @@
 //! Tests that Traefik's labels become the routes that jaco.yaml would have.
 
+use jaco_model::model::RouteDefinition;
+
 use proptest::prelude::*;
 
 use crate::support::{NAME, assert_error, assert_warning, document, problems, resolved, web_with};
@@ -64,7 +66,12 @@ fn rules_entry_points_and_services_are_translated() {
     let tcp = labelled("routers.r.rule=HostSNI(`a.test`); routers.r.tls.passthrough=true", "")
         .replace(".http.", ".tcp.");
     assert_eq!(
-        resolved(ON, &tcp, &()).document.routes[0].options.extras().passthrough.unwrap().port,
+        RouteDefinition::try_from(resolved(ON, &tcp, &()).document.routes[0].clone())
+            .unwrap()
+            .options
+            .passthrough
+            .unwrap()
+            .port,
         80
     );
 }
