@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, sync::OnceLock};
 
-use jaco_api::model::{DeploymentName, NodeCondition, Placement, ServiceSchedule, Span};
+use jaco_api::model::{DeploymentName, NodeCondition, Placement, ServiceDefinition, Span};
 use jaco_engine::{
     scheduler::{drain, plan, touched},
     summary,
@@ -36,7 +36,7 @@ fn fleet() -> &'static World {
 }
 
 /// The fleet with another schedule or content of one deployment.
-fn changed(schedule: ServiceSchedule, content: &str) -> World {
+fn changed(schedule: ServiceDefinition, content: &str) -> World {
     let mut world = fleet().clone();
     world.deploy("d-500", &[("web", schedule, content)]);
     world
@@ -64,7 +64,7 @@ fn a_hundred_more_replicas(bencher: divan::Bencher<'_, '_>) {
 
 #[divan::bench]
 fn a_hundred_more_packed_by_memory(bencher: divan::Bencher<'_, '_>) {
-    let schedule = ServiceSchedule {
+    let schedule = ServiceDefinition {
         placement: Some(Placement::Pack),
         reserved_memory_bytes: 1 << 30,
         ..service(2 * REPLICAS_EACH)
@@ -74,7 +74,7 @@ fn a_hundred_more_packed_by_memory(bencher: divan::Bencher<'_, '_>) {
 
 #[divan::bench]
 fn everywhere_by_a_global_service(bencher: divan::Bencher<'_, '_>) {
-    let schedule = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let schedule = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     bench_plan(bencher, &changed(schedule, "web:1"));
 }
 
@@ -128,7 +128,7 @@ fn a_lost_node_of_1000_with_100_replicas_planned(bencher: divan::Bencher<'_, '_>
 #[divan::bench]
 fn a_hundred_more_spread_over_ten_zones(bencher: divan::Bencher<'_, '_>) {
     let schedule =
-        ServiceSchedule { spread_over: vec!["zone".to_owned()], ..service(2 * REPLICAS_EACH) };
+        ServiceDefinition { spread_over: vec!["zone".to_owned()], ..service(2 * REPLICAS_EACH) };
     let mut world = changed(schedule, "web:1");
     for n in 0..NODES {
         world.set_node(&format!("n-{n}"), |row| {

@@ -12,8 +12,8 @@ use async_trait::async_trait;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        AuditKind, Availability, DeploymentName, NodeCondition, NodeId, RaftRole, ServiceSchedule,
-        Span, Timestamp,
+        AuditKind, Availability, DeploymentName, NodeCondition, NodeId, RaftRole,
+        ServiceDefinition, Span, Timestamp,
     },
 };
 use jaco_engine::{
@@ -357,10 +357,10 @@ async fn a_deployment_whose_batches_are_always_refused_is_planned_less_often() {
     assert_eq!(refusals.0.load(Ordering::Relaxed), 7, "a change is planned at once");
 }
 
-fn backup() -> ServiceSchedule {
+fn backup() -> ServiceDefinition {
     let cron = Some(jaco_api::model::CronSchedule::new("* * * * *"));
     let mode = jaco_api::model::Mode::Job;
-    ServiceSchedule { cron, mode, ..service(1) }
+    ServiceDefinition { cron, mode, ..service(1) }
 }
 
 fn scheduled_minutes(state: &State) -> Vec<u64> {
@@ -419,7 +419,8 @@ async fn a_clock_that_is_set_loses_no_run() {
 #[tokio::test(start_paused = true)]
 async fn a_block_is_free_again_once_every_member_has_confirmed() {
     let mut world = World::new(&["a"]);
-    let on = |replicas| ServiceSchedule { networks: [name("default")].into(), ..service(replicas) };
+    let on =
+        |replicas| ServiceDefinition { networks: [name("default")].into(), ..service(replicas) };
     world.deploy("shop", &[("web", on(1), "web:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("web", on(0), "web:1")]);

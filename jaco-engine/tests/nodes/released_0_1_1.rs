@@ -50,7 +50,7 @@ async fn assert_starts_whole(dir: &Path, now: Timestamp) {
 fn assert_route_password(node: &Node) {
     let membership = node.membership().unwrap();
     let state = membership.state.newest();
-    let (_, route) = state.routes_of_domain("staff.example.com").next().unwrap();
+    let (_, route) = state.active_routes_of_domain("staff.example.com").next().unwrap();
     let password = membership.keyring.open(ROUTE_PASSWORD, &route.options.basic_auth["staff"]);
     assert_eq!(password.unwrap().as_slice(), b"letmein");
 }

@@ -30,11 +30,9 @@ fn seed(target: &str, name: &str, data: &[u8]) {
 fn scenario() -> Scenario {
     let mut scenario = Scenario::new().with_nodes(3);
     let stack = Stack::new("shop").service("web", "web:1", 2).stateful("db", "db:1");
-    let options = model::RouteOptions {
-        strip_path: true,
-        basic_auth: [("ann".to_owned(), sealed(b"password"))].into(),
-        ..model::RouteOptions::default()
-    };
+    let mut options = model::RouteSettings::default();
+    options.strip_path = true;
+    options.basic_auth = [("ann".to_owned(), sealed(b"password"))].into();
     scenario.deploy(stack.route("shop.example", "/", "web").options(options));
     scenario
 }

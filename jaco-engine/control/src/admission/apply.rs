@@ -4,35 +4,38 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    manifest::{self, Checked, Diagnostic, PathProposal, Severity, Source, StorageRequest},
+    manifest::{
+        self, Diagnostic, PathProposal, Severity, Source, StorageRequest,
+        typed::{self, CheckedManifest},
+    },
     model::{
-        Actor, DeploymentName, Digest, Feature, ManifestDocument, PreviewSpec, Principal, Sealed,
-        ServiceName, ServiceSchedule, Timestamp,
+        DeploymentDefinition, DeploymentName, Digest, Feature, PreviewSpec, Principal, Sealed,
+        ServiceDefinition, ServiceName, Timestamp,
     },
     pb,
 };
 use prost::Message as _;
 
 use super::{
-    StorageFacts, document_of, file,
+    StorageFacts, file,
     gate::{self, Effect, Proposal},
-    permit_change, reach, sealing, shared,
+    open_definition, permit_change, reach, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
-    command::{ApplyDeployment, ApplyWithVolumes, Command, Envelope, Outcome, bind_to_volumes},
+    command::{ApplyDefinition, ApplyWithVolumes, Command, Outcome, bind_to_volumes},
     seal::{self, Keyring},
     state::{InactiveServices, State, VolumeRecord},
 };
 
 /// A manifest that passed all checks.
-#[derive(Debug)]
-pub struct Admitted {
+#[derive(Debug, Clone)]
+pub struct AdmittedManifest {
     /// The parsed manifest.
-    pub document: ManifestDocument,
+    pub document: DeploymentDefinition,
     /// Warnings about parts that have no effect or are probably mistakes.
     pub warnings: Vec<Diagnostic>,
-    pub(super) command: ApplyDeployment,
+    pub(super) command: ApplyDefinition,
     /// The images of each service whose tags stand for another build than before.
     pub(super) moved_images: BTreeMap<ServiceName, BTreeSet<String>>,
     /// The volumes that the nodes have reported, and a digest of the facts on which the choice of storage relied.
@@ -42,7 +45,7 @@ pub struct Admitted {
     preview: Option<PreviewSpec>,
 }
 
-impl Admitted {
+impl AdmittedManifest {
     /// Converts the manifest into the command that puts it in force.
     #[must_use]
     pub fn into_command(self) -> Command {
@@ -54,7 +57,7 @@ impl Admitted {
                 inactive: self.inactive,
                 preview: self.preview,
             })),
-            None => Command::ApplyDeployment(Box::new(self.command)),
+            None => Command::from(self.command),
         }
     }
     /// Fails as the state machine would, for example if another deployment has one of the ports.
@@ -66,13 +69,11 @@ impl Admitted {
     }
     /// Applies the manifest to a copy of the state.
     pub(crate) fn simulate(&self, state: &State, at: Timestamp) -> (State, Outcome) {
-        let command = Command::ApplyDeployment(Box::new(self.command.clone()));
-        let envelope = Envelope { at, actor: Actor::system(None), request_id: None, command };
-        state.apply(state.index() + 1, &envelope)
+        state.rehearse(&self.command, at)
     }
     /// Returns the command that puts the manifest in force.
     #[must_use]
-    pub fn command(&self) -> &ApplyDeployment {
+    pub fn command(&self) -> &ApplyDefinition {
         &self.command
     }
 }
@@ -84,13 +85,13 @@ impl Admitted {
 /// # Errors
 /// All problems of the documents at once; `permission_denied`, `unknown_host`, `secret_not_found`,
 /// `privilege_denied`.
-pub fn apply(
+pub fn admit_manifest(
     state: &State,
     who: &Principal,
     keyring: &Keyring,
     jaco: &Source,
     compose: &Source,
-) -> Result<Admitted, ApiError> {
+) -> Result<AdmittedManifest, ApiError> {
     RequestedManifest::read(state, who, jaco, compose)?.admit(
         state,
         who,
@@ -103,7 +104,7 @@ pub fn apply(
 pub(crate) struct RequestedManifest<'a> {
     sources: (&'a Source, &'a Source),
     /// The manifest with the storage that the client proposes.
-    proposed: Checked,
+    proposed: CheckedManifest,
     storage: StorageRequest,
 }
 
@@ -117,7 +118,7 @@ impl<'a> RequestedManifest<'a> {
     ) -> Result<Self, ApiError> {
         let members = state.nodes().map(|n| n.name.clone()).collect();
         let unknown = manifest::unknown_hosts(jaco, &members);
-        let (proposed, storage) = match manifest::read_storage(jaco, compose) {
+        let (proposed, storage) = match typed::read_storage(jaco, compose) {
             Ok(read) => read,
             Err(problems) => {
                 return Err(combine_errors(problems.into_iter().chain(unknown).collect()));
@@ -162,12 +163,11 @@ impl<'a> RequestedManifest<'a> {
     ) -> BTreeSet<Digest> {
         let sent = self.storage.paths.iter().filter_map(|path| path.content).filter(may_read);
         let services = state
-            .revision_in_force(self.deployment())
+            .active_revision(self.deployment())
             .into_iter()
             .flat_map(|revision| revision.services.values());
-        let stored = services
-            .flat_map(|service| service.schedule.volume_contents())
-            .map(|(_, content)| content);
+        let stored =
+            services.flat_map(|service| service.schedule.initial_contents.values().copied());
         let has_volumes = state.volumes().any(|volume| volume.deployment == *self.deployment());
         stored.chain(sent).filter(|_| has_volumes && !self.storage.paths.is_empty()).collect()
     }
@@ -198,13 +198,13 @@ impl<'a> RequestedManifest<'a> {
         who: &Principal,
         keyring: &Keyring,
         facts: &StorageFacts,
-    ) -> Result<Admitted, ApiError> {
+    ) -> Result<AdmittedManifest, ApiError> {
         let deployment = self.deployment();
         let proposed = &self.proposed.document;
         // An old document that cannot be read must not prevent a new one.
         let in_force = state
-            .revision_in_force(deployment)
-            .and_then(|revision| document_of(state, keyring, deployment, revision).ok());
+            .active_revision(deployment)
+            .and_then(|revision| open_definition(state, keyring, deployment, revision).ok());
         let mut choice = StorageChoice::choose(
             (state, keyring),
             deployment,
@@ -214,8 +214,8 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let Checked { mut document, mut warnings } = match has_mounts {
-            true => manifest::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
+        let CheckedManifest { mut document, mut warnings } = match has_mounts {
+            true => typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
                 .map_err(combine_errors)?,
             false => self.proposed.clone(),
         };
@@ -243,7 +243,7 @@ impl<'a> RequestedManifest<'a> {
         warnings.extend(shared::find_duplicate_names(state, &document));
         warnings.extend(choice.warnings);
         let (services, documents) = seal_containers(state, keyring, &document);
-        let mut command = ApplyDeployment {
+        let mut command = ApplyDefinition {
             deployment: deployment.clone(),
             services,
             networks: document.networks.clone(),
@@ -257,7 +257,7 @@ impl<'a> RequestedManifest<'a> {
         let found = state
             .supports(Feature::VolumeIdentity)
             .then(|| (choice.records, command.storage_basis(state)));
-        Ok(Admitted {
+        Ok(AdmittedManifest {
             document,
             warnings,
             command,
@@ -270,13 +270,13 @@ impl<'a> RequestedManifest<'a> {
 }
 
 /// The schedule of each service with the digest of its container document.
-type PlannedServices = BTreeMap<ServiceName, (ServiceSchedule, Digest)>;
+type PlannedServices = BTreeMap<ServiceName, (ServiceDefinition, Digest)>;
 
 /// Returns the services for the command, and the encrypted container documents that the state does not have.
 pub(super) fn seal_containers(
     state: &State,
     keyring: &Keyring,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
 ) -> (PlannedServices, BTreeMap<Digest, Sealed>) {
     let mut services = PlannedServices::new();
     let mut documents = BTreeMap::new();

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        ContainerSpec, Deployment, DeploymentName, DeploymentPhase, ManifestDocument, Placement,
-        Principal, Revision, ServiceName,
+        ContainerSpec, Deployment, DeploymentDefinition, DeploymentName, DeploymentPhase,
+        Placement, Principal, ServiceName,
     },
 };
 
@@ -17,7 +17,7 @@ use crate::{
         SetStopped, can_remove_left_volumes, has_left_volumes,
     },
     seal::{self, Keyring},
-    state::State,
+    state::{State, StoredRevision},
 };
 
 /// Maximum number of replicas of one service.
@@ -88,7 +88,7 @@ pub fn scale(
         counts.insert(find_service(state, &deployment, name)?, *count);
     }
     for (name, count) in &counts {
-        let Some(planned) = state.service(&deployment, name) else { continue };
+        let Some(planned) = state.active_service(&deployment, name) else { continue };
         if planned.schedule.placement == Some(Placement::Global) {
             return Err(invalid(format!("service {name} is global: it has one replica per node")));
         }
@@ -143,12 +143,12 @@ pub fn set_stopped(
 ///
 /// # Errors
 /// `internal` if a document is missing, or if this node's keys cannot decrypt a document or a password.
-pub fn document_of(
+pub fn open_definition(
     state: &State,
     keyring: &Keyring,
     deployment: &DeploymentName,
-    revision: &Revision,
-) -> Result<ManifestDocument, ApiError> {
+    revision: &StoredRevision,
+) -> Result<DeploymentDefinition, ApiError> {
     let broken = |service: &ServiceName, why: String| {
         ApiError::new(ErrorCode::Internal, format!("the document of service {service} {why}"))
     };
@@ -164,7 +164,7 @@ pub fn document_of(
             .map_err(|e| broken(name, format!("cannot be read: {e}")))?;
         services.insert(name.clone(), (planned.schedule.clone(), container));
     }
-    let mut document = ManifestDocument {
+    let mut document = DeploymentDefinition {
         deployment: deployment.clone(),
         services,
         networks: revision.networks.clone(),
@@ -172,7 +172,7 @@ pub fn document_of(
         routes: sealing::open_routes(keyring, &revision.routes)?,
         acme_email: revision.acme_email.clone(),
     };
-    let ManifestDocument { volumes, networks, routes, .. } = &mut document;
+    let DeploymentDefinition { volumes, networks, routes, .. } = &mut document;
     sealing::open_values(keyring, sealing::list_options(volumes, networks, routes))?;
     Ok(document)
 }
@@ -210,7 +210,7 @@ fn find_service(
     name: &str,
 ) -> Result<ServiceName, ApiError> {
     let name: ServiceName = name.parse()?;
-    if state.service(deployment, &name).is_none() {
+    if state.active_service(deployment, &name).is_none() {
         return Err(ApiError::new(
             ErrorCode::ServiceNotFound,
             format!("deployment {deployment} has no service {name}"),

@@ -3,21 +3,25 @@
 use std::collections::BTreeSet;
 
 use jaco_api::model::{
-    Change, DeploymentName, Difference, Intent, Mode, Placement, PlannedService, ServiceName,
-    ServiceSchedule, UpdateOrder,
+    Change, DeploymentName, Difference, Intent, Mode, Placement, ServiceDefinition, ServiceName,
+    UpdateOrder,
 };
 
-use super::Admitted;
+use super::AdmittedManifest;
 use crate::{
-    scheduler::{is_bound_to_node, misplacement},
-    state::State,
+    scheduler::{find_misplacement, stays_on_node},
+    state::{State, StoredService},
 };
 
 /// Adds to each difference of a service how it affects the replicas, and which tags have moved. A service whose container
 /// changes only because of a network or volume gets a difference of its own.
-pub fn describe(state: &State, admitted: &Admitted, differences: &mut Vec<Difference>) {
+pub fn describe_effects(
+    state: &State,
+    admitted: &AdmittedManifest,
+    differences: &mut Vec<Difference>,
+) {
     let deployment = &admitted.document.deployment;
-    let before = state.revision_in_force(deployment);
+    let before = state.active_revision(deployment);
     // A scheduled service has no long-running replicas to replace.
     let services = admitted.command().services.iter().filter(|(_, (s, _))| s.cron.is_none());
     let removed: BTreeSet<_> = before
@@ -67,8 +71,8 @@ pub fn describe(state: &State, admitted: &Admitted, differences: &mut Vec<Differ
 fn effect(
     state: &State,
     (deployment, name): (&DeploymentName, &ServiceName),
-    old: Option<&PlannedService>,
-    (new, desired): (&ServiceSchedule, u32),
+    old: Option<&StoredService>,
+    (new, desired): (&ServiceDefinition, u32),
     replaced: bool,
 ) -> Option<String> {
     let present = running(state, deployment, name);
@@ -101,7 +105,7 @@ fn describe_moves(
     state: &State,
     deployment: &DeploymentName,
     service: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
 ) -> Vec<String> {
     let mut moving = Vec::new();
     let mut staying = Vec::new();
@@ -109,8 +113,8 @@ fn describe_moves(
         r.intent == Intent::Run && r.tick.is_none() && !r.is_completed() && r.beside.is_none()
     });
     for replica in present {
-        let Some(cause) = misplacement(state, schedule, replica) else { continue };
-        let group = if is_bound_to_node(schedule, replica) { &mut staying } else { &mut moving };
+        let Some(cause) = find_misplacement(state, schedule, replica) else { continue };
+        let group = if stays_on_node(schedule, replica) { &mut staying } else { &mut moving };
         group.push(cause);
     }
     let count = |causes: &[String]| replicas(u32::try_from(causes.len()).unwrap_or(u32::MAX));
@@ -133,7 +137,7 @@ fn running(state: &State, deployment: &DeploymentName, service: &ServiceName) ->
         .unwrap_or(u32::MAX)
 }
 
-fn desired_count(state: &State, schedule: &ServiceSchedule) -> u32 {
+fn desired_count(state: &State, schedule: &ServiceDefinition) -> u32 {
     match schedule.placement {
         Some(Placement::Global) => u32::try_from(state.nodes().count()).unwrap_or(u32::MAX),
         _ => schedule.replicas,
@@ -162,7 +166,7 @@ mod tests {
         let compose = Source { name: "compose.yml".to_owned(), text: text.to_owned() };
         let admitted = apply_named("shop", world, &deployer(), &compose).unwrap();
         let mut differences = Vec::new();
-        describe(world.state(), &admitted, &mut differences);
+        describe_effects(world.state(), &admitted, &mut differences);
         world.command(admitted.into_command());
         world.settle(&[]);
         differences.into_iter().find(|d| d.subject == "service web")?.effect

@@ -6,7 +6,7 @@ use globset::Glob;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{self, Diagnostic, Source},
-    model::{FileId, MAX_FILE_BYTES, ManifestDocument, Principal},
+    model::{DeploymentDefinition, FileId, MAX_FILE_BYTES, Principal},
 };
 
 use super::permit_unlimited;
@@ -82,7 +82,7 @@ pub fn delete_file(who: &Principal, id: FileId) -> Result<Command, ApiError> {
 /// Reports the secrets and configs that a manifest uses and the cluster does not have, with their positions.
 pub(super) fn missing(
     state: &State,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
     compose: &Source,
 ) -> Vec<Diagnostic> {
     // A login at a registry is for pulls alone.
@@ -93,7 +93,7 @@ pub(super) fn missing(
     if missing.is_empty() { Vec::new() } else { manifest::missing_files(compose, &missing) }
 }
 
-fn used(document: &ManifestDocument) -> impl Iterator<Item = &FileId> {
+fn used(document: &DeploymentDefinition) -> impl Iterator<Item = &FileId> {
     document.services.values().flat_map(|(schedule, _)| &schedule.files)
 }
 

@@ -33,13 +33,13 @@ mod visible;
 mod volumes;
 
 pub(crate) use apply::RequestedManifest;
-pub use apply::{Admitted, apply};
+pub use apply::{AdmittedManifest, admit_manifest};
 pub use attempts::Attempts;
 pub use authenticate::{Peer, authenticate, bearer, member};
 pub use certificates::{import_certificate, remove_certificate, renew_certificate};
 pub use compat::*;
-pub use deploy::{delete, document_of, restart, rollback, scale, set_stopped};
-pub use effects::describe;
+pub use deploy::{delete, open_definition, restart, rollback, scale, set_stopped};
+pub use effects::describe_effects;
 pub use file::{delete_file, set_file};
 pub(crate) use gate::{list_exceptions, permit_command};
 pub(crate) use images::builds::{NodeBuild, unpin};

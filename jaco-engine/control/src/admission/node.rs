@@ -170,7 +170,7 @@ pub fn label(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::ServiceSchedule;
+    use jaco_api::model::ServiceDefinition;
 
     use super::*;
     use crate::testing::world::{World, name, service, stateful};
@@ -203,7 +203,7 @@ mod tests {
     fn busy() -> World {
         let mut world = World::new(&["a", "b"]);
         world.set_node("b", |n| n.availability = Availability::Cordoned);
-        let web = ServiceSchedule { max_replicas_per_node: 2, ..service(2) };
+        let web = ServiceDefinition { max_replicas_per_node: 2, ..service(2) };
         world.deploy("shop", &[("web", web, "web:1"), ("db", stateful(1, "shop_data"), "db:1")]);
         world.settle(&[]);
         world

@@ -9,14 +9,14 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{Diagnostic, is_time_zone},
     model::{
-        ContainerSpec, DeploymentName, Digest, ManifestDocument, MountSource, NodeName,
-        ServiceName, ServiceSchedule, path_below, volume_location,
+        ContainerSpec, DeploymentDefinition, DeploymentName, Digest, MountSource, NodeName,
+        ServiceDefinition, ServiceName, path_below, volume_location,
     },
 };
 
-use super::Admitted;
+use super::AdmittedManifest;
 use crate::{
-    scheduler::filter::{NodeRequirements, expels},
+    scheduler::filter::{PlacementRequirements, find_expulsion},
     state::State,
 };
 
@@ -26,7 +26,7 @@ pub type PathsOfNodes = BTreeMap<NodeName, BTreeSet<String>>;
 /// Lists the host paths that a service mounts, each with `true` if the engine creates a missing one. Leaves out relative
 /// paths, whose node is known.
 fn mounted(
-    (schedule, spec): &(ServiceSchedule, ContainerSpec),
+    (schedule, spec): &(ServiceDefinition, ContainerSpec),
 ) -> impl Iterator<Item = (&str, bool)> {
     let is_relative = |path: &str| {
         schedule.relative_paths().any(|(name, _)| path_below(path, volume_location(name)).is_some())
@@ -48,7 +48,7 @@ struct MissingPath {
     is_created: bool,
 }
 
-impl Admitted {
+impl AdmittedManifest {
     /// Lists the paths of hosts that the services mount.
     #[must_use]
     pub fn host_paths(&self) -> BTreeSet<String> {
@@ -60,7 +60,7 @@ impl Admitted {
     /// # Errors
     /// `path_not_found` if no node has a path and the engine does not create it.
     pub fn follow_paths(&mut self, state: &State, found: &PathsOfNodes) -> Result<(), ApiError> {
-        let (labels, absent) = search(state, &self.document, found);
+        let (mut nodes_with_path, absent) = search(state, &self.document, found);
         let refused = absent.iter().find(|(_, absent)| !absent.is_created);
         if let Some((path, MissingPath { asked, .. })) = refused {
             let message = format!("no node has {path}; asked: {}", join(asked));
@@ -76,10 +76,7 @@ impl Admitted {
             Diagnostic::of_cluster(message, Some(hint))
         }));
         for (name, (schedule, _)) in &mut self.document.services {
-            let labels = labels.get(name).into_iter().flatten();
-            schedule.set_paths_of_nodes(
-                labels.map(|(path, nodes)| ServiceSchedule::path_label(path, nodes)),
-            );
+            schedule.nodes_with_path = nodes_with_path.remove(name).unwrap_or_default();
             if let Some((planned, digest)) = self.command.services.get_mut(name) {
                 keep_placement(state, &self.document.deployment, name, (schedule, digest), found);
                 planned.clone_from(schedule);
@@ -93,26 +90,26 @@ fn join<T: ToString>(names: &BTreeSet<T>) -> String {
     names.iter().map(T::to_string).collect::<Vec<_>>().join(", ")
 }
 
-type Labels = BTreeMap<ServiceName, BTreeMap<String, BTreeSet<NodeName>>>;
+type NodesWithPath = BTreeMap<ServiceName, BTreeMap<String, BTreeSet<NodeName>>>;
 
 /// Finds the nodes that have each path, among those on which its service may run.
 fn search(
     state: &State,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
     found: &PathsOfNodes,
-) -> (Labels, BTreeMap<String, MissingPath>) {
-    let mut labels = Labels::new();
+) -> (NodesWithPath, BTreeMap<String, MissingPath>) {
+    let mut nodes_with_path = NodesWithPath::new();
     let mut absent = BTreeMap::new();
     for (name, service @ (own, _)) in &document.services {
         // A sidecar runs on the node of its main service.
         let placed = own.beside.as_ref().unwrap_or(name);
         let Some((schedule, _)) = document.services.get(placed) else { continue };
         let mut schedule = schedule.clone();
-        schedule.set_paths_of_nodes([]);
+        schedule.nodes_with_path.clear();
         let default = &state.settings().default_placement;
         let placement = schedule.placement.as_ref().unwrap_or(default);
-        let requirements = NodeRequirements { schedule: &schedule, placement, pins: &[] };
-        let nodes = state.nodes().filter(|node| expels(&requirements, node).is_none());
+        let requirements = PlacementRequirements { schedule: &schedule, placement, pins: &[] };
+        let nodes = state.nodes().filter(|node| find_expulsion(&requirements, node).is_none());
         let asked: BTreeSet<&NodeName> =
             nodes.map(|node| &node.name).filter(|node| found.contains_key(*node)).collect();
         for (path, is_created) in mounted(service) {
@@ -128,11 +125,11 @@ fn search(
                 missing.services.insert(name.clone());
                 missing.is_created &= is_created;
             } else if having.len() < asked.len() {
-                labels.entry(placed.clone()).or_default().insert(path.to_owned(), having);
+                nodes_with_path.entry(placed.clone()).or_default().insert(path.to_owned(), having);
             }
         }
     }
-    (labels, absent)
+    (nodes_with_path, absent)
 }
 
 /// Keeps the previous path labels if nothing else has changed and the replicas are on nodes that have their paths.
@@ -141,15 +138,16 @@ fn keep_placement(
     state: &State,
     deployment: &DeploymentName,
     name: &ServiceName,
-    (schedule, digest): (&mut ServiceSchedule, &Digest),
+    (schedule, digest): (&mut ServiceDefinition, &Digest),
     found: &PathsOfNodes,
 ) {
-    let Some(before) = state.service(deployment, name).filter(|s| s.container == *digest) else {
+    let Some(before) = state.active_service(deployment, name).filter(|s| s.container == *digest)
+    else {
         return;
     };
-    let without_paths = |schedule: &ServiceSchedule| {
+    let without_paths = |schedule: &ServiceDefinition| {
         let mut schedule = schedule.clone();
-        schedule.set_paths_of_nodes([]);
+        schedule.nodes_with_path.clear();
         schedule
     };
     let replicas = state.replicas_of_service(deployment, name);
@@ -159,7 +157,7 @@ fn keep_placement(
     };
     let stays = nodes.peek().is_some()
         && nodes.all(|node| {
-            schedule.paths_of_nodes().all(|(path, _)| is_there(node.name.as_str(), path))
+            schedule.nodes_with_path.keys().all(|path| is_there(node.name.as_str(), path))
         });
     if stays && without_paths(&before.schedule) == without_paths(schedule) {
         schedule.clone_from(&before.schedule);
@@ -189,12 +187,13 @@ mod tests {
         Source { name: "compose.yml".to_owned(), text }
     }
 
-    fn placed(admitted: &Admitted) -> Vec<String> {
+    fn placed(admitted: &AdmittedManifest) -> Vec<String> {
         let (schedule, _) = admitted.command.services.values().next().unwrap();
-        schedule
-            .paths_of_nodes()
-            .map(|(path, nodes)| format!("{path} on {}", nodes.collect::<Vec<_>>().join(" ")))
-            .collect()
+        let describe = |(path, nodes): (&String, &BTreeSet<NodeName>)| {
+            let nodes = Vec::from_iter(nodes.iter().map(NodeName::as_str));
+            format!("{path} on {}", nodes.join(" "))
+        };
+        schedule.nodes_with_path.iter().map(describe).collect()
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use jaco_api::{
     manifest::{Diagnostic, deployment_name},
     model::{
-        BoundPort, DeploymentName, DeploymentPhase, Feature, ManifestDocument, NetworkName,
+        BoundPort, DeploymentDefinition, DeploymentName, DeploymentPhase, Feature, NetworkName,
         NetworkSpec, Principal,
     },
 };
@@ -26,7 +26,7 @@ struct Reach<'a> {
 pub(super) fn complete(
     state: &State,
     who: &Principal,
-    document: &mut ManifestDocument,
+    document: &mut DeploymentDefinition,
     external: &BTreeSet<NetworkName>,
 ) -> Vec<Diagnostic> {
     let mut reach = Reach { state, who, warnings: Vec::new() };
@@ -47,12 +47,12 @@ impl Reach<'_> {
     }
 
     /// Opens the host to the networks of services that use `host-gateway`, unless their label decides that.
-    fn open_host(&mut self, document: &mut ManifestDocument) {
+    fn open_host(&mut self, document: &mut DeploymentDefinition) {
         let runs = self
             .state
             .deployment(&document.deployment)
             .is_some_and(|row| row.phase == DeploymentPhase::Running);
-        let active = self.state.revision_in_force(&document.deployment).filter(|_| runs);
+        let active = self.state.active_revision(&document.deployment).filter(|_| runs);
         for (name, spec) in &mut document.networks {
             let user = document.services.iter().find(|(_, (schedule, container))| {
                 schedule.networks.contains(name)
@@ -62,9 +62,8 @@ impl Reach<'_> {
                         .flatten()
                         .any(|address| address == "host-gateway")
             });
-            let Some((service, _)) = user.filter(|_| {
-                !spec.internal && !spec.labels.contains_key(NetworkSpec::HOST_ACCESS_LABEL)
-            }) else {
+            let Some((service, _)) = user.filter(|_| !spec.internal && !spec.decides_host_access())
+            else {
                 continue;
             };
             if self.who.allow_privileged
@@ -72,7 +71,7 @@ impl Reach<'_> {
                     .and_then(|revision| revision.networks.get(name))
                     .is_some_and(NetworkSpec::has_host_access)
             {
-                spec.labels.insert(NetworkSpec::HOST_ACCESS_LABEL.to_owned(), "true".to_owned());
+                spec.set_host_access(true);
             } else {
                 let message = format!(
                     "through `host-gateway` on the network {name}, {service} reaches only DNS and the ingress"
@@ -107,7 +106,7 @@ impl Reach<'_> {
                 OUTDATED_NODES_HINT,
             );
         }
-        spec.labels.insert(NetworkSpec::JOINED_LABEL.to_owned(), format!("{owner}/{network}"));
+        spec.join(&owner, &network);
         let mut others = state.live_revisions().filter(|(other, _)| *other != own);
         let other = others.find(|(other, revision)| {
             revision.networks.iter().any(|(key, spec)| state.name_network(other, key, spec) == text)
@@ -120,7 +119,7 @@ impl Reach<'_> {
     }
 
     /// Leaves out the ports on single addresses that the nodes need themselves, and names those that others have.
-    fn check_ports(&mut self, document: &mut ManifestDocument) {
+    fn check_ports(&mut self, document: &mut DeploymentDefinition) {
         let state = self.state;
         let settings = self.state.settings();
         let own = &document.deployment;
@@ -134,13 +133,12 @@ impl Reach<'_> {
                 || is_protected(state, port.address.port())
         };
         for (schedule, _) in document.services.values_mut() {
-            let (reserved, ports): (Vec<_>, Vec<_>) =
-                schedule.bound_ports().into_iter().partition(is_reserved);
-            schedule.set_bound_ports(&ports);
+            let reserved =
+                Vec::from_iter(schedule.bound_ports.extract_if(.., |port| is_reserved(port)));
             if let Some(port) = reserved.first() {
                 self.warn(format!("{port} is not published: the port is protected, or the address belongs to the cluster"), "choose another one");
             }
-            let contested = ports.iter().find_map(|port| {
+            let contested = schedule.bound_ports.iter().find_map(|port| {
                 let bound = taken.iter().find(|(.., other)| {
                     (other.address, other.protocol) == (port.address, port.protocol)
                 });
@@ -172,22 +170,20 @@ impl Reach<'_> {
         }
     }
 
-    fn check_routes(&mut self, document: &mut ManifestDocument) {
+    fn check_routes(&mut self, document: &mut DeploymentDefinition) {
         for route in &mut document.routes {
-            let mut extras = route.options.extras();
             if route.domain.is_empty()
                 && !self.state.supports(Feature::ExtendedIngress)
-                && extras.passthrough.take().is_some()
+                && route.options.passthrough.take().is_some()
             {
-                route.options.replace_extras(&extras);
                 self.warn(
                     "TLS connections are not passed through yet".to_owned(),
                     OUTDATED_NODES_HINT,
                 );
             }
-            if let Some(auth) = extras.auth
-                && let Some(owner) = auth.deployment
-                && self.state.service(&owner, &auth.service).is_none()
+            if let Some(auth) = &route.options.auth
+                && let Some(owner) = &auth.deployment
+                && self.state.active_service(owner, &auth.service).is_none()
             {
                 self.warn(
                     format!(

@@ -8,10 +8,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Deployment, PlannedService, Revision, RevisionOrigin, RolloutPhase},
+    model::{Deployment, RevisionOrigin, RolloutPhase},
 };
 
-use crate::state::{State, has_same_content, needed_revisions, was_rolled_back};
+use crate::state::{
+    State, StoredRevision, StoredService, has_same_content, needed_revisions, was_rolled_back,
+};
 
 /// Number of versions whose images stay on the nodes.
 const KEPT_VERSIONS: usize = 3;
@@ -21,12 +23,12 @@ const KEPT_VERSIONS: usize = 3;
 pub fn revisions_with_images<'a>(
     state: &'a State,
     deployment: &Deployment,
-    image: impl Fn(&PlannedService) -> String,
-) -> Vec<&'a Arc<Revision>> {
+    image: impl Fn(&StoredService) -> String,
+) -> Vec<&'a Arc<StoredRevision>> {
     let needed = needed_revisions(deployment);
     let mut versions: Vec<BTreeSet<String>> = Vec::new();
     let mut kept = Vec::new();
-    for (age, revision) in state.revisions(&deployment.name).rev().enumerate() {
+    for (age, revision) in state.stored_revisions(&deployment.name).rev().enumerate() {
         let images: BTreeSet<String> = revision.services.values().map(&image).collect();
         let is_other_version = versions.len() < KEPT_VERSIONS
             && !versions.contains(&images)
@@ -47,8 +49,8 @@ pub fn revisions_with_images<'a>(
 /// `no_previous_revision`.
 pub(super) fn previous_revision(state: &State, deployment: &Deployment) -> Result<u64, ApiError> {
     let name = &deployment.name;
-    let in_force = state.revision_in_force(name);
-    let found = state.revisions(name).rev().find(|revision| {
+    let in_force = state.active_revision(name);
+    let found = state.stored_revisions(name).rev().find(|revision| {
         revision.number < deployment.revision
             && !has_failed(state, deployment, revision.number)
             && !in_force.is_some_and(|in_force| has_same_content(revision, in_force))
@@ -64,7 +66,7 @@ pub(super) fn previous_revision(state: &State, deployment: &Deployment) -> Resul
 /// Returns whether the rollout of a revision failed, or was overtaken before it had ended.
 fn has_failed(state: &State, deployment: &Deployment, number: u64) -> bool {
     let is_restored = state
-        .revision_in_force(&deployment.name)
+        .active_revision(&deployment.name)
         .is_some_and(|r| matches!(r.origin, RevisionOrigin::AutoRollback(_)));
     // The rollout of an automatic rollback begins at the revision that failed.
     let rollout = deployment.rollout.as_ref().filter(|_| !is_restored);
@@ -113,7 +115,7 @@ mod tests {
         apply(&mut world, "web:1", &[]);
         assert_eq!(roll_back(&mut world), Err(ErrorCode::NoPreviousRevision));
         apply(&mut world, "web:bad", &["web:bad"]);
-        let in_force = world.state().revision_in_force(&name("shop")).unwrap().clone();
+        let in_force = world.state().active_revision(&name("shop")).unwrap().clone();
         assert_eq!(in_force.origin, RevisionOrigin::AutoRollback(1), "{}", world.transcript());
         assert_eq!(roll_back(&mut world), Err(ErrorCode::NoPreviousRevision), "nothing else ran");
 
@@ -150,7 +152,7 @@ mod tests {
         }
         assert_eq!(roll_back(&mut world), Ok(19));
         assert_eq!(world.planned("shop", "web").unwrap().schedule.replicas, 18);
-        let first = world.state().revision(&name("shop"), 1).unwrap();
+        let first = world.state().stored_revision(&name("shop"), 1).unwrap();
         assert!(first.services.values().all(|service| service.schedule.image == "web:1"));
     }
 
@@ -169,7 +171,7 @@ mod tests {
     /// Returns the images that stay on the nodes.
     fn kept_images(world: &World) -> Vec<String> {
         let deployment = world.state().deployment(&name("shop")).unwrap();
-        let image = |service: &PlannedService| service.schedule.image.clone();
+        let image = |service: &StoredService| service.schedule.image.clone();
         let revisions = revisions_with_images(world.state(), deployment, image);
         let services = revisions.iter().flat_map(|revision| revision.services.values());
         let images: BTreeSet<_> = services.map(|service| service.schedule.image.clone()).collect();

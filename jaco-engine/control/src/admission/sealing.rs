@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        Feature, ManifestDocument, NetworkName, NetworkSpec, Password, RouteSpec, Sealed,
+        DeploymentDefinition, Feature, NetworkName, NetworkSpec, Password, RouteDefinition, Sealed,
         VolumeName, VolumeSpec,
     },
 };
 
 use crate::{
-    command::ApplyDeployment,
+    command::ApplyDefinition,
     seal::{self, Keyring, SealError},
     state::State,
 };
@@ -22,16 +22,16 @@ use crate::{
 pub(super) fn seal_routes(
     state: &State,
     keyring: &Keyring,
-    document: &ManifestDocument,
-) -> Vec<RouteSpec> {
+    document: &DeploymentDefinition,
+) -> Vec<RouteDefinition> {
     let mut present: BTreeMap<(&str, &str, &str), &Sealed> = BTreeMap::new();
-    let in_force = state.revision_in_force(&document.deployment);
+    let in_force = state.active_revision(&document.deployment);
     for route in in_force.iter().flat_map(|revision| &revision.routes) {
         for (user, password) in &route.options.basic_auth {
             present.insert((&route.domain, &route.path, user), password);
         }
     }
-    let seal = |route: &RouteSpec<Password>| {
+    let seal = |route: &RouteDefinition<Password>| {
         let domain = route.domain.clone();
         let path = route.path.clone();
         let sealed = route.clone().try_with_passwords(|user, password| {
@@ -69,9 +69,9 @@ fn open_password(keyring: &Keyring, sealed: &Sealed) -> Result<Password, SealErr
 /// `internal` if this node's keys cannot decrypt a password.
 pub(super) fn open_routes(
     keyring: &Keyring,
-    routes: &[RouteSpec],
-) -> Result<Vec<RouteSpec<Password>>, ApiError> {
-    let open = |route: &RouteSpec| {
+    routes: &[RouteDefinition],
+) -> Result<Vec<RouteDefinition<Password>>, ApiError> {
+    let open = |route: &RouteDefinition| {
         let shown = format!("{}{}", route.domain, route.path);
         route.clone().try_with_passwords(|user, sealed| {
             open_password(keyring, &sealed).map_err(|error| {
@@ -88,7 +88,7 @@ pub(super) fn open_routes(
 pub(super) fn list_options<'a, P>(
     volumes: &'a mut BTreeMap<VolumeName, VolumeSpec>,
     networks: &'a mut BTreeMap<NetworkName, NetworkSpec>,
-    routes: &'a mut [RouteSpec<P>],
+    routes: &'a mut [RouteDefinition<P>],
 ) -> impl Iterator<Item = &'a mut String> {
     let volumes = volumes.values_mut().flat_map(|spec| spec.driver_opts.values_mut());
     let networks = networks.values_mut().flat_map(|spec| spec.driver_opts.values_mut());
@@ -99,12 +99,12 @@ pub(super) fn list_options<'a, P>(
 
 /// Seals the options of a command if all members can open them. A value of the active revision keeps its ciphertext, so that
 /// the state can tell that nothing changed.
-pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDeployment) {
+pub(super) fn seal_options(state: &State, keyring: &Keyring, command: &mut ApplyDefinition) {
     if !state.supports(Feature::SealedOptions) {
         return;
     }
     let mut sealed = BTreeMap::new();
-    if let Some(active) = state.revision_in_force(&command.deployment) {
+    if let Some(active) = state.active_revision(&command.deployment) {
         let mut volumes = active.volumes.clone();
         let mut networks = active.networks.clone();
         let mut routes = active.routes.clone();
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        admission::{apply, document_of},
+        admission::{admit_manifest, open_definition},
         command::{Envelope, Outcome, encode},
         state::snapshot,
         summary,
@@ -172,7 +172,7 @@ mod tests {
             "deployment: shop\nacme_email: ops@shop.example\nroutes:\n  - {{domain: shop.example, service: web, port: 80, basic_auth: {users}}}\n"
         );
         let compose = source(COMPOSE.to_owned());
-        let admitted = apply(&s.state, &who, keyring, &source(jaco), &compose).unwrap();
+        let admitted = admit_manifest(&s.state, &who, keyring, &source(jaco), &compose).unwrap();
         let command = admitted.into_command();
         let entry = encode(&Envelope { command: command.clone(), ..s.log[0].1.clone() });
         (s.run(command), entry)
@@ -214,8 +214,8 @@ mod tests {
         keyring.rotate().unwrap();
         let (outcome, _) = applied(&mut s, &keyring, "{ann: hunter2}");
         assert_eq!(outcome, Outcome::Revision { number: 1, changed: false });
-        let revision = s.state.revision_in_force(&name("shop")).unwrap();
-        let read = |keyring: &Keyring| document_of(&s.state, keyring, &name("shop"), revision);
+        let revision = s.state.active_revision(&name("shop")).unwrap();
+        let read = |keyring: &Keyring| open_definition(&s.state, keyring, &name("shop"), revision);
         let document = read(&keyring).unwrap();
         assert_eq!(document.routes[0].options.basic_auth["ann"], Password("hunter2".to_owned()));
         assert_eq!(document.acme_email.as_deref(), Some("ops@shop.example"));

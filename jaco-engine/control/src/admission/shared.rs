@@ -3,20 +3,23 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
-    model::{FailoverPolicy, Feature, ManifestDocument, NetworkName, PasswordScheme, RouteExtras},
+    model::{DeploymentDefinition, FailoverPolicy, Feature, NetworkName, PasswordScheme},
 };
 
 use super::OUTDATED_NODES_HINT;
 use crate::state::State;
 
 /// Warns about services of a manifest that have the same name as another in a shared network.
-pub(super) fn find_duplicate_names(state: &State, document: &ManifestDocument) -> Vec<Diagnostic> {
+pub(super) fn find_duplicate_names(
+    state: &State,
+    document: &DeploymentDefinition,
+) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     let shared =
         document.networks.iter().filter_map(|(own, spec)| Some((own, spec.shared_name()?)));
     for (own, shared) in shared {
         for other in state.deployments().filter(|other| other.name != document.deployment) {
-            let Some(revision) = state.revision_in_force(&other.name) else { continue };
+            let Some(revision) = state.active_revision(&other.name) else { continue };
             let is_same = |theirs: &NetworkName| {
                 revision.networks.get(theirs).and_then(|spec| spec.shared_name()).as_ref()
                     == Some(&shared)
@@ -45,19 +48,18 @@ pub(super) fn find_duplicate_names(state: &State, document: &ManifestDocument) -
 /// `version_mismatch`, or `validation_failed` if there are too few nodes for a failover.
 pub(super) fn refuse_unknown_to_members(
     state: &State,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
 ) -> Result<(), ApiError> {
     let is_shared = document.networks.values().any(|spec| spec.shared_name().is_some());
     let has_contents = document.services.values().any(|(s, _)| s.contents().next().is_some());
     let has_copies =
-        document.services.values().any(|(schedule, _)| schedule.copy_policies().next().is_some());
-    let mut policies =
-        document.services.values().flat_map(|(schedule, _)| schedule.copy_policies());
+        document.services.values().any(|(schedule, _)| !schedule.copy_policies.is_empty());
+    let mut policies = document.services.values().flat_map(|(schedule, _)| &schedule.copy_policies);
     let mut active = state
-        .revision_in_force(&document.deployment)
+        .active_revision(&document.deployment)
         .into_iter()
         .flat_map(|r| r.services.values())
-        .flat_map(|s| s.schedule.copy_policies());
+        .flat_map(|s| &s.schedule.copy_policies);
     // A cluster that has lost a node must still take updates.
     if state.nodes().count() < FailoverPolicy::MIN_NODES
         && policies.any(|(_, p)| p.failover.is_some())
@@ -69,7 +71,10 @@ pub(super) fn refuse_unknown_to_members(
             .with("hint", "add nodes, or use only `copy`"));
     }
     let has_extras = document.routes.iter().map(|route| &route.options).any(|options| {
-        options.extras() != RouteExtras::default()
+        options.auth.is_some()
+            || options.allow_preflight
+            || options.exact_path
+            || options.passthrough.is_some()
             || options
                 .basic_auth
                 .values()
@@ -102,7 +107,7 @@ pub(crate) fn require_feature(state: &State, feature: Feature, what: &str) -> Re
 /// `route_conflict`, with the name of the other deployment.
 pub(super) fn refuse_taken_routes(
     state: &State,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
 ) -> Result<(), ApiError> {
     let taken = document.routes.iter().find_map(|route| {
         let owner =

@@ -6,7 +6,7 @@ use jaco_api::{
     model::{Principal, Role},
 };
 
-use super::{Admitted, apply};
+use super::{AdmittedManifest, admit_manifest};
 use crate::{
     seal::Keyring,
     testing::world::{World, name},
@@ -34,15 +34,15 @@ pub(crate) fn apply_named(
     world: &World,
     who: &Principal,
     compose: &Source,
-) -> Result<Admitted, ApiError> {
+) -> Result<AdmittedManifest, ApiError> {
     let jaco = Source { name: "jaco.yaml".to_owned(), text: format!("deployment: {deployment}\n") };
-    apply(world.state(), who, &Keyring::ephemeral(), &jaco, compose)
+    admit_manifest(world.state(), who, &Keyring::ephemeral(), &jaco, compose)
 }
 
 pub(crate) fn apply_to(
     world: &World,
     who: &Principal,
     compose: &Source,
-) -> Result<Admitted, ApiError> {
+) -> Result<AdmittedManifest, ApiError> {
     apply_named("shop", world, who, compose)
 }

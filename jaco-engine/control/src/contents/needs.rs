@@ -28,7 +28,7 @@ pub fn needs(state: &State, node: NodeId, voters: &BTreeSet<NodeId>) -> Needs {
         return Needs::default();
     }
     let replicas = state.replicas_on(node).filter(|replica| replica.intent == Intent::Run);
-    let mounted = replicas.filter_map(|replica| state.service_of(replica));
+    let mounted = replicas.filter_map(|replica| state.service_of_replica(replica));
     let mut here: BTreeSet<Digest> = mounted.flat_map(|s| s.schedule.contents()).collect();
     let keeps = |digest: &Digest| {
         holders(digest, voters).iter().take(copies(voters.len())).any(|holder| *holder == node)

@@ -47,7 +47,8 @@ impl DrainProbe {
             tracing::info!(replica = %leaving.id,
                 "stopping a replica with requests in progress: the grace period has ended");
         }
-        let service = state.replica(&leaving.id).and_then(|replica| state.service_of(replica));
+        let service =
+            state.replica(&leaving.id).and_then(|replica| state.service_of_replica(replica));
         let is_cached = service.is_some_and(|s| s.schedule.endpoint != EndpointMode::Vip);
         tokio::time::sleep(if is_cached { DNS_CACHE_DELAY } else { ACCEPT_DELAY }).await;
         leaving

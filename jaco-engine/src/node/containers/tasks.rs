@@ -15,7 +15,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use jaco_api::{
-    model::{ContainerSpec, ReplicaId},
+    model::{ContainerLabels, ReplicaId},
     sync::LockExt as _,
 };
 use jaco_runtime::container::{ContainerRequest, ContainerRuntime, Exec, RuntimeError, label};
@@ -98,7 +98,7 @@ impl jaco_runtime::Delegate for TaskEngine {
 
     async fn create(&self, request: &ContainerRequest) -> Result<String, RuntimeError> {
         let id = self.inner.create(request).await?;
-        let is_attached = request.labels.contains_key(ContainerSpec::ATTACHED_LABEL);
+        let is_attached = ContainerLabels(&request.labels).is_attached();
         if let Some(task) = request.labels.get(label::REPLICA).filter(|_| is_attached) {
             self.created.lock_anyway().insert(id.clone(), task.clone());
         }

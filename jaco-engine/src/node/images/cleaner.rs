@@ -7,7 +7,7 @@ use std::{
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, Digest, PlannedService, PrunedImage, Revision},
+    model::{DeploymentName, Digest, PrunedImage},
 };
 use jaco_runtime::{
     container::ImageRef,
@@ -17,8 +17,11 @@ use tokio::sync::watch;
 
 use super::convert_image_error;
 use crate::{
-    admission::revisions_with_images, assignment::Documents,
-    node::containers::documents::OpenedDocuments, rpc::Membership, state::State,
+    admission::revisions_with_images,
+    assignment::Documents,
+    node::containers::documents::OpenedDocuments,
+    rpc::Membership,
+    state::{State, StoredRevision, StoredService},
 };
 
 /// Removes the images that the cluster does not need from this node, while it is a member.
@@ -68,7 +71,7 @@ fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImage
     let mut kept = DocumentUsers::new();
     let mut restorable = DocumentUsers::new();
     // The schedule does not have the digest.
-    let image = |service: &PlannedService| {
+    let image = |service: &StoredService| {
         let container = documents.container(&service.container);
         container.map_or_else(|| service.schedule.image.clone(), |found| found.image.clone())
     };
@@ -82,7 +85,7 @@ fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImage
             let containers = std::iter::once(replica.container).chain(next);
             kept.extend(containers.map(|digest| (digest, name)));
         }
-        for revision in state.revisions(name) {
+        for revision in state.stored_revisions(name) {
             restorable.extend(documents_of(revision).map(|digest| (digest, name)));
         }
     }
@@ -95,7 +98,7 @@ fn needed_images(state: &State, documents: &dyn Documents) -> Option<NeededImage
     Some(NeededImages { kept, restorable })
 }
 
-fn documents_of(revision: &Revision) -> impl Iterator<Item = Digest> {
+fn documents_of(revision: &StoredRevision) -> impl Iterator<Item = Digest> {
     revision.services.values().map(|service| service.container)
 }
 

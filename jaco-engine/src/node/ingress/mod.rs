@@ -14,7 +14,7 @@ mod status;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use jaco_api::model::{Challenge, Domain, Frontends, MeshKind, Timestamp};
+use jaco_api::model::{Challenge, Domain, MeshKind, Timestamp};
 use jaco_ingress::{
     Transport,
     tls::{TlsError, server_config},
@@ -33,7 +33,9 @@ use super::{
     tasks::BackgroundTasks,
 };
 use crate::{
-    assignment::{ServedCertificates, ServedFrontends, served_certificates, served_frontends},
+    assignment::{
+        NodeFrontends, ServedCertificates, ServedFrontends, served_certificates, served_frontends,
+    },
     clock::Clock,
     control::open_certificate,
     rpc::Membership,
@@ -276,6 +278,6 @@ fn is_applied(newest: &ServedFrontends, applied: Option<&ServedFrontends>) -> bo
     applied.is_some_and(|applied| {
         *earlier_ports == applied.earlier_ports
             && *extras == applied.extras
-            && *frontends == Frontends { index: frontends.index, ..applied.frontends.clone() }
+            && *frontends == NodeFrontends { index: frontends.index, ..applied.frontends.clone() }
     })
 }

@@ -1,4 +1,4 @@
-//! Builds the policies of a node's routes from their extras, and from the maintenance and the pages of their deployments. Pure.
+//! Builds the policies of a node's routes from their options, and from the maintenance and the pages of their deployments. Pure.
 
 use std::collections::BTreeMap;
 
@@ -25,22 +25,22 @@ pub(super) fn build_policies(
     };
     let policies = served.frontends.routes.iter().zip(&mut config.routes).map(|(front, route)| {
         let mut policy = with_pages.get(&route.deployment).cloned().unwrap_or_default();
-        let extras = front.spec.options.extras();
-        policy.exact_path = extras.exact_path;
-        policy.allow_preflight = extras.allow_preflight;
+        let options = &front.spec.options;
+        policy.exact_path = options.exact_path;
+        policy.allow_preflight = options.allow_preflight;
         policy.maintenance = served.extras.maintenance.get(&route.deployment).cloned();
         if let Some(users) = &mut route.options.basic_auth {
             policy.hashed_users.extend(
                 users.extract_if(.., |user| PasswordScheme::from_hash(&user.password).is_some()),
             );
         }
-        policy.auth = extras.auth.map(|auth| AuthEndpoint {
+        policy.auth = options.auth.as_ref().map(|auth| AuthEndpoint {
             upstreams: reachable(served.extras.auth.get(&Entrance::from_route(&front.spec))),
-            path: auth.path,
+            path: auth.path.clone(),
             copy_headers: auth.copy_headers.iter().filter_map(|name| name.parse().ok()).collect(),
-            except: auth.except,
+            except: auth.except.clone(),
         });
-        policy.passthrough = extras.passthrough.map(|to| PassthroughTarget {
+        policy.passthrough = options.passthrough.as_ref().map(|to| PassthroughTarget {
             upstreams: reachable(served.extras.tls.get(&route.domain)),
             proxy_header: to.proxy_protocol.map(convert_proxy_protocol),
             redirects_http: to.redirects_http,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use http::{HeaderName, HeaderValue};
 use jaco_api::model::{
-    HeaderChanges, RedirectSpec, RequestRate, RouteOptions, RouteProtocol, Sealed, Stickiness,
+    HeaderChanges, RedirectSpec, RequestRate, RouteProtocol, RouteSettings, Sealed, Stickiness,
 };
 use jaco_ingress::route::{
     Credential, HeaderEdits, IngressRouteOptions, RateLimit, Redirect, Sticky, UpstreamProtocol,
@@ -60,7 +60,7 @@ impl RoutePasswords {
 /// Converts the options of a route. Users whose password cannot be decrypted cannot log in. If none can be
 /// decrypted, no user can.
 pub(super) fn convert_options(
-    wanted: &RouteOptions,
+    wanted: &RouteSettings,
     passwords: &mut RoutePasswords,
 ) -> IngressRouteOptions {
     let users = &wanted.basic_auth;
@@ -125,11 +125,13 @@ mod tests {
 
     use super::*;
 
-    fn asking(keyring: &Keyring, users: &[&str]) -> RouteOptions {
+    fn asking(keyring: &Keyring, users: &[&str]) -> RouteSettings {
         let sealed = |user: &&str| {
             ((*user).to_owned(), keyring.seal(seal::ROUTE_PASSWORD, format!("{user}1").as_bytes()))
         };
-        RouteOptions { basic_auth: users.iter().map(sealed).collect(), ..RouteOptions::default() }
+        let mut options = RouteSettings::default();
+        options.basic_auth = users.iter().map(sealed).collect();
+        options
     }
 
     fn users(options: &IngressRouteOptions) -> Option<Vec<(&str, &str)>> {
@@ -144,20 +146,18 @@ mod tests {
             remove: vec!["server".to_owned()],
         };
         let url = "https://b.example".to_owned();
-        let wanted = RouteOptions {
-            strip_path: true,
-            redirect_to: Some(RedirectSpec { url, permanent: true, keep_path: true }),
-            headers: HeaderRules { request: changes.clone(), response: changes },
-            timeout: Some(Span::secs(5)),
-            max_body: Some(10),
-            sticky: Some(Stickiness::Ip),
-            rate_limit: Some(RequestRate { requests: 6, per: Span::secs(60), burst: 2 }),
-            allow: vec!["10.0.0.0/8".parse().unwrap()],
-            deny: vec!["10.1.0.0/16".parse().unwrap()],
-            compress: true,
-            protocol: RouteProtocol::H2c,
-            ..RouteOptions::default()
-        };
+        let mut wanted = RouteSettings::default();
+        wanted.strip_path = true;
+        wanted.redirect_to = Some(RedirectSpec { url, permanent: true, keep_path: true });
+        wanted.headers = HeaderRules { request: changes.clone(), response: changes };
+        wanted.timeout = Some(Span::secs(5));
+        wanted.max_body = Some(10);
+        wanted.sticky = Some(Stickiness::Ip);
+        wanted.rate_limit = Some(RequestRate { requests: 6, per: Span::secs(60), burst: 2 });
+        wanted.allow = vec!["10.0.0.0/8".parse().unwrap()];
+        wanted.deny = vec!["10.1.0.0/16".parse().unwrap()];
+        wanted.compress = true;
+        wanted.protocol = RouteProtocol::H2c;
         let found = convert_options(&wanted, &mut RoutePasswords::new(Keyring::ephemeral()));
         let edits = HeaderEdits {
             set: vec![(HeaderName::from_static("x-a"), HeaderValue::from_static("1"))],
@@ -181,7 +181,7 @@ mod tests {
         };
         assert_eq!(found, expected);
         let mut passwords = RoutePasswords::new(Keyring::ephemeral());
-        let nothing = convert_options(&RouteOptions::default(), &mut passwords);
+        let nothing = convert_options(&RouteSettings::default(), &mut passwords);
         assert_eq!(nothing, IngressRouteOptions::default());
     }
 
@@ -204,10 +204,8 @@ mod tests {
         assert_eq!(users(&found), Some(Vec::new()), "a password is required, but none is known");
         assert!(without.lacks_data_key());
         cluster.rotate().unwrap();
-        let late = RouteOptions {
-            basic_auth: [("ann".to_owned(), cluster.seal(seal::ROUTE_PASSWORD, b"ann2"))].into(),
-            ..RouteOptions::default()
-        };
+        let mut late = RouteSettings::default();
+        late.basic_auth = [("ann".to_owned(), cluster.seal(seal::ROUTE_PASSWORD, b"ann2"))].into();
         let member = Keyring::ephemeral();
         let mut early = RoutePasswords::new(member.clone());
         assert_eq!(users(&convert_options(&late, &mut early)), Some(Vec::new()));

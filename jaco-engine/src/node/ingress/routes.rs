@@ -127,10 +127,13 @@ pub(super) fn list_reachable(
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::model::{FrontPort, FrontRoute, Frontends, RouteOptions, RouteSpec, TlsMode};
+    use jaco_api::model::{FrontPort, RouteDefinition, TlsMode};
 
     use super::*;
-    use crate::seal::Keyring;
+    use crate::{
+        assignment::{NodeFrontends, RouteFrontend},
+        seal::Keyring,
+    };
 
     fn parse<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
         text.parse().unwrap()
@@ -147,14 +150,9 @@ mod tests {
             backend("shop.web.1", "a", "10.244.0.2"),
             backend("shop.web.2", "b", "10.244.1.2"),
         ];
-        let spec = RouteSpec {
-            domain: "shop.example.com".to_owned(),
-            path: "/".to_owned(),
-            service: parse("web"),
-            port: 8080,
-            tls: TlsMode::Off,
-            options: RouteOptions { strip_path: true, ..RouteOptions::default() },
-        };
+        let mut spec = RouteDefinition::new("shop.example.com", "/", parse("web"), 8080)
+            .with_tls(TlsMode::Off);
+        spec.options.strip_path = true;
         let port = FrontPort {
             deployment: parse("shop"),
             service: parse("web"),
@@ -162,10 +160,10 @@ mod tests {
             proxy_protocol: None,
             backends: backends.clone(),
         };
-        let frontends = Frontends {
+        let frontends = NodeFrontends {
             node: parse("a"),
             index: 1,
-            routes: vec![FrontRoute { deployment: parse("shop"), spec, backends }],
+            routes: vec![RouteFrontend { deployment: parse("shop"), spec, backends }],
             ports: [((5353, Protocol::Udp), port)].into(),
         };
         ServedFrontends { frontends, earlier_ports: BTreeMap::new(), extras: Default::default() }

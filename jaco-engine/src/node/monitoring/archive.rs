@@ -12,7 +12,7 @@ use futures::{
     stream::{self, BoxStream},
 };
 use jaco_api::{
-    model::{ContainerSpec, ReplicaId, Timestamp},
+    model::{ContainerLabels, ReplicaId, Timestamp},
     pb,
 };
 use jaco_monitoring::logs::{LogArchive, LogChunk, SEGMENT_BYTES};
@@ -97,7 +97,7 @@ impl ArchivingEngine {
 
         // The output of an attached task belongs to its client.
         let labels = &container.labels;
-        if container.started_at.is_none() || labels.contains_key(ContainerSpec::ATTACHED_LABEL) {
+        if container.started_at.is_none() || ContainerLabels(&labels).is_attached() {
             return;
         }
         // Only the containers of replicas have these labels.

@@ -15,7 +15,7 @@ use jaco_volumes::{CopyError, Mirror};
 
 use super::{NodeTransfers, error::TransferError, step::InstallPlan, store::locate_data_in_copy};
 use crate::{
-    admission::document_of,
+    admission::open_definition,
     durable,
     state::{State, is_host_path},
 };
@@ -141,8 +141,8 @@ impl NodeTransfers {
     /// Finds a volume in the current manifest of its owner.
     fn find_declaration(&self, state: &State, volume: &VolumeRef) -> Option<VolumeSpec> {
         let owner = &volume.deployment;
-        let revision = state.revision_in_force(owner)?;
-        let document = match document_of(state, &self.membership.keyring, owner, revision) {
+        let revision = state.active_revision(owner)?;
+        let document = match open_definition(state, &self.membership.keyring, owner, revision) {
             Ok(document) => document,
             Err(error) => {
                 // The stopped services need their data more than the volume needs its labels.

@@ -300,7 +300,7 @@ impl NodeTransfers {
     async fn refuse_new_files(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         let state = self.state();
         for replica in state.interrupted_replicas(transfer) {
-            let Some(service) = state.service_of(&replica) else { continue };
+            let Some(service) = state.service_of_replica(&replica) else { continue };
             let files: Vec<_> = service.schedule.file_volumes().collect();
 
             for (path, name) in files {

@@ -6,11 +6,11 @@
 use std::{collections::BTreeMap, fmt, net::SocketAddr};
 
 use jaco_model::model::{
-    Backend, DeploymentName, Intent, NodeCondition, Protocol, Replica, ReplicaState, Revision,
-    RouteSpec, ServiceName,
+    Backend, DeploymentName, Intent, NodeCondition, Protocol, Replica, ReplicaState,
+    RouteDefinition, ServiceName,
 };
 
-use crate::state::State;
+use crate::state::{State, StoredRevision};
 
 /// A place at which clients enter the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,7 +28,7 @@ pub enum Entrance {
 impl Entrance {
     /// Returns the entrance of a route.
     #[must_use]
-    pub fn from_route(route: &RouteSpec) -> Self {
+    pub fn from_route(route: &RouteDefinition) -> Self {
         Self::Route(route.domain.clone(), route.path.clone())
     }
 }
@@ -57,7 +57,10 @@ pub struct RetargetedEntrance<'a> {
 
 /// Lists the TCP entrances whose destinations differ between two revisions.
 #[must_use]
-pub fn list_retargeted<'a>(old: &'a Revision, new: &'a Revision) -> Vec<RetargetedEntrance<'a>> {
+pub fn list_retargeted<'a>(
+    old: &'a StoredRevision,
+    new: &'a StoredRevision,
+) -> Vec<RetargetedEntrance<'a>> {
     let old = list_destinations(old);
     let changed = list_destinations(new).into_iter().filter_map(|(entrance, to)| {
         let from = *old.get(&entrance)?;
@@ -73,7 +76,7 @@ pub fn list_retargeted<'a>(old: &'a Revision, new: &'a Revision) -> Vec<Retarget
 /// The service and the container port of each entrance of a revision.
 type Destinations<'a> = BTreeMap<Entrance, (&'a ServiceName, u16)>;
 
-fn list_destinations(revision: &Revision) -> Destinations<'_> {
+fn list_destinations(revision: &StoredRevision) -> Destinations<'_> {
     let routes = revision.routes.iter().filter(|route| route.options.redirect_to.is_none());
     let routes = routes.map(|route| (Entrance::from_route(route), (&route.service, route.port)));
     let ports = revision.services.iter().flat_map(|(service, planned)| {
@@ -82,12 +85,12 @@ fn list_destinations(revision: &Revision) -> Destinations<'_> {
         })
     });
     let bound = revision.services.iter().flat_map(|(service, planned)| {
-        let ports = planned.schedule.bound_ports().into_iter();
+        let ports = planned.schedule.bound_ports.iter();
         ports
             .map(move |port| (Entrance::Bound(port.address, port.protocol), (service, port.target)))
     });
     let tls = revision.routes.iter().filter_map(|route| {
-        let to = route.options.extras().passthrough?;
+        let to = route.options.passthrough.as_ref()?;
         Some((
             Entrance::Tls(route.domain.clone()),
             (revision.services.get_key_value(&to.service)?.0, to.port),

@@ -19,10 +19,10 @@ pub struct ServedCertificates {
 #[must_use]
 pub fn served_certificates(state: &State) -> ServedCertificates {
     let routes = state.deployments().flat_map(|deployment| {
-        let revision = state.revision_in_force(&deployment.name);
+        let revision = state.active_revision(&deployment.name);
         revision.into_iter().flat_map(|revision| &revision.routes)
     });
-    let certificate = |route: &jaco_model::model::RouteSpec| {
+    let certificate = |route: &jaco_model::model::RouteDefinition| {
         let name = match &route.tls {
             TlsMode::Auto => &route.domain,
             TlsMode::Imported(name) => name,
@@ -57,7 +57,7 @@ mod tests {
         let mut command = stack.command();
         command.routes[1].tls = TlsMode::Imported("*.example.com".into());
         command.routes[2].tls = TlsMode::Off;
-        s.run(Command::ApplyDeployment(Box::new(command)));
+        s.run(Command::from(command));
         for domain in ["a.example.com", "*.example.com", "c.example.com", "unused.example.com"] {
             let certificate = certificate(domain, Imported);
             s.run(Command::ImportCertificate(Box::new(ImportCertificate { certificate })));

@@ -1,13 +1,8 @@
 //! Prepares the files and directories of manifests for containers.
 
-use std::{
-    collections::BTreeMap,
-    io::{self, Read as _},
-};
+use std::io::{self, Read as _};
 
-use jaco_model::model::{
-    AssignedFile, ContainerSpec, Digest, FileContent, MountSource, ServiceSchedule,
-};
+use jaco_model::model::{AssignedFile, ContainerSpec, FileContent, MountSource, ServiceDefinition};
 
 use super::Documents;
 
@@ -57,15 +52,14 @@ impl Content {
 /// that are not on this node yet.
 pub(super) fn add(
     spec: &ContainerSpec,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     documents: &dyn Documents,
     files: &mut Vec<AssignedFile>,
 ) -> Vec<String> {
-    let initial_contents: BTreeMap<&str, Digest> = schedule.volume_contents().collect();
     let mut missing = Vec::new();
     for mount in &spec.mounts {
         let initial = match &mount.source {
-            MountSource::Volume { name, .. } => initial_contents.get(name.as_str()).copied(),
+            MountSource::Volume { name, .. } => schedule.initial_contents.get(name).copied(),
             _ => None,
         };
         let Some(digest) = mount.as_content().or(initial) else { continue };

@@ -7,11 +7,12 @@ use std::{
 
 use jaco_model::model::{
     DependencyCondition, DependencyStatus, DeploymentName, Health, HealthyRun, Intent, NodeId,
-    PlannedService, Replica, ReplicaId, ReplicaState, Revision, Rollout, RolloutPhase, ServiceName,
+    Replica, ReplicaId, ReplicaState, Rollout, RolloutPhase, ServiceName,
 };
 
+pub use super::compat::of_depend::*;
 use super::{restored_job, volumes::writers::waits_for_handover};
-use crate::state::State;
+use crate::state::{State, StoredRevision, StoredService};
 
 /// Lists the unmet dependencies of a replica, as defined by the services of `revision`, such as `db to be healthy`.
 ///
@@ -22,7 +23,7 @@ use crate::state::State;
 /// Only a new version needs a healthy dependency. Otherwise, the replica follows one that ran with the dependency, so a
 /// broken health check must not keep it down.
 #[must_use]
-pub fn unmet(state: &State, revision: &Revision, replica: &ReplicaId) -> Vec<String> {
+pub fn list_unmet(state: &State, revision: &StoredRevision, replica: &ReplicaId) -> Vec<String> {
     let Some(service) = revision.services.get(&replica.service) else { return Vec::new() };
     let rollout = state.deployment(&replica.deployment).and_then(|row| row.rollout.as_ref());
     let is_new = rollout.is_some_and(|rollout| rollout.phase == RolloutPhase::Rolling);
@@ -59,9 +60,9 @@ fn runs_with_old_dependencies(
     state: &State,
     rollout: &Rollout,
     replica: &ReplicaId,
-    service: &PlannedService,
+    service: &StoredService,
 ) -> bool {
-    let before = state.revision(&replica.deployment, rollout.from);
+    let before = state.stored_revision(&replica.deployment, rollout.from);
     let before = before.and_then(|revision| revision.services.get(&replica.service));
     matches!(rollout.phase, RolloutPhase::Paused | RolloutPhase::Failed)
         && before.is_some_and(|s| (s.container, s.epoch) == (service.container, service.epoch))
@@ -72,7 +73,7 @@ fn runs_with_old_dependencies(
 #[must_use]
 pub fn dependants(state: &State, replica: &Replica) -> Vec<String> {
     let ReplicaId { deployment, service, .. } = &replica.id;
-    let revision = state.revision_in_force(deployment);
+    let revision = state.active_revision(deployment);
     let services = revision.into_iter().flat_map(|revision| &revision.services);
     let depending = services.filter(|(_, s)| s.schedule.depends_on.contains_key(service));
     let replicas = depending.flat_map(|(name, _)| state.replicas_of_service(deployment, name));
@@ -128,11 +129,12 @@ pub fn is_known_as_lost(state: &State, node: NodeId) -> bool {
 /// It ran with any content of them, and after its jobs. So, unlike at its first start, both do not matter.
 fn unmet_after_outage(state: &State, replica: &Replica, outdated: Option<&State>) -> Vec<String> {
     let ReplicaId { deployment, service, .. } = &replica.id;
-    let planned = state.service(deployment, service).or_else(|| state.service_of(replica));
+    let planned =
+        state.active_service(deployment, service).or_else(|| state.service_of_replica(replica));
     let Some(schedule) = planned.map(|planned| &planned.schedule) else { return Vec::new() };
     let is_outdated = |r: &Arc<Replica>| outdated.is_some_and(|s| s.replica(&r.id) == Some(r));
     let holds = |r: &Arc<Replica>, condition: DependencyCondition| {
-        let has_ended = state.service_of(r).is_some_and(|s| s.schedule.has_ended(r));
+        let has_ended = state.service_of_replica(r).is_some_and(|s| s.schedule.has_ended(r));
         let is_up = match condition {
             DependencyCondition::Started => is_started(r) && r.observed.state != ReplicaState::Lost,
             DependencyCondition::Healthy => r.is_running(),
@@ -204,7 +206,7 @@ fn runs_unhealthy(replica: &Replica) -> bool {
         && replica.running_since.is_some()
 }
 
-fn has_replicas(revision: &Revision, service: &PlannedService) -> bool {
+fn has_replicas(revision: &StoredRevision, service: &StoredService) -> bool {
     let main = service.schedule.beside.as_ref().and_then(|main| revision.services.get(main));
     let counted = &main.unwrap_or(service).schedule;
     counted.is_global() || counted.replicas > 0

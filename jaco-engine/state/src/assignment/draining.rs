@@ -141,9 +141,9 @@ pub fn has_clients(state: &State, replica: &AssignedReplica) -> bool {
 pub fn is_published(state: &State, replica: &AssignedReplica) -> bool {
     let deployment = &replica.id.deployment;
     let service = &replica.id.service;
-    let kept = state.revision(deployment, replica.revision);
+    let kept = state.stored_revision(deployment, replica.revision);
     // A revision that no longer exists may have had a route.
-    kept.or_else(|| state.revision_in_force(deployment)).is_none_or(|revision| {
+    kept.or_else(|| state.active_revision(deployment)).is_none_or(|revision| {
         let ports = revision.services.get(service).map(|planned| &planned.schedule.ports);
         revision.routes.iter().any(|route| route.service == *service)
             || ports.is_some_and(|ports| ports.iter().any(|port| port.published.is_some()))

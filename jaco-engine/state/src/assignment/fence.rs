@@ -9,7 +9,7 @@ use crate::state::State;
 pub fn fence(state: &State, assignment: &mut Assignment) {
     for (id, assigned) in &mut assignment.replicas {
         assigned.fenced = state.replica(id).is_some_and(|replica| {
-            state.service_of(replica).is_some_and(|s| s.schedule.singleton)
+            state.service_of_replica(replica).is_some_and(|s| s.schedule.singleton)
                 || state.may_fail_over(replica)
         });
     }
@@ -30,7 +30,7 @@ mod tests {
     use std::sync::Arc;
 
     use jaco_model::model::{
-        ContainerSpec, Digest, FileContent, NamedFile, NodeId, ServiceSchedule, Timestamp,
+        ContainerSpec, Digest, FileContent, NamedFile, NodeId, ServiceDefinition, Timestamp,
     };
 
     use super::*;
@@ -52,8 +52,8 @@ mod tests {
     #[test]
     fn singletons_are_killed_first_and_jobs_later() {
         let mut world = World::new(&["a"]);
-        let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
-        let one = ServiceSchedule { singleton: true, ..service(1) };
+        let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
+        let one = ServiceDefinition { singleton: true, ..service(1) };
         let services = [("job", job, "job:1"), ("one", one, "one:1"), ("web", service(1), "web:1")];
         world.deploy("shop", &services);
         world.step();

@@ -1,6 +1,6 @@
 //! Derives the routes and published ports that a node serves to clients from the state.
 //!
-//! In: the state and the node. Out: [`Frontends`]. Takes time proportional to all routes and published ports of the
+//! In: the state and the node. Out: [`NodeFrontends`]. Takes time proportional to all routes and published ports of the
 //! cluster and the replicas of their services.
 
 #[cfg(test)]
@@ -10,21 +10,45 @@ use std::{cell::LazyCell, collections::BTreeMap};
 
 use ipnet::IpNet;
 use jaco_model::model::{
-    Backend, BoundPort, DeploymentName, FrontPort, FrontRoute, Frontends, NodeId, ReplicaId,
-    ServiceName,
+    Backend, BoundPort, DeploymentName, FrontPort, NodeId, NodeName, Protocol, ReplicaId,
+    RouteDefinition, ServiceName,
 };
 
 use super::backends::{BackendFinder, Entrance, find_in_service};
 use crate::state::State;
 
+/// The routes and published ports of a node. The node closes everything that is not in them. All nodes have the same ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeFrontends {
+    /// The node.
+    pub node: NodeName,
+    /// The raft index of the state that they were computed from.
+    pub index: u64,
+    /// The routes of all deployments, by domain and path.
+    pub routes: Vec<RouteFrontend>,
+    /// The published ports of all deployments.
+    pub ports: BTreeMap<(u16, Protocol), FrontPort>,
+}
+
+/// A route with the replicas that receive its requests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RouteFrontend {
+    /// Its deployment.
+    pub deployment: DeploymentName,
+    /// Its definition in the manifest.
+    pub spec: RouteDefinition,
+    /// The replicas.
+    pub backends: Vec<Backend>,
+}
+
 /// The frontends of a node, with the exceptions that an update causes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServedFrontends {
     /// The routes and published ports of the active revisions.
-    pub frontends: Frontends,
+    pub frontends: NodeFrontends,
     /// The container ports of the replicas that listen on another port than the active revision says.
     pub earlier_ports: BTreeMap<Entrance, BTreeMap<ReplicaId, u16>>,
-    /// What [`Frontends`] has no field for.
+    /// The rest of the configuration.
     pub extras: FrontendExtras,
 }
 
@@ -45,12 +69,6 @@ pub struct FrontendExtras {
 
 /// Derives the routes and published ports of `node` from the state. Returns `None` if the node is not a member.
 #[must_use]
-pub fn frontends(state: &State, node: NodeId) -> Option<Frontends> {
-    served_frontends(state, node).map(|served| served.frontends)
-}
-
-/// Does the same as [`frontends()`], and adds the ports of earlier revisions.
-#[must_use]
 pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> {
     let mut earlier_ports = BTreeMap::new();
     let own = state.node(node)?;
@@ -62,14 +80,14 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
             BackendFinder::new(state, deployment).find(&entrance, service, port.target),
         ));
     }
-    let mut frontends = Frontends {
+    let mut frontends = NodeFrontends {
         node: own.name.clone(),
         index: state.index(),
         routes: Vec::new(),
         ports: BTreeMap::new(),
     };
     for deployment in state.deployments() {
-        let Some(revision) = state.revision_in_force(&deployment.name) else { continue };
+        let Some(revision) = state.active_revision(&deployment.name) else { continue };
         let finder = LazyCell::new(|| BackendFinder::new(state, &deployment.name));
         let mut backends = |entrance: Entrance, service: &ServiceName, port: u16| -> Vec<Backend> {
             let found = finder.find(&entrance, service, port);
@@ -85,15 +103,14 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
                 .map(|allowed| (deployment.name.clone(), allowed.clone())),
         );
         for spec in &revision.routes {
-            let options = spec.options.extras();
-            if let Some(auth) = options.auth {
+            if let Some(auth) = &spec.options.auth {
                 let owner = auth.deployment.as_ref().unwrap_or(&deployment.name);
                 extras.auth.insert(
                     Entrance::from_route(spec),
                     find_in_service(state, owner, &auth.service, auth.port),
                 );
             }
-            if let Some(to) = options.passthrough {
+            if let Some(to) = &spec.options.passthrough {
                 extras.tls.insert(
                     spec.domain.clone(),
                     finder.find(&Entrance::Tls(spec.domain.clone()), &to.service, to.port),
@@ -102,10 +119,10 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
             let deployment = deployment.name.clone();
             let spec = spec.clone();
             let backends = backends(Entrance::from_route(&spec), &spec.service, spec.port);
-            frontends.routes.push(FrontRoute { deployment, spec, backends });
+            frontends.routes.push(RouteFrontend { deployment, spec, backends });
         }
         for (service, planned) in &revision.services {
-            for (name, html) in planned.schedule.pages() {
+            for (name, html) in &planned.schedule.pages {
                 extras
                     .pages
                     .entry(deployment.name.clone())

@@ -36,7 +36,9 @@ pub use compat::*;
 pub use content::Content;
 pub use draining::{DrainRequest, DrainingReplicas, has_clients, is_published};
 pub use fence::{fence, fence_jobs};
-pub use frontends::{FrontendExtras, ServedFrontends, frontends, served_frontends};
+pub use frontends::{
+    FrontendExtras, NodeFrontends, RouteFrontend, ServedFrontends, served_frontends,
+};
 pub use name_servers::{NameServers, name_servers};
 pub use network_config::node_network_config;
 
@@ -128,11 +130,11 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
             "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
         )];
     }
-    let own = state.revision(&replica.id.deployment, replica.revision);
-    let in_force = state.revision_in_force(&replica.id.deployment);
+    let own = state.stored_revision(&replica.id.deployment, replica.revision);
+    let in_force = state.active_revision(&replica.id.deployment);
     let has = |revision: &Arc<_>| has_service(revision, &replica.id);
     let revision = in_force.filter(|r| has(r)).or(own);
-    let unmet = revision.map(|revision| depend::unmet(state, revision, &replica.id));
+    let unmet = revision.map(|revision| depend::list_unmet(state, revision, &replica.id));
     // The containers of a job never overlap. Scheduled runs follow their `concurrency` instead.
     let manual = state.open_manual_runs(&replica.id.deployment, &replica.id.service);
     let runs = manual.chain(state.removed_jobs_before(replica)).filter(|_| replica.tick.is_none());
@@ -141,7 +143,7 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     unmet.into_iter().flatten().chain(runs).chain(writers).collect()
 }
 
-fn has_service(revision: &jaco_model::model::Revision, replica: &ReplicaId) -> bool {
+fn has_service(revision: &crate::state::StoredRevision, replica: &ReplicaId) -> bool {
     revision.services.contains_key(&replica.service)
 }
 
@@ -155,11 +157,11 @@ fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> Assign
         waiting_on.push("its container document, which this node cannot open".to_owned());
     }
     let (restart, mode) = state
-        .service_of(replica)
+        .service_of_replica(replica)
         .map(|s| (s.schedule.restart_of(replica), s.schedule.mode))
         .unwrap_or((RestartPolicy::default(), Mode::Service));
     let (mut files, mut missing) = files(state, &replica.id.deployment, spec.as_deref(), documents);
-    if let (Some(spec), Some(service)) = (&spec, state.service_of(replica)) {
+    if let (Some(spec), Some(service)) = (&spec, state.service_of_replica(replica)) {
         missing.extend(content::add(spec, &service.schedule, documents, &mut files));
     }
     if replica.intent == Intent::Run {
@@ -222,7 +224,7 @@ fn retired(
         return BTreeMap::new();
     }
     let id = &replica.id;
-    let revisions = state.revisions(&id.deployment).filter(|r| r.number != replica.revision);
+    let revisions = state.stored_revisions(&id.deployment).filter(|r| r.number != replica.revision);
     revisions
         .filter_map(|r| Some((r.number, r.services.get(&id.service)?.container)))
         .filter_map(|(number, container)| Some((number, documents.container(&container)?)))
@@ -285,7 +287,7 @@ fn assign_network(
         Some(spec)
     };
     let revisions =
-        [state.revision_in_force(deployment), state.revision(deployment, replica.revision)];
+        [state.active_revision(deployment), state.stored_revision(deployment, replica.revision)];
     let of_task = state.task(&replica.id).and_then(|task| task.networks.get(name));
     let mut specs =
         revisions.into_iter().flatten().filter_map(|r| r.networks.get(name)).chain(of_task);

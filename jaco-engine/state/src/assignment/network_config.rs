@@ -15,11 +15,11 @@ use ipnet::IpNet;
 use jaco_model::model::{
     Attachment, ContainerSpec, Digest, Intent, NetworkId, NetworkName, NetworkSpec, Node,
     NodeCondition, NodeId, NodeNetwork, NodeNetworkConfig, NodeNetworkMember, NodeNetworkReplica,
-    NodeNetworkService, PlannedService, Protocol, Replica, ServiceName, Slot, Subnet,
+    NodeNetworkService, Protocol, Replica, ServiceName, Slot, Subnet,
 };
 
 use super::{Documents, assigned_subnet};
-use crate::state::State;
+use crate::state::{State, StoredService};
 
 /// Derives the network configuration of `node` from the state. Returns `None` if the node is not a member.
 #[must_use]
@@ -70,7 +70,7 @@ pub fn node_network_config(
 
 /// Returns the ports that revisions in force publish.
 fn published(state: &State) -> BTreeSet<(u16, Protocol)> {
-    let in_force = state.deployments().filter_map(|d| state.revision_in_force(&d.name));
+    let in_force = state.deployments().filter_map(|d| state.active_revision(&d.name));
     let services = in_force.flat_map(|revision| revision.services.values());
     let ports = services.flat_map(|planned| &planned.schedule.ports);
     ports.filter_map(|port| Some((port.published?, port.protocol))).collect()
@@ -121,9 +121,9 @@ fn merge_shared_networks(
 
 /// Returns the specification of a network from the active revision, or else from a task or the newest revision that has it.
 fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
-    let in_force = state.revision_in_force(&id.deployment);
+    let in_force = state.active_revision(&id.deployment);
     let tasks = state.tasks_of(&id.deployment).map(|(_, task)| &task.networks);
-    let kept = state.revisions(&id.deployment).rev().map(|revision| &revision.networks);
+    let kept = state.stored_revisions(&id.deployment).rev().map(|revision| &revision.networks);
     let mut all = in_force.map(|revision| &revision.networks).into_iter().chain(tasks).chain(kept);
     all.find_map(|networks| networks.get(&id.network))
 }
@@ -141,8 +141,8 @@ fn describe(state: &State, id: &NetworkId) -> NodeNetwork {
 fn planned<'s>(
     state: &'s State,
     id: &'s NetworkId,
-) -> impl Iterator<Item = (&'s ServiceName, &'s PlannedService)> {
-    let in_force = state.revision_in_force(&id.deployment).into_iter();
+) -> impl Iterator<Item = (&'s ServiceName, &'s StoredService)> {
+    let in_force = state.active_revision(&id.deployment).into_iter();
     let services = in_force.flat_map(|revision| &revision.services);
     services.filter(|(_, planned)| planned.schedule.own_networks().any(|own| *own == id.network))
 }

@@ -5,12 +5,12 @@
 //! it, it has completed even if no node can take it.
 
 use jaco_model::model::{
-    DeploymentName, Intent, Mode, Observation, PlannedService, Reason, Replica, ReplicaId,
-    ReplicaState, Revision, RevisionOrigin, Rollout, ServiceName,
+    DeploymentName, Intent, Mode, Observation, Reason, Replica, ReplicaId, ReplicaState,
+    RevisionOrigin, Rollout, ServiceName,
 };
 
 use super::depend::has_started;
-use crate::state::State;
+use crate::state::{State, StoredRevision, StoredService};
 
 /// Returns the last observation of a replica, or its completion if it is a job that must not run again.
 pub(super) fn observed(state: &State, replica: &Replica) -> Observation {
@@ -33,7 +33,7 @@ pub(super) fn has_run(
     state: &State,
     deployment: &DeploymentName,
     job: &ServiceName,
-    revision: &Revision,
+    revision: &StoredRevision,
 ) -> bool {
     let Some(planned) = revision.services.get(job).filter(|service| is_job(service)) else {
         return false;
@@ -54,7 +54,7 @@ fn restored_revision(state: &State, replica: &Replica) -> Option<u64> {
     let ReplicaId { deployment, service, .. } = &replica.id;
     let rollback = find_rollback(state, deployment, replica.revision)?;
     let rollout = state.deployment(deployment)?.rollout.as_ref()?;
-    let job = state.revision(deployment, replica.revision)?.services.get(service)?;
+    let job = state.stored_revision(deployment, replica.revision)?.services.get(service)?;
     let ran = is_job(job) && !has_never_completed(state, &replica.id);
     (ran && is_created_by(replica, rollout, &rollback)).then_some(rollback.restored)
 }
@@ -77,7 +77,7 @@ fn find_rollback(state: &State, deployment: &DeploymentName, number: u64) -> Opt
 }
 
 /// Returns whether a service is a job without a schedule.
-fn is_job(service: &PlannedService) -> bool {
+fn is_job(service: &StoredService) -> bool {
     service.schedule.mode == Mode::Job && service.schedule.cron.is_none()
 }
 

@@ -37,7 +37,7 @@ pub(super) fn derive(state: &State, replica: &Replica, spec: &ContainerSpec) -> 
     check.is_routed = !check.ports.is_empty() && !has_sidecars;
     if check.ports.is_empty() {
         let published = schedule.ports.iter().map(|port| (port.target, port.protocol));
-        let bound = schedule.bound_ports().into_iter().map(|port| (port.target, port.protocol));
+        let bound = schedule.bound_ports.iter().map(|port| (port.target, port.protocol));
         let declared =
             published.chain(bound).chain(spec.expose.iter().flat_map(|text| exposed(text)));
         check.ports.extend(

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use jaco_model::model::{
     Assignment, Attachment, ContainerSpec, DependencyCondition, Digest, FailureAction, FileContent,
     FileMount, FileSource, Health, Hook, Intent, Mode, NamedFile, NetworkName, NodeCondition,
-    NodeId, Observation, ReplicaState, RolloutPhase, ServiceSchedule, Span, UpdateConfig,
+    NodeId, Observation, ReplicaState, RolloutPhase, ServiceDefinition, Span, UpdateConfig,
 };
 
 use super::{Documents, depend, files, project, waiting_on};
@@ -49,8 +49,8 @@ fn assignment(world: &World, contents: &[&str]) -> Assignment {
     project(world.state(), NodeId(1), &Opened::of(contents), true).unwrap()
 }
 
-fn depending(on: &str, condition: DependencyCondition) -> ServiceSchedule {
-    ServiceSchedule { depends_on: BTreeMap::from([(name(on), condition)]), ..service(1) }
+fn depending(on: &str, condition: DependencyCondition) -> ServiceDefinition {
+    ServiceDefinition { depends_on: BTreeMap::from([(name(on), condition)]), ..service(1) }
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn a_dependency_is_waited_for_across_the_cluster_until_the_first_start() {
         &[
             ("api", depending("db", Healthy), "api:1"),
             ("db", stateful(1, "data"), "db:1"),
-            ("migrate", ServiceSchedule { mode: Mode::Job, ..depending("db", Started) }, "m:1"),
+            ("migrate", ServiceDefinition { mode: Mode::Job, ..depending("db", Started) }, "m:1"),
             ("web", depending("migrate", Completed), "web:1"),
         ],
     );
@@ -196,7 +196,7 @@ fn an_unchanged_service_does_not_wait_for_an_update_that_was_given_up() {
     let mut world = World::new(&["a", "b"]);
     for db in ["db:1", "db:2"] {
         let api = depending("db", DependencyCondition::Healthy);
-        let schedule = ServiceSchedule { update: update.clone(), ..service(1) };
+        let schedule = ServiceDefinition { update: update.clone(), ..service(1) };
         world.deploy("shop", &[("api", api, "api:1"), ("db", schedule, db)]);
         world.settle(&["db:2"]);
     }
@@ -288,7 +288,7 @@ fn state_of_job(world: &World) -> ReplicaState {
 
 #[test]
 fn a_rollback_does_not_run_a_job_again_but_a_restart_does() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     let mut world = World::new(&["a"]);
     world.deploy("shop", &[("migrate", job.clone(), "m:1")]);
     world.step();
@@ -314,7 +314,7 @@ fn a_rollback_does_not_run_a_job_again_but_a_restart_does() {
 
 #[test]
 fn a_scaling_during_a_rollback_does_not_run_its_jobs_again() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     let mut world = World::new(&["a"]);
     for version in ["m:1", "m:2"] {
         world.deploy("shop", &[("migrate", job.clone(), version), ("web", service(1), "web:1")]);
@@ -334,7 +334,7 @@ fn a_scaling_during_a_rollback_does_not_run_its_jobs_again() {
 
 #[test]
 fn a_job_that_has_never_completed_runs_again_after_a_rollback() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     let mut world = World::new(&["a"]);
     for version in ["m:1", "m:2"] {
         world.deploy("shop", &[("migrate", job.clone(), version)]);

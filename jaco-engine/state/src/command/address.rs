@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::ErrorCode,
-    model::{DeploymentName, ServiceName, ServiceSchedule, VirtualAddress},
+    model::{DeploymentName, ServiceDefinition, ServiceName, VirtualAddress},
 };
 
 use super::rejection::Rejection;
@@ -13,7 +13,7 @@ pub(super) fn provide(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
     service: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
 ) -> Result<(), Rejection> {
     let missing: Vec<_> = tx.view().lacking_addresses(deployment, service, schedule).collect();
     if missing.len() as u64 > tx.view().virtual_address_count().free() {
@@ -31,7 +31,7 @@ pub(super) fn provide_first(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
     service: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
 ) -> Result<(), Rejection> {
     if tx.view().replicas_of_service(deployment, service).next().is_none() {
         return provide(tx, deployment, service, schedule);
@@ -46,7 +46,7 @@ pub(super) fn provide_if_any(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
     service: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
 ) {
     // If there are too few addresses, none is assigned and the scheduler reports it.
     let _refused = provide(tx, deployment, service, schedule);

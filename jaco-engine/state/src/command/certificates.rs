@@ -231,7 +231,7 @@ impl DeleteCertificate {
             |tls: &TlsMode| matches!(tls, TlsMode::Imported(name) if name == domain.as_str());
         let users = view.users_of_certificate(domain);
         let users = users.iter().filter(|name| {
-            let routes = view.revision_in_force(name).into_iter().flat_map(|r| &r.routes);
+            let routes = view.active_revision(name).into_iter().flat_map(|r| &r.routes);
             routes.map(|route| &route.tls).any(named)
         });
         let users: Vec<_> = users.map(ToString::to_string).collect();

@@ -5,15 +5,17 @@ use std::{collections::BTreeMap, sync::Arc};
 use jaco_model::{
     error::ErrorCode,
     model::{
-        Deployment, DeploymentName, DeploymentPhase, Feature, Intent, PlannedService, Replica,
-        Revision, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Timestamp, Volume,
+        Deployment, DeploymentName, DeploymentPhase, Feature, Intent, Replica, RevisionOrigin,
+        Rollout, RolloutPhase, ServiceName, Timestamp, Volume,
     },
 };
 
 use super::{
     cron, delete::can_remove_left_volumes, rejection::Rejection, volumes::records::name_volumes,
 };
-use crate::state::{RevisionContent, State, Transaction, was_rolled_back};
+use crate::state::{
+    RevisionContent, State, StoredRevision, StoredService, Transaction, was_rolled_back,
+};
 
 /// Returns the deployment with this name.
 pub(super) fn find_deployment(
@@ -26,8 +28,11 @@ pub(super) fn find_deployment(
 }
 
 /// Returns the revision in force of a deployment.
-pub(super) fn in_force(state: &State, deployment: &Deployment) -> Result<Arc<Revision>, Rejection> {
-    state.revision(&deployment.name, deployment.revision).cloned().ok_or_else(|| {
+pub(super) fn in_force(
+    state: &State,
+    deployment: &Deployment,
+) -> Result<Arc<StoredRevision>, Rejection> {
+    state.stored_revision(&deployment.name, deployment.revision).cloned().ok_or_else(|| {
         Rejection::new(
             ErrorCode::Internal,
             format!("revision {} of {} is missing", deployment.revision, deployment.name),
@@ -69,7 +74,9 @@ pub(super) fn refuse_taken(
             .with("route", shown)
             .with("owner", owner));
         }
-        for (owner, other) in state.routes_of_domain(&route.domain).filter(|(o, _)| *o != name) {
+        for (owner, other) in
+            state.active_routes_of_domain(&route.domain).filter(|(o, _)| *o != name)
+        {
             if other.tls != route.tls {
                 return Err(Rejection::new(
                     ErrorCode::RouteTlsMixed,
@@ -162,19 +169,9 @@ pub(super) fn put_revision(
 ) -> u64 {
     let number = tx.view().next_revision(&deployment);
     deployment.unplaced.retain(|service, _| content.services.contains_key(service));
-    let former = tx.view().revision(&deployment.name, deployment.revision).cloned();
+    let former = tx.view().stored_revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());
-    let revision = Revision {
-        number,
-        origin,
-        actor: tx.actor().clone(),
-        at: tx.at(),
-        services: content.services,
-        networks: content.networks,
-        volumes: content.volumes,
-        routes: content.routes,
-        acme_email: content.acme_email,
-    };
+    let revision = StoredRevision::new(number, origin, tx.actor().clone(), tx.at(), content);
     if tx.view().supports(Feature::AccessRules) {
         tx.put_owners(tx.view().contested_owners(&deployment.name, &revision));
     }
@@ -190,7 +187,7 @@ pub(super) fn put_revision(
 pub(super) fn next_rollout_unless_stopped(
     state: &State,
     deployment: &Deployment,
-    services: &BTreeMap<ServiceName, PlannedService>,
+    services: &BTreeMap<ServiceName, StoredService>,
     number: u64,
     at: Timestamp,
 ) -> Option<Rollout> {
@@ -208,14 +205,14 @@ pub(super) fn next_rollout_unless_stopped(
 fn next_rollout(
     state: &State,
     deployment: &Deployment,
-    services: &BTreeMap<ServiceName, PlannedService>,
+    services: &BTreeMap<ServiceName, StoredService>,
     number: u64,
     at: Timestamp,
 ) -> Option<Rollout> {
     let under_way = deployment.rollout.as_ref().filter(|r| r.ended_at.is_none());
     if let Some(rollout) = under_way
         && !replaces_containers(
-            state.revision_in_force(&deployment.name).map(|r| &r.services),
+            state.active_revision(&deployment.name).map(|r| &r.services),
             services,
         )
     {
@@ -239,20 +236,20 @@ fn next_rollout(
 fn adds_service(
     state: &State,
     deployment: &Deployment,
-    services: &BTreeMap<ServiceName, PlannedService>,
+    services: &BTreeMap<ServiceName, StoredService>,
 ) -> bool {
     let name = &deployment.name;
     state.supports(Feature::WatchedRollouts)
         && services.iter().any(|(service, planned)| {
-            planned.schedule.cron.is_none() && state.service(name, service).is_none()
+            planned.schedule.cron.is_none() && state.active_service(name, service).is_none()
         })
         && state.replicas_of(name).any(|replica| replica.is_running())
 }
 
 /// Returns whether a service that stays gets other containers. Scheduled runs never do.
 fn replaces_containers(
-    old: Option<&BTreeMap<ServiceName, PlannedService>>,
-    new: &BTreeMap<ServiceName, PlannedService>,
+    old: Option<&BTreeMap<ServiceName, StoredService>>,
+    new: &BTreeMap<ServiceName, StoredService>,
 ) -> bool {
     old.into_iter().flatten().any(|(name, old)| {
         new.get(name).is_some_and(|new| {
@@ -265,14 +262,14 @@ fn replaces_containers(
 /// Returns whether a replica that must run differs from the revision in force.
 pub(super) fn has_stale_replicas(state: &State, deployment: &Deployment) -> bool {
     state
-        .revision_in_force(&deployment.name)
+        .active_revision(&deployment.name)
         .is_some_and(|revision| stale_replicas(state, deployment, &revision.services))
 }
 
 fn stale_replicas(
     state: &State,
     deployment: &Deployment,
-    services: &BTreeMap<ServiceName, PlannedService>,
+    services: &BTreeMap<ServiceName, StoredService>,
 ) -> bool {
     let rolled = |r: &&Arc<Replica>| r.intent == Intent::Run && r.tick.is_none();
     state.replicas_of(&deployment.name).filter(rolled).any(|replica| {
@@ -288,7 +285,7 @@ fn stale_replicas(
 fn last_good_revision(state: &State, deployment: &Deployment) -> u64 {
     let restored = |number| {
         state
-            .revision(&deployment.name, number)
+            .stored_revision(&deployment.name, number)
             .is_some_and(|r| matches!(r.origin, RevisionOrigin::AutoRollback(_)))
     };
     let in_force = deployment.revision;

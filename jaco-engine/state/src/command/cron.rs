@@ -7,8 +7,8 @@
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        Concurrency, CronSchedule, Deployment, DeploymentName, DeploymentPhase, NodeId,
-        PlannedService, Replica, Revision, Run, RunFate, RunHistory, ServiceName, Timestamp,
+        Concurrency, CronSchedule, Deployment, DeploymentName, DeploymentPhase, NodeId, Replica,
+        Run, RunFate, RunHistory, ServiceName, Timestamp,
     },
     pb,
 };
@@ -19,7 +19,7 @@ use super::{
     reconcile::{deployment, planned},
     rejection::Rejection,
 };
-use crate::state::{Transaction, row::Row};
+use crate::state::{StoredRevision, StoredService, Transaction, row::Row};
 
 /// Maximum number of skipped and missed runs of a service to keep.
 const MAX_SKIPPED_RUNS: usize = 10;
@@ -79,7 +79,7 @@ impl StartScheduledRun {
 }
 
 /// Returns whether the schedule of a service is suspended.
-fn is_suspended(row: &Deployment, plan: &PlannedService) -> bool {
+fn is_suspended(row: &Deployment, plan: &StoredService) -> bool {
     row.phase != DeploymentPhase::Running || plan.schedule.replicas == 0
 }
 
@@ -239,8 +239,8 @@ fn find_run(
 /// schedule are not caught up on.
 pub(super) fn update_schedules(
     row: &mut Deployment,
-    former: Option<&Revision>,
-    services: &std::collections::BTreeMap<ServiceName, PlannedService>,
+    former: Option<&StoredRevision>,
+    services: &std::collections::BTreeMap<ServiceName, StoredService>,
     at: Timestamp,
 ) {
     let cron = |s: &ServiceName| services.get(s).and_then(|s| s.schedule.cron.as_ref());

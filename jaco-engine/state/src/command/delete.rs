@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, Replica, Revision,
-        RevisionOrigin, Volume,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, Replica, RevisionOrigin,
+        Volume,
     },
     pb,
 };
@@ -16,7 +16,7 @@ use super::{
     rejection::Rejection,
     volumes::{records::name_volumes, removal::user_in},
 };
-use crate::state::{RevisionContent, State, Transaction, payload, row::Row};
+use crate::state::{RevisionContent, State, StoredRevision, Transaction, payload, row::Row};
 
 /// Deletes a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -149,10 +149,13 @@ fn is_other_user(state: &State, other: &Deployment, volume: &Volume) -> bool {
 fn usable_revisions<'a>(
     state: &'a State,
     deployment: &'a Deployment,
-) -> impl Iterator<Item = &'a Arc<Revision>> {
+) -> impl Iterator<Item = &'a Arc<StoredRevision>> {
     let rollout = deployment.rollout.as_ref().filter(|rollout| rollout.ended_at.is_none());
     let numbers = [Some(deployment.revision), rollout.map(|rollout| rollout.from)];
-    numbers.into_iter().flatten().filter_map(move |number| state.revision(&deployment.name, number))
+    numbers
+        .into_iter()
+        .flatten()
+        .filter_map(move |number| state.stored_revision(&deployment.name, number))
 }
 
 /// Returns whether a deployment declares a volume as external. JACO never removes such a volume.

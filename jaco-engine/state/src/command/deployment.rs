@@ -6,31 +6,31 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditKind, Deployment, DeploymentName, DeploymentPhase, Digest, NetworkName, NetworkSpec,
-        PlannedService, Revision, RevisionOrigin, RolloutPhase, RouteSpec, Sealed, ServiceName,
-        ServiceSchedule, VolumeName, VolumeSpec,
+        RevisionOrigin, RolloutPhase, RouteDefinition, Sealed, ServiceDefinition, ServiceName,
+        VolumeName, VolumeSpec,
     },
     pb,
 };
 
 use super::{Outcome, content, file, generation, rejection::Rejection};
 use crate::state::{
-    RevisionContent, Transaction, payload,
+    RevisionContent, StoredRevision, StoredService, Transaction, payload,
     row::{Row, named_keys, required, text_keys},
 };
 
 /// Applies new content to a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ApplyDeployment {
+pub struct ApplyDefinition {
     /// The deployment.
     pub deployment: DeploymentName,
     /// The schedule of each service and the digest of its container document.
-    pub services: BTreeMap<ServiceName, (ServiceSchedule, Digest)>,
+    pub services: BTreeMap<ServiceName, (ServiceDefinition, Digest)>,
     /// Networks in use.
     pub networks: BTreeMap<NetworkName, NetworkSpec>,
     /// Volumes in use.
     pub volumes: BTreeMap<VolumeName, VolumeSpec>,
     /// Routes.
-    pub routes: Vec<RouteSpec>,
+    pub routes: Vec<RouteDefinition>,
     /// E-mail address for its certificates; absent for that of the cluster.
     pub acme_email: Option<String>,
     /// Encrypted container documents. Those that the state already has may be left out.
@@ -39,13 +39,13 @@ pub struct ApplyDeployment {
     pub privileged: BTreeMap<ServiceName, Vec<String>>,
 }
 
-impl ApplyDeployment {
+impl ApplyDefinition {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let present = tx.view().deployment(&self.deployment).cloned();
         if let Some(deployment) = &present {
             content::refuse_deleting(deployment)?;
         }
-        let in_force = tx.view().revision_in_force(&self.deployment).cloned();
+        let in_force = tx.view().active_revision(&self.deployment).cloned();
         let desired = self.content(in_force.as_deref());
         if let (Some(deployment), Some(revision)) = (&present, &in_force)
             && RevisionContent::of(revision) == desired
@@ -73,13 +73,12 @@ impl ApplyDeployment {
         Ok(Outcome::Revision { number, changed: true })
     }
 
-    pub(super) fn content(&self, in_force: Option<&Revision>) -> RevisionContent {
+    pub(super) fn content(&self, in_force: Option<&StoredRevision>) -> RevisionContent {
         let epoch = |name: &ServiceName| {
             in_force.and_then(|r| r.services.get(name)).map_or(0, |service| service.epoch)
         };
         let services = self.services.iter().map(|(name, (schedule, container))| {
-            let schedule = schedule.clone();
-            let planned = PlannedService { schedule, container: *container, epoch: epoch(name) };
+            let planned = StoredService::new(schedule.clone(), *container).with_epoch(epoch(name));
             (name.clone(), planned)
         });
         RevisionContent {
@@ -158,7 +157,7 @@ pub(super) fn audit_privileges(
     tx.audit(AuditKind::PrivilegedWorkloadAdmitted, payload(facts));
 }
 
-impl Row for ApplyDeployment {
+impl Row for ApplyDefinition {
     type Message = pb::ApplyDeployment;
     fn write(&self) -> pb::ApplyDeployment {
         let documents = self.documents.iter().map(|(digest, sealed)| (*digest, sealed.clone()));

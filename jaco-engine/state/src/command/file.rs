@@ -6,8 +6,8 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, FileId, NamedFile,
-        Revision, Sealed, ServiceName,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, FileId, NamedFile, Sealed,
+        ServiceName,
     },
     pb,
 };
@@ -16,7 +16,7 @@ use super::{Outcome, rejection::Rejection, restart};
 use crate::{
     registry_login::registry_of,
     state::{
-        RevisionContent, State, Transaction, needed_revisions, payload,
+        RevisionContent, State, StoredRevision, Transaction, needed_revisions, payload,
         row::{Row, required},
     },
 };
@@ -146,12 +146,15 @@ fn login_at<'a>(state: &State, id: &FileId, patterns: &'a [String]) -> Option<&'
 }
 
 /// Returns the revision in force and those that a rollout may go back to.
-fn needed<'s>(state: &'s State, deployment: &'s Deployment) -> impl Iterator<Item = &'s Revision> {
+fn needed<'s>(
+    state: &'s State,
+    deployment: &'s Deployment,
+) -> impl Iterator<Item = &'s StoredRevision> {
     let numbers = needed_revisions(deployment).into_iter();
-    numbers.filter_map(|n| state.revision(&deployment.name, n)).map(|r| &**r)
+    numbers.filter_map(|n| state.stored_revision(&deployment.name, n)).map(|r| &**r)
 }
 
-fn uses(revision: &Revision, id: &FileId) -> bool {
+fn uses(revision: &StoredRevision, id: &FileId) -> bool {
     revision.services.values().any(|s| s.schedule.files.contains(id))
 }
 

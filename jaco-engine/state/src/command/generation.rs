@@ -3,12 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, Feature, Intent, NodeId, Observation, PlannedService, Replica, ReplicaId,
-    ReplicaState, ServiceName,
+    DeploymentName, Feature, Intent, NodeId, Observation, Replica, ReplicaId, ReplicaState,
+    ServiceName,
 };
 
 use super::{address, placing::bind_added_volumes, rejection::Rejection, sidecar, subnet};
-use crate::state::{State, Transaction};
+use crate::state::{State, StoredService, Transaction};
 
 /// Returns whether the first replica that gets an added volume binds it to its node.
 pub(crate) fn binds_added_volumes(state: &State) -> bool {
@@ -20,7 +20,7 @@ pub(super) fn new_replica(
     tx: &Transaction<'_>,
     id: ReplicaId,
     node: NodeId,
-    plan: &PlannedService,
+    plan: &StoredService,
     revision: u64,
 ) -> Replica {
     let generation = tx.view().next_number(0);
@@ -52,7 +52,7 @@ pub(super) fn advance(tx: &mut Transaction<'_>, replica: &Replica) -> Result<(),
     let ReplicaId { deployment, service, .. } = &replica.id;
     let present = tx
         .view()
-        .revision_in_force(deployment)
+        .active_revision(deployment)
         .and_then(|r| Some((r.services.get(service)?.clone(), r.number)));
     let Some((plan, revision)) = present else {
         return Err(Rejection::conflict(format!(
@@ -135,7 +135,8 @@ pub(super) fn renew_failed(
 
 /// Returns whether the next container of a replica gets a volume whose node the scheduler has not chosen yet.
 fn gets_new_volume(state: &State, replica: &Replica) -> bool {
-    let next = state.service(&replica.id.deployment, &replica.id.service).map(|s| &s.schedule);
+    let next =
+        state.active_service(&replica.id.deployment, &replica.id.service).map(|s| &s.schedule);
     let next = next.filter(|next| {
         next.describes_storage() && !state.is_current(replica) && replica.beside.is_none()
     });

@@ -54,7 +54,7 @@ pub use compat::*;
 pub use cron::StartScheduledRun;
 pub use delete::DeleteDeployment;
 pub use delete::{can_remove_left_volumes, has_left_volumes, has_other_user, keep_volumes};
-pub use deployment::ApplyDeployment;
+pub use deployment::ApplyDefinition;
 pub use file::{DeleteFile, SetFile};
 pub(crate) use generation::binds_added_volumes;
 pub(crate) use join::add_member;
@@ -161,7 +161,7 @@ commands! {
     SetFile(SetFile),
     /// Deletes a secret or config of the cluster.
     DeleteFile(DeleteFile),
-    /// Applies new content to a deployment.
+    /// Applies new content in the released form, in a cluster with members from before 0.1.2.
     ApplyDeployment(Box<ApplyDeployment>),
     /// Restores the content of an earlier revision.
     RollbackDeployment(RollbackDeployment),
@@ -279,15 +279,36 @@ impl State {
         if let Some(first) = envelope.request_id.as_deref().and_then(|id| self.remembered(id)) {
             return (self.at_index(index), first.clone());
         }
-        let begin = || Transaction::begin(self, index, envelope.at, &envelope.actor);
-        let mut tx = begin();
-        match envelope.command.apply(&mut tx) {
-            Ok(outcome) => {
-                if let Some(id) = &envelope.request_id {
-                    tx.remember(id, &outcome);
-                }
-                (tx.commit(), outcome)
+        self.transact(index, envelope.at, &envelope.actor, |tx| {
+            let outcome = envelope.command.apply(tx)?;
+            if let Some(id) = &envelope.request_id {
+                tx.remember(id, &outcome);
             }
+            Ok(outcome)
+        })
+    }
+
+    /// Returns the state and the outcome that an apply would have as the next entry of the log.
+    #[must_use]
+    pub fn rehearse(&self, apply: &ApplyDefinition, at: Timestamp) -> (State, Outcome) {
+        self.transact(self.index() + 1, at, &Actor::system(None), |tx| {
+            refuse_without_cluster(tx.view())?;
+            apply.apply(tx)
+        })
+    }
+
+    /// Commits a change, or only the audit event of its rejection.
+    fn transact(
+        &self,
+        index: u64,
+        at: Timestamp,
+        actor: &Actor,
+        change: impl FnOnce(&mut Transaction<'_>) -> Result<Outcome, Rejection>,
+    ) -> (State, Outcome) {
+        let begin = || Transaction::begin(self, index, at, actor);
+        let mut tx = begin();
+        match change(&mut tx) {
+            Ok(outcome) => (tx.commit(), outcome),
             Err(Rejection { error, audit }) => {
                 let mut tx = begin();
                 if let Some((kind, payload)) = audit {
@@ -301,14 +322,18 @@ impl State {
 
 impl Command {
     fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
-        if tx.view().cluster().is_none() && !matches!(self, Self::InitCluster(_)) {
-            return Err(Rejection::new(
-                ErrorCode::ClusterUninitialized,
-                "this node does not belong to a cluster",
-            ));
+        if !matches!(self, Self::InitCluster(_)) {
+            refuse_without_cluster(tx.view())?;
         }
         self.dispatch(tx)
     }
+}
+
+fn refuse_without_cluster(state: &State) -> Result<(), Rejection> {
+    if state.cluster().is_some() {
+        return Ok(());
+    }
+    Err(Rejection::new(ErrorCode::ClusterUninitialized, "this node does not belong to a cluster"))
 }
 
 #[cfg(test)]

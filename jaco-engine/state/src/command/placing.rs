@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     AuditKind, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Intent, NodeId, NodeName,
-    NodeStatus, PlannedService, Replica, ReplicaId, ServiceName, Slot,
+    NodeStatus, Replica, ReplicaId, ServiceName, Slot,
 };
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
     sidecar, subnet,
     volumes::{self, records::name_volumes},
 };
-use crate::state::{Transaction, VolumeRecord, is_cut_off, payload};
+use crate::state::{StoredService, Transaction, VolumeRecord, is_cut_off, payload};
 
 pub(super) fn create(
     tx: &mut Transaction<'_>,
@@ -125,7 +125,7 @@ pub(super) fn relocate(
 pub(super) fn bind_volumes(
     tx: &mut Transaction<'_>,
     name: &DeploymentName,
-    plan: &PlannedService,
+    plan: &StoredService,
     node: NodeId,
 ) -> Result<(), Rejection> {
     for volume in &plan.schedule.volumes {
@@ -143,7 +143,7 @@ pub(super) fn bind_volumes(
 pub(super) fn bind_added_volumes(
     tx: &mut Transaction<'_>,
     name: &DeploymentName,
-    plan: &PlannedService,
+    plan: &StoredService,
     node: NodeId,
 ) {
     for volume in &plan.schedule.volumes {
@@ -166,7 +166,7 @@ fn bind_volume(tx: &mut Transaction<'_>, name: &DeploymentName, volume: &str, no
     }
     let external = tx
         .view()
-        .revision_in_force(name)
+        .active_revision(name)
         .and_then(|r| r.volumes.values().find(|spec| spec.engine_name == volume))
         .is_some_and(|spec| spec.external);
     tx.put_volume_record(match tx.view().volume_record(volume, node) {

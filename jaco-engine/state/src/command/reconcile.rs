@@ -6,8 +6,8 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AuditKind, Deployment, DeploymentName, DeploymentPhase, Intent, MainContainerRef, Node,
-        NodeId, NodeName, Observation, PlannedService, Preparation, Reason, Replica, ReplicaId,
-        ReplicaState, RolloutPhase, ServiceName, Timestamp,
+        NodeId, NodeName, Observation, Preparation, Reason, Replica, ReplicaId, ReplicaState,
+        RolloutPhase, ServiceName, Timestamp,
     },
     pb,
 };
@@ -19,7 +19,7 @@ use super::{
     rollout, sidecar, subnet,
 };
 use crate::state::{
-    RolloutFloor, Transaction, payload, rollout_floor,
+    RolloutFloor, StoredService, Transaction, payload, rollout_floor,
     row::{Row, enumeration, required},
 };
 
@@ -261,8 +261,8 @@ pub(super) fn planned(
     tx: &Transaction<'_>,
     name: &DeploymentName,
     service: &ServiceName,
-) -> Result<PlannedService, Rejection> {
-    tx.view().service(name, service).cloned().ok_or_else(|| {
+) -> Result<StoredService, Rejection> {
+    tx.view().active_service(name, service).cloned().ok_or_else(|| {
         Rejection::conflict(format!("the revision in force of {name} has no service {service}"))
     })
 }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, Revision, ServiceName},
+    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, ServiceName},
     pb,
 };
 
 use super::{Outcome, content, generation, rejection::Rejection};
-use crate::state::{Transaction, payload, row::Row};
+use crate::state::{StoredRevision, Transaction, payload, row::Row};
 
 /// Recreates the containers of the current revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub(super) fn roll(
     deployment: &Deployment,
     concerned: impl Fn(&ServiceName) -> bool + Copy,
 ) -> Result<u64, Rejection> {
-    let mut revision = Revision::clone(&*content::in_force(tx.view(), deployment)?);
+    let mut revision = StoredRevision::clone(&*content::in_force(tx.view(), deployment)?);
     for (_, service) in revision.services.iter_mut().filter(|(name, _)| concerned(name)) {
         service.epoch += 1;
     }

@@ -27,14 +27,14 @@ impl RollbackDeployment {
         if to == deployment.revision {
             return Ok(Outcome::RolledBack { restored: to, number: to });
         }
-        let old = tx.view().revision(&self.deployment, to).cloned().ok_or_else(|| {
+        let old = tx.view().stored_revision(&self.deployment, to).cloned().ok_or_else(|| {
             Rejection::new(
                 ErrorCode::NoPreviousRevision,
                 format!("revision {to} of {} is not kept", self.deployment),
             )
         })?;
         let mut restored = RevisionContent::of(&old);
-        if let Some(in_force) = tx.view().revision_in_force(&self.deployment) {
+        if let Some(in_force) = tx.view().active_revision(&self.deployment) {
             for (name, service) in &mut restored.services {
                 if let Some(present) = in_force.services.get(name) {
                     service.epoch = present.epoch;
@@ -60,7 +60,7 @@ impl RollbackDeployment {
     fn target(&self, state: &State, deployment: &Deployment) -> Result<u64, Rejection> {
         let earlier = |number: &u64| *number < deployment.revision;
         self.to
-            .or_else(|| state.revisions(&self.deployment).map(|r| r.number).rfind(earlier))
+            .or_else(|| state.stored_revisions(&self.deployment).map(|r| r.number).rfind(earlier))
             .ok_or_else(|| {
                 Rejection::new(
                     ErrorCode::NoPreviousRevision,

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    AuditKind, Deployment, DeploymentName, Feature, Revision, RevisionOrigin, Rollout,
-    RolloutPhase, ServiceName,
+    AuditKind, Deployment, DeploymentName, Feature, RevisionOrigin, Rollout, RolloutPhase,
+    ServiceName,
 };
 
 use super::{RolloutEnd, content, rejection::Rejection, volumes::kept_writers::keep_writers};
-use crate::state::{RevisionContent, Transaction, payload};
+use crate::state::{RevisionContent, StoredRevision, Transaction, payload};
 
 /// Records when a service last took a step of the running rollout: `delay` counts from then.
 pub(super) fn note_step(tx: &mut Transaction<'_>, name: &DeploymentName, service: &ServiceName) {
@@ -100,11 +100,11 @@ fn roll_back(tx: &mut Transaction<'_>, deployment: Deployment, rollout: Rollout,
     let name = deployment.name.clone();
     let previous = tx
         .view()
-        .revision(&name, rollout.from)
+        .stored_revision(&name, rollout.from)
         .filter(|r| r.number != deployment.revision)
         .filter(|_| rollout.phase != RolloutPhase::RollingBack)
         .cloned();
-    let (Some(previous), Some(present)) = (previous, tx.view().revision_in_force(&name).cloned())
+    let (Some(previous), Some(present)) = (previous, tx.view().active_revision(&name).cloned())
     else {
         return give_up(tx, deployment, rollout, reason.to_owned());
     };
@@ -137,7 +137,7 @@ fn roll_back(tx: &mut Transaction<'_>, deployment: Deployment, rollout: Rollout,
 
 /// Returns the previous content with epochs that make its remaining replicas current again. A service that was
 /// restarted since and is otherwise unchanged keeps its new epoch.
-fn restored_content(previous: &Revision, present: &Revision) -> RevisionContent {
+fn restored_content(previous: &StoredRevision, present: &StoredRevision) -> RevisionContent {
     let mut content = RevisionContent::of(previous);
     for (name, service) in &mut content.services {
         if let Some(now) = present.services.get(name)

@@ -6,8 +6,8 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        AuditKind, Deployment, DeploymentName, Placement, RevisionOrigin, ServiceName,
-        ServiceSchedule,
+        AuditKind, Deployment, DeploymentName, Placement, RevisionOrigin, ServiceDefinition,
+        ServiceName,
     },
     pb,
 };
@@ -71,7 +71,7 @@ fn scale_sidecars(content: &mut RevisionContent) {
 
 fn refuse_count(
     name: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     count: u32,
 ) -> Result<(), Rejection> {
     if let Some(main) = &schedule.beside {

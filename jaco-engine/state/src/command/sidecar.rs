@@ -2,7 +2,7 @@
 //! creates it, and loses them in the entry that removes it.
 
 use jaco_model::model::{
-    DeploymentName, Intent, MainContainerRef, PlannedService, Replica, ReplicaId, ServiceName,
+    DeploymentName, Intent, MainContainerRef, Replica, ReplicaId, ServiceName,
 };
 
 use super::{
@@ -12,13 +12,13 @@ use super::{
     rejection::Rejection,
     subnet,
 };
-use crate::state::{State, Transaction};
+use crate::state::{State, StoredService, Transaction};
 
 /// Returns the container that a sidecar must be attached to now.
 pub(super) fn main_container(
     state: &State,
     id: &ReplicaId,
-    plan: &PlannedService,
+    plan: &StoredService,
 ) -> Option<MainContainerRef> {
     let service = plan.schedule.beside.clone()?;
     let main = state.replica(&ReplicaId { service, ..id.clone() })?;
@@ -79,7 +79,7 @@ pub(super) fn replace_sidecars(
     main: &ReplicaId,
 ) -> Result<(), Rejection> {
     for sidecar in tx.view().sidecars_of(main) {
-        let service = tx.view().service(&main.deployment, &sidecar.id.service);
+        let service = tx.view().active_service(&main.deployment, &sidecar.id.service);
         let follows = service.is_some_and(|s| s.schedule.beside.as_ref() == Some(&main.service));
         if follows && sidecar.intent == Intent::Run {
             generation::advance(tx, &sidecar)?;

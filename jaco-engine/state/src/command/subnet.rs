@@ -3,7 +3,7 @@
 use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
-    model::{AuditKind, BlockCount, DeploymentName, NodeId, ServiceSchedule, Subnet, SubnetKey},
+    model::{AuditKind, BlockCount, DeploymentName, NodeId, ServiceDefinition, Subnet, SubnetKey},
     pb,
 };
 
@@ -34,7 +34,7 @@ impl ReleaseSubnets {
 pub(super) fn provide(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     node: NodeId,
 ) -> Result<(), Rejection> {
     let key = |network: &_| SubnetKey {

@@ -100,7 +100,7 @@ impl CreateTask {
             return Err(Rejection::conflict(format!("{name} already has {MAX_OPEN_TASKS} tasks"))
                 .hint(format!("`jaco status {name}` lists them, and `jaco stop TASK` stops one")));
         }
-        let schedule = state.service(name, service).map(|planned| &planned.schedule);
+        let schedule = state.active_service(name, service).map(|planned| &planned.schedule);
         let cron = schedule.and_then(|schedule| schedule.cron.as_ref());
         if !self.task.is_manual_run || cron.is_some_and(|c| c.concurrency == Concurrency::Allow) {
             return Ok(());

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{ServiceName, ServiceSchedule, VirtualAddressKey};
+use jaco_model::model::{ServiceDefinition, ServiceName, VirtualAddressKey};
 
 use super::input::ServiceInput;
 use crate::state::{AddressCount, State};
@@ -71,7 +71,7 @@ impl AddressReservations {
         state: &State,
         service: &ServiceInput<'_>,
         name: &ServiceName,
-        schedule: &ServiceSchedule,
+        schedule: &ServiceDefinition,
     ) -> Vec<VirtualAddressKey> {
         state
             .lacking_addresses(&service.deployment.name, name, schedule)

@@ -66,6 +66,6 @@ fn same_for_placement(old: Option<&Node>, new: Option<&Node>) -> bool {
 
 fn has_global(state: &State, deployment: &Deployment) -> bool {
     state
-        .revision(&deployment.name, deployment.revision)
+        .stored_revision(&deployment.name, deployment.revision)
         .is_some_and(|r| r.services.values().any(|s| s.schedule.is_global()))
 }

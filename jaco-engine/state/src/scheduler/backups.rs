@@ -73,7 +73,7 @@ fn find_next_time(
                     ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
                 )
         });
-        let applied_at = state.revision_in_force(&volume.deployment)?.at;
+        let applied_at = state.active_revision(&volume.deployment)?.at;
         return Some(if is_starting { applied_at.after(MAX_RETRY_DELAY) } else { now });
     };
     // A clock that was ahead must not suspend the backups, and a restored cluster catches up on none.

@@ -139,7 +139,7 @@ impl<'a> Batch<'a> {
     }
 
     fn check_create(&mut self, service: &'a ServiceName, node: NodeId, slot: Option<&'a NodeName>) {
-        let Some(planned) = self.state.service(&self.deployment.name, service) else {
+        let Some(planned) = self.state.active_service(&self.deployment.name, service) else {
             return self.report(format!("{service} is not a service of the revision in force"));
         };
         if self.deployment.phase != DeploymentPhase::Running {
@@ -176,7 +176,7 @@ impl<'a> Batch<'a> {
     /// Checks that a service that gets addresses has replicas and lacks addresses.
     fn check_addresses(&mut self, service: &ServiceName) {
         let name = &self.deployment.name;
-        let Some(planned) = self.state.service(name, service) else {
+        let Some(planned) = self.state.active_service(name, service) else {
             return self.report(format!("{service} is not a service of the revision in force"));
         };
         if self.state.lacking_addresses(name, service, &planned.schedule).next().is_none() {
@@ -189,7 +189,7 @@ impl<'a> Batch<'a> {
 
     /// Checks that a sidecar is created for a replica that stays and does not have it yet.
     fn check_new_sidecar(&mut self, service: &ServiceName, main: &ReplicaId) {
-        let planned = self.state.service(&self.deployment.name, service);
+        let planned = self.state.active_service(&self.deployment.name, service);
         if planned.and_then(|p| p.schedule.beside.as_ref()) != Some(&main.service) {
             self.report(format!("{service} is not a sidecar of {main}"));
         }
@@ -216,7 +216,7 @@ impl<'a> Batch<'a> {
             for sidecar in state.sidecars_of(replica) {
                 // A container without a service in the revision in force is left as it is.
                 let ReplicaId { deployment, service, .. } = &sidecar.id;
-                let follows = removed || state.service(deployment, service).is_some();
+                let follows = removed || state.active_service(deployment, service).is_some();
                 if follows && self.acted_on.contains(&sidecar.id) {
                     self.report(format!("{} is changed in addition to {replica}", sidecar.id));
                 }
@@ -226,7 +226,7 @@ impl<'a> Batch<'a> {
 
     /// Returns whether a replica does the work of its service, by the revision in force.
     fn serves(&self, row: &Replica) -> bool {
-        let planned = self.state.service(&row.id.deployment, &row.id.service);
+        let planned = self.state.active_service(&row.id.deployment, &row.id.service);
         planned.map_or(row.is_running(), |planned| serves(row, &planned.schedule))
     }
 
@@ -250,7 +250,7 @@ impl<'a> Batch<'a> {
         if self.state.is_current(row) && !detached {
             self.report(format!("{id} is replaced although it is current"));
         }
-        let Some(planned) = self.state.service(&id.deployment, &id.service) else {
+        let Some(planned) = self.state.active_service(&id.deployment, &id.service) else {
             return self.report(format!("{id} has no service in the revision in force"));
         };
         let prepared = row.preparation.as_ref().filter(|p| p.container == planned.container);
@@ -289,7 +289,7 @@ impl<'a> Batch<'a> {
         for (service, stopped) in std::mem::take(&mut self.stopped) {
             let name = &self.deployment.name;
             let (Some(planned), Some(revision)) =
-                (self.state.service(name, service), self.state.revision_in_force(name))
+                (self.state.active_service(name, service), self.state.active_revision(name))
             else {
                 continue;
             };

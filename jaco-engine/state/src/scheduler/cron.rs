@@ -21,7 +21,7 @@ pub struct Due {
 #[must_use]
 pub fn due(state: &State, deployment: &Deployment, now: Timestamp) -> Due {
     let mut due = Due::default();
-    let revision = state.revision(&deployment.name, deployment.revision);
+    let revision = state.stored_revision(&deployment.name, deployment.revision);
     let Some(revision) = revision.filter(|_| deployment.phase == DeploymentPhase::Running) else {
         return due;
     };

@@ -81,7 +81,7 @@ fn can_confirm(node: &Node) -> bool {
 
 /// Returns whether a singleton or a job on a lost node may still run there.
 fn may_run_twice(state: &State, node: &Node, replica: &Replica, now: Timestamp) -> bool {
-    let Some(schedule) = state.service_of(replica).map(|service| &service.schedule) else {
+    let Some(schedule) = state.service_of_replica(replica).map(|service| &service.schedule) else {
         return false;
     };
     if !schedule.never_runs_twice() || schedule.has_ended(replica) {
@@ -110,7 +110,7 @@ fn obstacles_of_service<'a>(
 ) -> Vec<(ReplicaId, String)> {
     let state = pass.state;
     let running = state.deployment(deployment).filter(|d| d.phase == DeploymentPhase::Running);
-    let revision = running.and_then(|d| state.revision(deployment, d.revision));
+    let revision = running.and_then(|d| state.stored_revision(deployment, d.revision));
     let planned = revision.and_then(|r| r.services.get_key_value(name));
     let (Some(row), Some(revision), Some((name, planned))) = (running, revision, planned) else {
         // The service is being removed.

@@ -4,18 +4,21 @@
 //! which replicas are removed: `replace` does.
 
 use jaco_model::model::{
-    Feature, Mode, Node, NodeCondition, Replica, ReplicaId, Revision, ServiceSchedule, Slot,
+    Feature, Mode, Node, NodeCondition, Replica, ReplicaId, ServiceDefinition, Slot,
 };
 
-use super::filter::{NodeRequirements, Refusal, expels};
-use crate::{command::Action, state::State};
+use super::filter::{PlacementRequirements, Refusal, find_expulsion};
+use crate::{
+    command::Action,
+    state::{State, StoredRevision},
+};
 
 /// Returns the reason why the placement of a service no longer allows a replica on its node: `a lacks label disk=ssd`.
 /// Drained nodes do not count.
 #[must_use]
-pub fn misplacement(
+pub fn find_misplacement(
     state: &State,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     replica: &Replica,
 ) -> Option<String> {
     let node = state.node(replica.node)?;
@@ -25,7 +28,7 @@ pub fn misplacement(
 
 /// Returns whether a replica stays on its node even if its placement no longer allows that: its data is there, or it is a job.
 #[must_use]
-pub fn is_bound_to_node(schedule: &ServiceSchedule, replica: &Replica) -> bool {
+pub fn stays_on_node(schedule: &ServiceDefinition, replica: &Replica) -> bool {
     let numbered = matches!(replica.id.slot, Slot::Index(_));
     numbered && !schedule.is_global() && (schedule.is_tied() || schedule.mode == Mode::Job)
 }
@@ -43,7 +46,7 @@ pub fn describe_loss(node: &Node) -> String {
 
 /// Adds the reason to each removal of a replica that cannot stay on its node. Members of earlier versions would not
 /// store it, so it is left out while there are any.
-pub(super) fn explain_removals(state: &State, revision: &Revision, actions: &mut [Action]) {
+pub(super) fn explain_removals(state: &State, revision: &StoredRevision, actions: &mut [Action]) {
     for action in actions {
         let Action::Remove { replica } = action else { continue };
         let Some(reason) = why_it_leaves(state, revision, replica) else { continue };
@@ -55,7 +58,7 @@ pub(super) fn explain_removals(state: &State, revision: &Revision, actions: &mut
 }
 
 /// Returns the reason why a replica with the current content leaves its node. Sidecars follow their main replica.
-fn why_it_leaves(state: &State, revision: &Revision, id: &ReplicaId) -> Option<String> {
+fn why_it_leaves(state: &State, revision: &StoredRevision, id: &ReplicaId) -> Option<String> {
     let replica = state.replica(id).filter(|r| r.tick.is_none() && state.is_current(r))?;
     let schedule = &revision.services.get(&id.service)?.schedule;
     let node = state.node(replica.node)?;
@@ -73,9 +76,9 @@ fn why_it_leaves(state: &State, revision: &Revision, id: &ReplicaId) -> Option<S
     Some(format!("{} was started on a node with a lower load", successor.id))
 }
 
-fn refusal(state: &State, schedule: &ServiceSchedule, node: &Node) -> Option<Refusal> {
+fn refusal(state: &State, schedule: &ServiceDefinition, node: &Node) -> Option<Refusal> {
     let placement = schedule.placement.as_ref().unwrap_or(&state.settings().default_placement);
-    expels(&NodeRequirements { schedule, placement, pins: &[] }, node)
+    find_expulsion(&PlacementRequirements { schedule, placement, pins: &[] }, node)
 }
 
 fn describe_refusal(node: &Node, refusal: &Refusal) -> String {
@@ -112,7 +115,7 @@ mod tests {
 
     fn deploy(world: &mut World, constraints: &[&str]) {
         let constraints = constraints.iter().map(|c| (*c).to_owned()).collect();
-        world.deploy("shop", &[("web", ServiceSchedule { constraints, ..service(1) }, "web:1")]);
+        world.deploy("shop", &[("web", ServiceDefinition { constraints, ..service(1) }, "web:1")]);
     }
 
     /// Returns the reasons in the events of `shop.web.1` after it was to leave.

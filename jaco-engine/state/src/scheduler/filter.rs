@@ -5,25 +5,21 @@
 
 use std::collections::BTreeMap;
 
-use jaco_model::model::{Node, NodeId, NodeName, NodeStatus, Placement, ServiceSchedule};
+use jaco_model::model::{Node, NodeId, NodeName, NodeStatus, Placement, ServiceDefinition};
 
+pub use super::compat::of_filter::*;
 use super::constraint::{Constraint, Subject, runs_on};
 
 /// The requirements of a service for its nodes.
 #[derive(Debug, Clone, Copy)]
-pub struct NodeRequirements<'a> {
+pub struct PlacementRequirements<'a> {
     /// The service's schedule.
-    pub schedule: &'a ServiceSchedule,
+    pub schedule: &'a ServiceDefinition,
     /// Its placement, or the default placement of the cluster.
     pub placement: &'a Placement,
     /// The nodes of its existing volumes.
     pub pins: &'a [Pin],
 }
-
-/// Former name of [`NodeRequirements`].
-#[deprecated(since = "0.1.1", note = "renamed to `NodeRequirements`")]
-#[doc(hidden)]
-pub type Ask<'a> = NodeRequirements<'a>;
 
 /// A volume and the node that has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,7 +112,7 @@ impl Refusal {
 const FREE_SPACE: &str = "the minimum of 5 % free disk space";
 
 /// A filter: returns the reason if it refuses a node.
-type Filter = fn(&NodeRequirements<'_>, &Node) -> Option<Refusal>;
+type Filter = fn(&PlacementRequirements<'_>, &Node) -> Option<Refusal>;
 
 /// Filters for the node of a new replica.
 const NEW_REPLICA_FILTERS: &[Filter] = &[
@@ -134,13 +130,13 @@ const EXISTING_REPLICA_FILTERS: &[Filter] =
 
 /// Returns the reason if a node cannot take a new replica, whatever already runs there.
 #[must_use]
-pub fn refuses(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+pub fn find_refusal(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     NEW_REPLICA_FILTERS.iter().find_map(|filter| filter(requirements, node))
 }
 
 /// Returns the reason if a replica cannot stay on its node.
 #[must_use]
-pub fn expels(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+pub fn find_expulsion(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     EXISTING_REPLICA_FILTERS.iter().find_map(|filter| filter(requirements, node))
 }
 
@@ -161,22 +157,22 @@ pub fn explain(refusals: &BTreeMap<Refusal, u32>) -> String {
     }
 }
 
-fn takes_new_work(_: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn takes_new_work(_: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     (node.status != NodeStatus::Ready).then_some(Refusal::Status(node.status))
 }
 
-fn may_keep_work(_: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn may_keep_work(_: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     node.is_being_emptied().then_some(Refusal::Status(node.status))
 }
 
-fn is_a_host(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn is_a_host(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     match requirements.placement {
         Placement::Hosts(hosts) if !hosts.contains(&node.name) => Some(Refusal::NotAHost),
         _ => None,
     }
 }
 
-fn satisfies_constraints(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn satisfies_constraints(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     requirements.schedule.constraints.iter().find_map(|text| {
         let Some(constraint) = Constraint::parse(text) else {
             return Some(Refusal::Constraint(format!("{text:?}, which is not a valid constraint")));
@@ -196,31 +192,32 @@ fn satisfies_constraints(requirements: &NodeRequirements<'_>, node: &Node) -> Op
     })
 }
 
-fn platform(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn platform(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     let schedule = requirements.schedule;
     let own = &node.facts.platform;
     match &schedule.platform {
-        Some(wanted) => (!runs_on(wanted, own)).then(|| wanted.clone()),
-        None => (!schedule.has_image_for(own)).then(|| schedule.image_platforms().join(" or ")),
+        Some(wanted) if runs_on(wanted, own) => None,
+        Some(wanted) => Some(Refusal::Platform(wanted.clone())),
+        None if schedule.has_image_for(own) => None,
+        None => {
+            let platforms = Vec::from_iter(schedule.image_platforms.iter().map(String::as_str));
+            Some(Refusal::Platform(platforms.join(" or ")))
+        }
     }
-    .map(Refusal::Platform)
 }
 
-fn has_volumes(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn has_volumes(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     let elsewhere = requirements.pins.iter().find(|pin| pin.node != node.id)?;
     Some(Refusal::Volume { volume: elsewhere.volume.clone(), on: elsewhere.name.clone() })
 }
 
-fn has_paths(requirements: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
-    requirements.schedule.paths_of_nodes().find_map(|(path, mut nodes)| {
-        let first = nodes.next()?;
-        let has = std::iter::once(first).chain(nodes).any(|having| having == node.name.as_str());
-        let on = || NodeName::new(first).ok();
-        (!has).then(|| Refusal::Volume { volume: path.to_owned(), on: on() })
-    })
+fn has_paths(requirements: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
+    let mut paths = requirements.schedule.nodes_with_path.iter();
+    let (path, nodes) = paths.find(|(_, nodes)| !nodes.contains(&node.name))?;
+    Some(Refusal::Volume { volume: path.clone(), on: nodes.first().cloned() })
 }
 
-fn has_free_space(_: &NodeRequirements<'_>, node: &Node) -> Option<Refusal> {
+fn has_free_space(_: &PlacementRequirements<'_>, node: &Node) -> Option<Refusal> {
     // A full engine disk only makes a node the last choice, or nothing could free the space. All versions use these words.
     let is_last_choice =
         node.reason.as_ref().is_some_and(|reason| reason.contains("container engine's disk"));

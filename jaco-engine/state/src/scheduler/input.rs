@@ -3,27 +3,27 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    Deployment, Intent, Mode, Node, Placement, PlannedService, Replica, ReplicaId, Revision,
-    Rollout, RolloutPhase, ServiceName, ServiceSchedule, Slot, Span, Timestamp, UpdateConfig,
+    Deployment, Intent, Mode, Node, Placement, Replica, ReplicaId, Rollout, RolloutPhase,
+    ServiceDefinition, ServiceName, Slot, Span, Timestamp, UpdateConfig,
 };
 
 use super::{
     Readings,
-    filter::{NodeRequirements, Pin, expels},
+    filter::{Pin, PlacementRequirements, find_expulsion},
     lost::{self, Fate},
     pass::Pass,
     restart::{ReplicaProgress, serves},
     rollout::may_replace_outdated,
     watch::VersionWatch,
 };
-use crate::state::{State, is_cut_off};
+use crate::state::{State, StoredRevision, StoredService, is_cut_off};
 
 /// A service of the revision in force with its replicas.
 pub(super) struct ServiceInput<'a> {
     pub(super) deployment: &'a Deployment,
-    pub(super) revision: &'a Revision,
+    pub(super) revision: &'a StoredRevision,
     pub(super) name: &'a ServiceName,
-    pub(super) planned: &'a PlannedService,
+    pub(super) planned: &'a StoredService,
     pub(super) placement: &'a Placement,
     /// Replicas with the current content on nodes where they may stay.
     pub(super) current: Vec<&'a Replica>,
@@ -75,9 +75,9 @@ impl<'a> ServiceInput<'a> {
     pub(super) fn new(
         pass: &Pass<'a>,
         deployment: &'a Deployment,
-        revision: &'a Revision,
+        revision: &'a StoredRevision,
         name: &'a ServiceName,
-        planned: &'a PlannedService,
+        planned: &'a StoredService,
     ) -> Self {
         let state = pass.state;
         let placement =
@@ -326,12 +326,13 @@ impl<'a> ServiceInput<'a> {
     /// Returns whether a replica cannot stay on its node.
     fn must_move(&self, replica: &Replica, node: &Node) -> bool {
         self.has_other_slot(replica)
-            || (!self.cannot_move(replica) && expels(&self.requirements(&[]), node).is_some())
+            || (!self.cannot_move(replica)
+                && find_expulsion(&self.requirements(&[]), node).is_some())
     }
 
     /// Returns the requirements for its nodes.
-    pub(super) fn requirements<'b>(&'b self, pins: &'b [Pin]) -> NodeRequirements<'b> {
-        NodeRequirements { schedule: &self.planned.schedule, placement: self.placement, pins }
+    pub(super) fn requirements<'b>(&'b self, pins: &'b [Pin]) -> PlacementRequirements<'b> {
+        PlacementRequirements { schedule: &self.planned.schedule, placement: self.placement, pins }
     }
 
     /// Returns whether a replica does the work of the service.
@@ -347,7 +348,7 @@ impl<'a> ServiceInput<'a> {
     /// Returns the number of desired replicas.
     pub(super) fn desired(&self, state: &State) -> u32 {
         if self.planned.schedule.beside.is_some() {
-            return desired_replicas(state, self.deployment, self.name, self.planned);
+            return count_desired_replicas(state, self.deployment, self.name, self.planned);
         }
         if !self.planned.schedule.is_global() {
             return self.planned.schedule.replicas;
@@ -365,16 +366,16 @@ impl<'a> ServiceInput<'a> {
         state
             .nodes()
             .map(|node| &**node)
-            .filter(|node| match super::filter::refuses(&requirements, node) {
+            .filter(|node| match super::filter::find_refusal(&requirements, node) {
                 None => true,
-                Some(_) => has(node) && expels(&requirements, node).is_none(),
+                Some(_) => has(node) && find_expulsion(&requirements, node).is_none(),
             })
             .collect()
     }
 }
 
 /// Returns whether the successors of a service's replicas must wait until the replicas are gone.
-pub(super) fn is_exclusive(schedule: &ServiceSchedule) -> bool {
+pub(super) fn is_exclusive(schedule: &ServiceDefinition) -> bool {
     let is_shared = |volume: &String| {
         schedule.network_address(volume).is_none()
             || schedule.written_data().contains(&volume.as_str())
@@ -385,21 +386,24 @@ pub(super) fn is_exclusive(schedule: &ServiceSchedule) -> bool {
 /// Returns the number of desired replicas of a service: that of its manifest or, for a `global` service, the number
 /// of its nodes. A sidecar has as many as its main service.
 #[must_use]
-pub fn desired_replicas(
+pub fn count_desired_replicas(
     state: &State,
     deployment: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
 ) -> u32 {
     let main = planned.schedule.beside.as_ref();
-    if let Some((main, planned)) = main.and_then(|l| Some((l, state.service(&deployment.name, l)?)))
+    if let Some((main, planned)) =
+        main.and_then(|l| Some((l, state.active_service(&deployment.name, l)?)))
     {
-        return desired_replicas(state, deployment, main, planned);
+        return count_desired_replicas(state, deployment, main, planned);
     }
     if !planned.schedule.is_global() {
         return planned.schedule.replicas;
     }
-    let Some(revision) = state.revision(&deployment.name, deployment.revision) else { return 0 };
+    let Some(revision) = state.stored_revision(&deployment.name, deployment.revision) else {
+        return 0;
+    };
     // The replicas of a global service stay with their nodes, so the time does not matter.
     let readings = Readings::default();
     let pass = Pass::new(state, Timestamp(0), &readings);
@@ -407,7 +411,7 @@ pub fn desired_replicas(
 }
 
 /// Returns the time that a replica must run until it is stable; zero for a job.
-pub(super) fn monitor(planned: &PlannedService, revision: &Revision) -> Span {
+pub(super) fn monitor(planned: &StoredService, revision: &StoredRevision) -> Span {
     match planned.schedule.mode {
         Mode::Job => Span(0),
         Mode::Service => planned.schedule.update_for(revision.origin).monitor,
@@ -436,7 +440,7 @@ fn is_changed(
     state: &State,
     deployment: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
 ) -> bool {
     let Some(rollout) = active_rollout(deployment) else { return false };
     if rollout.from == rollout.to {
@@ -447,7 +451,7 @@ fn is_changed(
                 || (replica.container, replica.epoch) != (planned.container, planned.epoch)
         });
     }
-    let before = state.revision(&deployment.name, rollout.from);
+    let before = state.stored_revision(&deployment.name, rollout.from);
     let before = before.and_then(|r| r.services.get(name));
     before.is_none_or(|b| b.container != planned.container || b.epoch != planned.epoch)
 }
@@ -457,7 +461,7 @@ pub(super) fn outdated<'a>(
     state: &'a State,
     deployment: &'a Deployment,
     name: &'a ServiceName,
-    planned: &'a PlannedService,
+    planned: &'a StoredService,
 ) -> impl Iterator<Item = &'a Replica> {
     let content = (planned.container, planned.epoch);
     let replicas = state.replicas_of_service(&deployment.name, name).map(|replica| &**replica);

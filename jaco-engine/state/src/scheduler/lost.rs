@@ -6,10 +6,11 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Mode, Node, NodeCondition, Placement, Replica, RestartCondition, ServiceSchedule, Settings,
+    Mode, Node, NodeCondition, Placement, Replica, RestartCondition, ServiceDefinition, Settings,
     Span, Timestamp,
 };
 
+pub use super::compat::of_lost::*;
 use super::{Readings, pass::Pass};
 use crate::state::JOB_FENCE_DELAY;
 
@@ -46,9 +47,9 @@ pub enum Tie {
 
 /// Returns the fate of a replica, or `None` if its node is available or the replica has ended.
 #[must_use]
-pub fn fate(
+pub fn decide_fate(
     replica: &Replica,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     placement: &Placement,
     node: &Node,
     settings: &Settings,
@@ -76,7 +77,7 @@ pub fn fate(
             Fate::Moves(cut_off_until(node, schedule, settings, readings))
         }
         None => {
-            let delay = move_delay(schedule, settings).to_std();
+            let delay = delay_before_move(schedule, settings).to_std();
             Fate::Moves(readings.lost_since(node).after(delay))
         }
     })
@@ -90,16 +91,16 @@ pub fn fate(
 pub(super) fn planned_fate(
     pass: &Pass<'_>,
     replica: &Replica,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     placement: &Placement,
     node: &Node,
 ) -> Option<Fate> {
     let settings = pass.state.settings();
     let readings = pass.readings;
     let may_join = pass.state.is_former_member(node.id) && !node.gives_up_replicas();
-    match fate(replica, schedule, placement, node, settings, readings)? {
+    match decide_fate(replica, schedule, placement, node, settings, readings)? {
         Fate::Moves(at) if may_join => {
-            let delay = move_delay(schedule, settings).to_std();
+            let delay = delay_before_move(schedule, settings).to_std();
             Some(Fate::Moves(at.max(readings.certainly_lost_since(node).after(delay))))
         }
         fate => Some(fate),
@@ -108,7 +109,7 @@ pub(super) fn planned_fate(
 
 /// Returns the time that a replica's node may be lost before the replica is replaced.
 #[must_use]
-pub fn grace(schedule: &ServiceSchedule, settings: &Settings) -> Span {
+pub fn grace_period(schedule: &ServiceDefinition, settings: &Settings) -> Span {
     schedule.reschedule_after.unwrap_or(settings.node_down_grace)
 }
 
@@ -119,8 +120,8 @@ pub(super) fn may_serve(replica: &Replica, node: &Node) -> bool {
 
 /// Returns the time between the loss of a node and the replacement of a replica that may move.
 #[must_use]
-pub fn move_delay(schedule: &ServiceSchedule, settings: &Settings) -> Span {
-    let grace = grace(schedule, settings).to_std();
+pub fn delay_before_move(schedule: &ServiceDefinition, settings: &Settings) -> Span {
+    let grace = grace_period(schedule, settings).to_std();
     let delay = match schedule.mode {
         Mode::Job => grace.max(JOB_FENCE_DELAY) + FENCE_MARGIN,
         Mode::Service if schedule.singleton => grace + FENCE_MARGIN,
@@ -132,9 +133,9 @@ pub fn move_delay(schedule: &ServiceSchedule, settings: &Settings) -> Span {
 /// Returns the time at which a singleton or a job on a node that is down may start elsewhere.
 pub(super) fn cut_off_until(
     node: &Node,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     settings: &Settings,
     readings: &Readings,
 ) -> Timestamp {
-    readings.certainly_lost_since(node).after(move_delay(schedule, settings).to_std())
+    readings.certainly_lost_since(node).after(delay_before_move(schedule, settings).to_std())
 }

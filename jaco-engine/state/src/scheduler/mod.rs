@@ -69,8 +69,8 @@ mod tests;
 
 pub use affected::touched;
 pub use compat::*;
-pub use eviction::{describe_loss, is_bound_to_node, misplacement};
-pub use input::{desired_replicas, may_roll};
+pub use eviction::{describe_loss, find_misplacement, stays_on_node};
+pub use input::{count_desired_replicas, may_roll};
 pub use measurements::Readings;
 pub use plan::{Plan, plan, plan_with};
 pub(crate) use restart::MAX_PULL_FAILURES;

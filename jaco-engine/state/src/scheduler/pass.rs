@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{DeploymentName, NodeId, PlannedService, Replica, Timestamp};
+use jaco_model::model::{DeploymentName, NodeId, Replica, Timestamp};
 
 use super::{
     Readings, addresses,
@@ -12,7 +12,10 @@ use super::{
     successors,
     volumes::VolumeGroup,
 };
-use crate::{command::binds_added_volumes, state::State};
+use crate::{
+    command::binds_added_volumes,
+    state::{State, StoredService},
+};
 
 /// The context of one call of `plan`.
 pub(super) struct Pass<'a> {
@@ -49,7 +52,7 @@ pub(super) struct Reserved {
 }
 
 impl Reserved {
-    fn of(service: &PlannedService) -> Self {
+    fn of(service: &StoredService) -> Self {
         Self {
             cpu_millis: service.schedule.reserved_cpu_millis,
             memory_bytes: service.schedule.reserved_memory_bytes,
@@ -103,7 +106,7 @@ impl<'a> Pass<'a> {
         let mut sum = *self.reserved.entry(node).or_insert_with(|| {
             let mut sum = Reserved::default();
             let replicas = state.replicas_on(node).filter(|r| r.tick.is_none() || r.takes_room());
-            for service in replicas.filter_map(|r| state.service_of(r)) {
+            for service in replicas.filter_map(|r| state.service_of_replica(r)) {
                 sum.add(Reserved::of(service));
             }
             sum
@@ -154,23 +157,23 @@ impl<'a> Pass<'a> {
     }
 
     /// Reserves resources on a node for one replica.
-    pub(super) fn reserve(&mut self, service: &PlannedService, node: NodeId) {
+    pub(super) fn reserve(&mut self, service: &StoredService, node: NodeId) {
         self.newly_reserved.entry(node).or_default().add(Reserved::of(service));
     }
 
     /// Releases what was reserved on a node for one replica.
-    pub(super) fn release(&mut self, service: &PlannedService, node: NodeId) {
+    pub(super) fn release(&mut self, service: &StoredService, node: NodeId) {
         self.newly_reserved.entry(node).or_default().subtract(Reserved::of(service));
     }
 
     /// Records that a replica gets its next container, and with it the volumes that an update has added.
-    pub(super) fn note_advanced(&mut self, service: &PlannedService, node: NodeId) {
+    pub(super) fn note_advanced(&mut self, service: &StoredService, node: NodeId) {
         if binds_added_volumes(self.state) {
             self.pin_volumes(service, node);
         }
     }
 
-    fn pin_volumes(&mut self, service: &PlannedService, node: NodeId) {
+    fn pin_volumes(&mut self, service: &StoredService, node: NodeId) {
         for volume in service.schedule.local_volumes() {
             self.pinned.entry(volume.clone()).or_insert(node);
         }
@@ -185,7 +188,7 @@ impl<'a> Pass<'a> {
     /// Returns whether the next container of a replica needs a volume that is on another node, or that must be created on
     /// another node: new volumes follow their group and its placement.
     pub(super) fn lacks_volume(&self, replica: &Replica) -> bool {
-        let next = self.state.service(&replica.id.deployment, &replica.id.service);
+        let next = self.state.active_service(&replica.id.deployment, &replica.id.service);
         let next = next
             .filter(|next| next.schedule.beside.is_none() && next.container != replica.container);
         let group = next.and_then(|next| VolumeGroup::of_unplaced(self, &next.schedule));
@@ -200,7 +203,7 @@ impl<'a> Pass<'a> {
 
     /// Returns the nodes of a service's existing volumes, or else the node on which its group has data. Empty for a global
     /// service, which has a volume on every node.
-    pub(super) fn pins(&self, service: &PlannedService) -> Vec<Pin> {
+    pub(super) fn pins(&self, service: &StoredService) -> Vec<Pin> {
         let schedule = &service.schedule;
         let own = schedule.local_volumes().filter(|_| !schedule.is_global());
         let own = own.filter_map(|volume| Some((volume.clone(), self.node_of_volume(volume)?)));
@@ -214,7 +217,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Returns the nodes to which the other members of its group restrict a service that has no data yet.
-    pub(super) fn nodes_of_group(&self, service: &PlannedService) -> Option<BTreeSet<NodeId>> {
+    pub(super) fn nodes_of_group(&self, service: &StoredService) -> Option<BTreeSet<NodeId>> {
         VolumeGroup::of_unplaced(self, &service.schedule)
             .filter(|group| group.find_data(self).is_none())?
             .common_nodes(self)

@@ -20,7 +20,7 @@ use jaco_model::{
 };
 
 use super::{
-    filter::{Refusal, explain, refuses},
+    filter::{Refusal, explain, find_refusal},
     input::ServiceInput,
     pass::Pass,
     successors::reserves,
@@ -129,7 +129,7 @@ impl<'a> CandidateNodes<'a> {
             is_excluded.then(|| Refusal::Constraint(GROUP_PLACEMENT.to_owned()))
         };
         for node in pass.state.nodes().filter(|n| pass.ignored_node != Some(n.id)) {
-            match refuses(&requirements, node).or_else(|| refuse_for_group(node)) {
+            match find_refusal(&requirements, node).or_else(|| refuse_for_group(node)) {
                 Some(refusal) => *nodes.refusals.entry(refusal).or_default() += 1,
                 None => {
                     let groups = nodes.groups.of(node);

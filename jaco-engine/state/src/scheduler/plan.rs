@@ -74,7 +74,7 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
     let state = pass.state;
     let name = &deployment.name;
     let revision = match deployment.phase {
-        DeploymentPhase::Running => state.revision(name, deployment.revision),
+        DeploymentPhase::Running => state.stored_revision(name, deployment.revision),
         DeploymentPhase::Stopped | DeploymentPhase::Deleting { .. } => None,
     };
     let Some(revision) = revision else {

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{
     Deployment, DeploymentName, DeploymentPhase, Intent, Node, NodeId, NodeStatus, Replica,
-    ReplicaId, Revision, ServiceName, Timestamp,
+    ReplicaId, ServiceName, Timestamp,
 };
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     pass::Pass,
     place::CandidateNodes,
 };
-use crate::state::State;
+use crate::state::{State, StoredRevision};
 
 /// Time between two cycles.
 pub const CYCLE: Duration = Duration::from_secs(30);
@@ -245,10 +245,10 @@ impl<'a> Search<'a> {
     fn movable(
         &self,
         replica: &Replica,
-    ) -> Option<(&'a Deployment, &'a Revision, &'a DeploymentName, &'a ServiceName)> {
+    ) -> Option<(&'a Deployment, &'a StoredRevision, &'a DeploymentName, &'a ServiceName)> {
         let state = self.state;
         let deployment = state.deployment(&replica.id.deployment)?;
-        let revision = state.revision_in_force(&deployment.name)?;
+        let revision = state.active_revision(&deployment.name)?;
         let (name, planned) = revision.services.get_key_value(&replica.id.service)?;
         let quiet = deployment.phase == DeploymentPhase::Running
             && active_rollout(deployment).is_none()

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{Health, Node, Replica, ReplicaState, ServiceSchedule, Span, Timestamp};
+use jaco_model::model::{Health, Node, Replica, ReplicaState, ServiceDefinition, Span, Timestamp};
 
 use crate::assignment::depend;
 
@@ -106,6 +106,6 @@ pub(super) fn is_reachable(replica: &Replica) -> bool {
 }
 
 /// Returns whether a replica does its work: it runs or, if that is allowed, has completed.
-pub(super) fn serves(replica: &Replica, schedule: &ServiceSchedule) -> bool {
+pub(super) fn serves(replica: &Replica, schedule: &ServiceDefinition) -> bool {
     replica.is_running() || (schedule.may_complete() && replica.is_completed())
 }

@@ -5,8 +5,8 @@
 //! deployment is not a rollout and never fails here.
 
 use jaco_model::model::{
-    Deployment, FailureAction, Mode, PlannedService, Replica, ReplicaId, Rollout, RolloutPhase,
-    ServiceSchedule, Timestamp, UpdateOrder,
+    Deployment, FailureAction, Mode, Replica, ReplicaId, Rollout, RolloutPhase, ServiceDefinition,
+    Timestamp, UpdateOrder,
 };
 
 use super::{
@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     command::{Action, RolloutEnd},
-    state::{State, was_rolled_back},
+    state::{State, StoredService, was_rolled_back},
 };
 
 /// Returns whether replicas of a service with old content may be replaced.
@@ -24,7 +24,7 @@ use crate::{
 /// After a rollout that was given up, their successors would run the revision that failed. A completed rollback has
 /// restored one that ran, so replicas that it left on lost nodes are replaced later. Jobs are not: they would run again,
 /// because only the rollback itself restores them as completed.
-pub(crate) fn may_replace_outdated(deployment: &Deployment, schedule: &ServiceSchedule) -> bool {
+pub(crate) fn may_replace_outdated(deployment: &Deployment, schedule: &ServiceDefinition) -> bool {
     // A rollout that was given up has at least one failure, and a completed rollback has none.
     let is_rolled_back =
         |rollout: &Rollout| rollout.phase == RolloutPhase::Failed && rollout.failures.is_empty();
@@ -75,7 +75,7 @@ pub(super) fn count_replacements<'a>(
 }
 
 /// Returns the reason if the image of the current content cannot be fetched for a replica that still runs.
-pub(super) fn preparation_failed(replica: &Replica, planned: &PlannedService) -> Option<String> {
+pub(super) fn preparation_failed(replica: &Replica, planned: &StoredService) -> Option<String> {
     let preparation = replica.preparation.as_ref()?;
     match &preparation.result {
         Some(Err(reason)) if preparation.container == planned.container => {
@@ -135,7 +135,7 @@ fn give_up(
     let can_go_back = rollout.phase == RolloutPhase::Rolling
         && rollout.from != 0
         && rollout.from != rollout.to
-        && pass.state.revision(&deployment.name, rollout.from).is_some()
+        && pass.state.stored_revision(&deployment.name, rollout.from).is_some()
         && !was_rolled_back(pass.state, &deployment.name, rollout.from);
     match service.update().failure_action {
         FailureAction::Continue if holds => None,
@@ -209,8 +209,8 @@ fn keeps_outdated(state: &State, service: &ServiceInput<'_>, actions: &[Action])
 /// the same one under a new name, so a replica that must not run beside its successor stops first.
 pub(super) fn outlasts_its_service(state: &State, replica: &Replica) -> bool {
     let deployment = &replica.id.deployment;
-    let Some(active) = state.revision_in_force(deployment) else { return false };
-    let may_stay = |own: &PlannedService| {
+    let Some(active) = state.active_revision(deployment) else { return false };
+    let may_stay = |own: &StoredService| {
         let has_successor =
             || active.services.keys().any(|name| state.is_being_added(deployment, name));
         let stops_first = own.schedule.update.order == UpdateOrder::StopFirst;
@@ -218,7 +218,7 @@ pub(super) fn outlasts_its_service(state: &State, replica: &Replica) -> bool {
     };
     !active.services.contains_key(&replica.id.service)
         && replica.is_running()
-        && state.service_of(replica).is_some_and(may_stay)
+        && state.service_of_replica(replica).is_some_and(may_stay)
 }
 
 /// Returns whether a service that may replace a removed one has found no node. The removed one serves until it has.

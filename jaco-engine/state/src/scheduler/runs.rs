@@ -71,7 +71,7 @@ pub(super) fn steps<'a>(pass: &mut Pass<'a>, service: &ServiceInput<'a>) -> Vec<
 /// Deletes surplus runs of a stopped deployment. Its runs ended when it was stopped.
 pub(super) fn steps_of_stopped(state: &State, deployment: &Deployment) -> Vec<Action> {
     let services = deployment.ticks.iter().filter_map(|(name, history)| {
-        let planned = state.service(&deployment.name, name)?;
+        let planned = state.active_service(&deployment.name, name)?;
         Some((name, history, planned.schedule.cron.as_ref()?))
     });
     services.flat_map(|(name, history, cron)| delete_surplus(state, name, history, cron)).collect()
@@ -171,7 +171,9 @@ fn surplus<'t>(
 /// gets or loses a schedule.
 pub(super) fn orphans(state: &State, deployment: &Deployment) -> Vec<Action> {
     let is_orphan = |r: &&Arc<Replica>| {
-        let Some(service) = state.service(&deployment.name, &r.id.service) else { return false };
+        let Some(service) = state.active_service(&deployment.name, &r.id.service) else {
+            return false;
+        };
         let timed = service.schedule.cron.is_some();
         timed != r.tick.is_some() || (timed && !state.is_kept_run(deployment, r))
     };

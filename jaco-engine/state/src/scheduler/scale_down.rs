@@ -6,14 +6,14 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use jaco_model::model::{PlannedService, Replica};
+use jaco_model::model::Replica;
 
-use crate::state::State;
+use crate::state::{State, StoredService};
 
 /// Returns the replicas in the order of their removal. Those of little `worth` come first.
 pub(super) fn scale_down_order<'a, W: Ord>(
     state: &State,
-    planned: &PlannedService,
+    planned: &StoredService,
     replicas: &[&'a Replica],
     worth: impl Fn(&Replica) -> W,
 ) -> Vec<&'a Replica> {

@@ -5,17 +5,16 @@
 //! service, and the services that are planned first. This module must not create replicas.
 
 use jaco_model::model::{
-    Deployment, DeploymentPhase, Intent, NodeId, PlannedService, Replica, ServiceName,
-    ServiceSchedule,
+    Deployment, DeploymentPhase, Intent, NodeId, Replica, ServiceDefinition, ServiceName,
 };
 
 use super::{
-    filter::refuses,
+    filter::find_refusal,
     input::{ServiceInput, is_exclusive},
     pass::Pass,
     place::CandidateNodes,
 };
-use crate::state::State;
+use crate::state::{State, StoredService};
 
 /// Keeps room for the successors that must wait, in all deployments. If other replicas of a service can start now,
 /// [`keep_room_after`] does it when they have their nodes.
@@ -26,7 +25,7 @@ pub(super) fn keep_room(pass: &mut Pass<'_>) {
     let mut waiting = Vec::new();
     let mut due = Vec::new();
     for deployment in state.deployments().filter(|d| d.phase == DeploymentPhase::Running) {
-        let revision = state.revision(&deployment.name, deployment.revision);
+        let revision = state.stored_revision(&deployment.name, deployment.revision);
         let Some(revision) = revision else { continue };
         for (name, planned) in &revision.services {
             if !lacks_replicas(state, deployment, name, planned) {
@@ -67,7 +66,7 @@ pub(super) fn keep_room_after<'a>(pass: &mut Pass<'a>, service: &ServiceInput<'a
 fn reserve_all<'a>(
     pass: &mut Pass<'a>,
     services: &[(ServiceInput<'a>, u32)],
-) -> Vec<(&'a PlannedService, NodeId)> {
+) -> Vec<(&'a StoredService, NodeId)> {
     let mut reserved = Vec::new();
     for (service, count) in services {
         let nodes = reserve(pass, service, *count);
@@ -76,7 +75,7 @@ fn reserve_all<'a>(
     reserved
 }
 
-fn release_all(pass: &mut Pass<'_>, reserved: &[(&PlannedService, NodeId)]) {
+fn release_all(pass: &mut Pass<'_>, reserved: &[(&StoredService, NodeId)]) {
     for (planned, node) in reserved {
         pass.release(planned, *node);
     }
@@ -108,7 +107,7 @@ fn count_leaving(pass: &Pass<'_>, service: &ServiceInput<'_>) -> u32 {
     let requirements = service.requirements(&pins);
     let is_left = |replica: &Replica| {
         let node = pass.state.node(replica.node);
-        node.is_some_and(|node| refuses(&requirements, node).is_some())
+        node.is_some_and(|node| find_refusal(&requirements, node).is_some())
     };
     let going = service.leaving.iter().chain(&service.given_up);
     count(going.filter(|replica| is_left(replica)).count())
@@ -120,7 +119,7 @@ fn count(n: usize) -> u32 {
 
 /// Returns whether plans may keep room for successors of a deployment. Any change of it can release that room.
 pub(super) fn may_need_room(state: &State, deployment: &Deployment) -> bool {
-    let revision = state.revision(&deployment.name, deployment.revision);
+    let revision = state.stored_revision(&deployment.name, deployment.revision);
     let mut services = revision.into_iter().flat_map(|revision| &revision.services);
     deployment.phase == DeploymentPhase::Running
         && services.any(|(name, planned)| lacks_replicas(state, deployment, name, planned))
@@ -128,7 +127,7 @@ pub(super) fn may_need_room(state: &State, deployment: &Deployment) -> bool {
 
 /// Returns whether a deployment has successors that may start now, because the replicas before them have stopped.
 pub(super) fn are_due(state: &State, deployment: &Deployment) -> bool {
-    let revision = state.revision(&deployment.name, deployment.revision);
+    let revision = state.stored_revision(&deployment.name, deployment.revision);
     let mut services = revision.into_iter().flat_map(|revision| &revision.services);
     services.any(|(name, planned)| is_due(state, deployment, name, planned))
 }
@@ -139,7 +138,7 @@ pub(super) fn is_due(
     state: &State,
     deployment: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
 ) -> bool {
     deployment.last_index.contains_key(name)
         && !deployment.unplaced.contains_key(name)
@@ -151,7 +150,7 @@ fn lacks_replicas(
     state: &State,
     deployment: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
 ) -> bool {
     let schedule = &planned.schedule;
     let stays = |replica: &Replica| {
@@ -167,6 +166,6 @@ fn lacks_replicas(
 }
 
 /// Returns whether the replicas of a service have memory or processor time of their own.
-pub(super) fn reserves(schedule: &ServiceSchedule) -> bool {
+pub(super) fn reserves(schedule: &ServiceDefinition) -> bool {
     schedule.reserved_cpu_millis > 0 || schedule.reserved_memory_bytes > 0
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Deployment, DeploymentPhase, Intent, NodeId, NodeStatus, Replica, Revision, Timestamp,
+    Deployment, DeploymentPhase, Intent, NodeId, NodeStatus, Replica, Timestamp,
 };
 
 use super::{MAX_PULL_FAILURES, Readings, input::ServiceInput, pass::Pass, place::CandidateNodes};
 use crate::{
     command::Action,
-    state::{State, TaskDefinition},
+    state::{State, StoredRevision, TaskDefinition},
 };
 
 /// Time for which the container of a detached task outlives it, so that `jaco logs` still finds a short task.
@@ -21,7 +21,7 @@ const REMOVAL_DELAY: Duration = Duration::from_secs(10);
 /// The reason why no node can take it.
 pub fn place_task(
     state: &State,
-    (deployment, revision): (&Deployment, &Revision),
+    (deployment, revision): (&Deployment, &StoredRevision),
     task: &TaskDefinition,
 ) -> Result<NodeId, String> {
     let replicas = state.replicas_of_service(&deployment.name, &task.service);

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, Node, NodeId, NodeStatus, Placement, ServiceSchedule, Timestamp, TransferKind,
+    CopyRole, Node, NodeId, NodeStatus, Placement, ServiceDefinition, Timestamp, TransferKind,
     VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
-use super::filter::{NodeRequirements, expels, refuses};
+use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
 use super::{
     backups::{find_next_backup, plan_backup},
     failover::plan_automatic_failover,
@@ -36,7 +36,7 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
         unbind_from_paths(&mut schedule, |_| true);
         let placement = schedule.placement.as_ref().unwrap_or(&state.settings().default_placement);
         if let Some(refusal) =
-            refuses(&NodeRequirements { schedule: &schedule, placement, pins: &[] }, node)
+            find_refusal(&PlacementRequirements { schedule: &schedule, placement, pins: &[] }, node)
         {
             return Some(format!(
                 "{deployment}/{service} cannot run on {}: {}",
@@ -46,11 +46,11 @@ pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Optio
         }
     }
 
-    let exceeds = |capacity: u64, reserved: fn(&ServiceSchedule) -> u64| {
+    let exceeds = |capacity: u64, reserved: fn(&ServiceDefinition) -> u64| {
         let there = state
             .replicas_on(node.id)
             .filter(|r| r.takes_room() && r.beside.is_none())
-            .filter_map(|r| state.service_of(r));
+            .filter_map(|r| state.service_of_replica(r));
         let needed = mains()
             .map(|(.., s)| reserved(&s.schedule).saturating_mul(s.schedule.replicas.into()))
             .fold(0, u64::saturating_add);
@@ -103,9 +103,15 @@ fn may_store(group: &DataGroup<'_>, node: &Node) -> bool {
     group.services.iter().all(|(.., planned)| {
         let mut schedule = planned.schedule.clone();
         schedule.constraints.retain(|constraint| !constraint.starts_with("node.hostname == "));
-        schedule.service_labels.clear();
-        expels(
-            &NodeRequirements { schedule: &schedule, placement: &Placement::Spread, pins: &[] },
+        // Host paths and the platforms of the image do not restrict where data is stored.
+        schedule.nodes_with_path.clear();
+        schedule.image_platforms.clear();
+        find_expulsion(
+            &PlacementRequirements {
+                schedule: &schedule,
+                placement: &Placement::Spread,
+                pins: &[],
+            },
             node,
         )
         .is_none()
@@ -168,9 +174,10 @@ fn list_copied_volumes<'a>(
         };
         service
             .schedule
-            .copy_policies()
+            .copy_policies
+            .iter()
             .filter(move |(name, _)| is_own(name))
-            .filter_map(|(name, policy)| Some((name, policy.interval?.to_std())))
+            .filter_map(|(name, policy)| Some((name.as_str(), policy.interval?.to_std())))
     })
 }
 

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use jaco_model::model::{Intent, NodeId, ServiceSchedule};
+use jaco_model::model::{Intent, NodeId, ServiceDefinition};
 
 use super::{
-    filter::{NodeRequirements, expels},
+    filter::{PlacementRequirements, find_expulsion},
     pass::Pass,
 };
 use crate::state::ServiceInForce;
@@ -21,7 +21,7 @@ pub(super) struct VolumeGroup<'a> {
 impl<'a> VolumeGroup<'a> {
     /// Finds the group of a service whose first volume is about to get a node. Returns `None` for any other service, and for
     /// one from before 0.1.2. O(services of the cluster).
-    pub(super) fn of_unplaced(pass: &Pass<'a>, schedule: &ServiceSchedule) -> Option<Self> {
+    pub(super) fn of_unplaced(pass: &Pass<'a>, schedule: &ServiceDefinition) -> Option<Self> {
         let mut volumes: BTreeSet<&String> = schedule.local_volumes().collect();
         let is_placed = volumes.iter().any(|volume| pass.node_of_volume(volume).is_some());
         if volumes.is_empty() || is_placed || schedule.is_global() || !schedule.describes_storage()
@@ -76,7 +76,8 @@ impl<'a> VolumeGroup<'a> {
             self.members.iter().all(|(.., service)| {
                 let schedule = &service.schedule;
                 let placement = schedule.placement.as_ref().unwrap_or(default);
-                expels(&NodeRequirements { schedule, placement, pins: &[] }, node).is_none()
+                find_expulsion(&PlacementRequirements { schedule, placement, pins: &[] }, node)
+                    .is_none()
             })
         });
         Some(allowed.map(|node| node.id).collect::<BTreeSet<_>>()).filter(|nodes| !nodes.is_empty())

@@ -3,11 +3,11 @@
 use std::{net::IpAddr, ops::Bound, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, NetworkName, PlannedService, Replica, ServiceName, ServiceSchedule,
-    VirtualAddress, VirtualAddressKey,
+    DeploymentName, NetworkName, Replica, ServiceDefinition, ServiceName, VirtualAddress,
+    VirtualAddressKey,
 };
 
-use super::State;
+use super::{State, StoredService};
 
 /// The usage of `service_pool`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,7 +78,7 @@ impl State {
         &'a self,
         deployment: &'a DeploymentName,
         service: &'a ServiceName,
-        schedule: &'a ServiceSchedule,
+        schedule: &'a ServiceDefinition,
     ) -> impl Iterator<Item = VirtualAddressKey> + 'a {
         let key = |network: &NetworkName| VirtualAddressKey {
             deployment: deployment.clone(),
@@ -95,12 +95,12 @@ impl State {
     pub(crate) fn needs_address(&self, key: &VirtualAddressKey) -> bool {
         let VirtualAddressKey { deployment, network, service } = key;
         let asks =
-            |planned: &PlannedService| planned.schedule.virtual_networks().any(|n| n == network);
-        if self.service(deployment, service).is_some_and(asks) {
+            |planned: &StoredService| planned.schedule.virtual_networks().any(|n| n == network);
+        if self.active_service(deployment, service).is_some_and(asks) {
             return true;
         }
         let made = |replica: &Replica| {
-            let own = self.revision(deployment, replica.revision)?;
+            let own = self.stored_revision(deployment, replica.revision)?;
             own.services.get(service)
         };
         let mut others = self

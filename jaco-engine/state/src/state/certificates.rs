@@ -71,7 +71,7 @@ impl State {
     /// Returns whether a CA must issue a certificate for a domain.
     #[must_use]
     pub fn is_to_obtain(&self, domain: &Domain) -> bool {
-        let mut routes = self.routes_of_domain(domain.as_str());
+        let mut routes = self.active_routes_of_domain(domain.as_str());
         parse_public(domain.as_str()).is_some()
             && routes
                 .next()
@@ -101,7 +101,7 @@ impl State {
     fn needs_issuance(&self, domain: &Domain, path: &str, owner: &DeploymentName) -> bool {
         let imported = self.certificates.find(domain).is_some_and(|c| c.source == Imported);
         let auto = || {
-            let routes = self.revision_in_force(owner).into_iter().flat_map(|r| &r.routes);
+            let routes = self.active_revision(owner).into_iter().flat_map(|r| &r.routes);
             let mut routes = routes.filter(|r| r.domain == domain.as_str() && r.path == path);
             routes.any(|route| route.tls == TlsMode::Auto)
         };
@@ -118,7 +118,7 @@ impl State {
         };
         let owners = self.deployments().map(|deployment| &deployment.name);
         let uses = |owner: &&DeploymentName| {
-            let routes = self.revision_in_force(owner).into_iter().flat_map(|r| &r.routes);
+            let routes = self.active_revision(owner).into_iter().flat_map(|r| &r.routes);
             routes
                 .filter(|r| self.route_owner(&r.domain, &r.path) == Some(owner))
                 .any(|route| named(&route.tls, &route.domain))

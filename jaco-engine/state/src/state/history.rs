@@ -4,25 +4,23 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{
-    Deployment, DeploymentName, Feature, PlannedService, Revision, RevisionOrigin, ServiceName,
-};
+use jaco_model::model::{Deployment, DeploymentName, Feature, RevisionOrigin, ServiceName};
 
-use super::{State, needed_revisions};
+use super::{State, StoredRevision, StoredService, needed_revisions};
 
 /// A stored revision and its version.
 #[derive(Debug)]
 pub(crate) struct HistoryEntry<'a> {
-    pub(crate) revision: &'a Arc<Revision>,
+    pub(crate) revision: &'a Arc<StoredRevision>,
     /// The revision that began the version.
-    pub(crate) applied: &'a Arc<Revision>,
+    pub(crate) applied: &'a Arc<StoredRevision>,
 }
 
 impl State {
     /// Returns the stored revisions of a deployment with their versions, oldest first.
     pub(crate) fn history(&self, name: &DeploymentName) -> Vec<HistoryEntry<'_>> {
         let mut history: Vec<HistoryEntry<'_>> = Vec::new();
-        for revision in self.revisions(name) {
+        for revision in self.stored_revisions(name) {
             let former = match revision.origin {
                 RevisionOrigin::Apply | RevisionOrigin::Scale => history.last(),
                 // If the restored revision is gone, the last one before it belongs to the same version.
@@ -46,8 +44,8 @@ impl State {
         &self,
         name: &DeploymentName,
         number: u64,
-    ) -> Option<&Arc<Revision>> {
-        let mut earlier = self.revisions(name).rev().filter(|r| r.number <= number);
+    ) -> Option<&Arc<StoredRevision>> {
+        let mut earlier = self.stored_revisions(name).rev().filter(|r| r.number <= number);
         earlier.find(|revision| revision.origin != RevisionOrigin::Scale)
     }
 
@@ -58,7 +56,7 @@ impl State {
     pub(super) fn surplus_revisions(&self, deployment: &Deployment) -> Vec<u64> {
         let limit = self.settings.revision_retention as usize;
         let mut kept = needed_revisions(deployment);
-        let numbers: Vec<u64> = self.revisions(&deployment.name).map(|r| r.number).collect();
+        let numbers: Vec<u64> = self.stored_revisions(&deployment.name).map(|r| r.number).collect();
         let excess = numbers.len().saturating_sub(limit);
         if excess == 0 {
             return Vec::new();
@@ -82,9 +80,9 @@ impl State {
 }
 
 /// Returns whether two revisions have the same content. Epochs only count restarts.
-pub fn has_same_content(one: &Revision, other: &Revision) -> bool {
+pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
     // Names all fields, so that a new one must be considered here.
-    let Revision {
+    let StoredRevision {
         number: _,
         origin: _,
         actor: _,
@@ -94,8 +92,9 @@ pub fn has_same_content(one: &Revision, other: &Revision) -> bool {
         volumes,
         routes,
         acme_email,
+        released: _,
     } = one;
-    let has_service = |(name, service): (&ServiceName, &PlannedService)| {
+    let has_service = |(name, service): (&ServiceName, &StoredService)| {
         other.services.get(name).is_some_and(|other| {
             (service.container, &service.schedule) == (other.container, &other.schedule)
         })

@@ -5,9 +5,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use jaco_model::model::{DeploymentName, DeploymentPhase, Digest, Protocol, Revision};
+use jaco_model::model::{DeploymentName, DeploymentPhase, Digest, Protocol};
 
-use super::{Document, State};
+use super::{Document, State, StoredRevision};
 
 /// The routes and ports that only one deployment of the cluster can have.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) struct Claims {
 
 impl Claims {
     /// Returns the claims of a revision's content.
-    pub(super) fn of(revision: &Revision) -> Self {
+    pub(super) fn of(revision: &StoredRevision) -> Self {
         let ports = revision.services.values().flat_map(|s| &s.schedule.ports);
         Self {
             routes: revision.routes.iter().map(|r| (r.domain.clone(), r.path.clone())).collect(),
@@ -31,7 +31,7 @@ impl State {
     /// Returns the claims of a deployment's revision in force. A deployment that is being deleted has none.
     pub(super) fn claims(&self, name: &DeploymentName) -> Claims {
         let deleting = |phase| matches!(phase, DeploymentPhase::Deleting { .. });
-        match (self.deployment(name), self.revision_in_force(name)) {
+        match (self.deployment(name), self.active_revision(name)) {
             (Some(d), Some(revision)) if !deleting(d.phase) => Claims::of(revision),
             _ => Claims::default(),
         }

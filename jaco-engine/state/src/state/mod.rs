@@ -8,7 +8,7 @@ mod certificates;
 #[cfg(any(test, feature = "testing"))]
 mod compare;
 mod compat;
-mod content;
+
 mod failed_replicas;
 mod fence;
 mod gaps;
@@ -20,6 +20,7 @@ mod modes;
 mod monitoring;
 mod node_names;
 mod owners;
+mod revision;
 mod rollout;
 pub mod row;
 mod runs;
@@ -40,14 +41,14 @@ use ipnet::IpNet;
 use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, ClusterId, Deployment, DeploymentName, Digest,
     Domain, FileId, Identity, JoinToken, NamedFile, NetworkName, Node, NodeId, NodeName,
-    OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Revision, Sealed, ServiceName,
-    Settings, StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
+    OperatorToken, Protocol, Replica, ReplicaEvent, ReplicaId, Sealed, ServiceName, Settings,
+    StoredCertificate, Subnet, SubnetKey, Timestamp, VirtualAddress, VirtualAddressKey,
     VolumeBackupStatus, VolumeCopy, VolumeTransfer,
 };
 
 pub use addresses::AddressCount;
 pub use certificates::{Issuance, Published};
-pub(crate) use content::RevisionContent;
+
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
@@ -57,6 +58,8 @@ pub use modes::PreviewLease;
 pub use monitoring::{MonitoringState, StoredTarget};
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
+pub(crate) use revision::RevisionContent;
+pub use revision::{StoredRevision, StoredService};
 pub use rollout::{RolloutFloor, rollout_floor};
 pub use rollout::{needed_revisions, was_rolled_back};
 pub use table::{RowChange, Table};
@@ -136,7 +139,7 @@ pub struct State {
     pub(crate) files: Table<FileId, NamedFile>,
     /// The deployments.
     pub deployments: Table<DeploymentName, Deployment>,
-    pub(crate) revisions: Table<(DeploymentName, u64), Revision>,
+    pub(crate) revisions: Table<(DeploymentName, u64), StoredRevision>,
     /// The replicas of all deployments.
     pub replicas: Table<ReplicaId, Replica>,
     /// The definitions of the replicas that are one-off tasks.

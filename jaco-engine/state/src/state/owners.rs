@@ -7,11 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use globset::Glob;
 use jaco_model::model::{
-    DeploymentName, NetworkName, NetworkSpec, ResourceKind, ResourceName, Revision, RouteSpec,
-    TlsMode,
+    DeploymentName, NetworkName, NetworkSpec, ResourceKind, ResourceName, RouteDefinition, TlsMode,
 };
 
-use super::{State, needed_revisions};
+use super::{State, StoredRevision, needed_revisions};
 
 /// The deployments that use a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,7 +24,7 @@ pub struct ResourceUsers<'a> {
 /// Lists the resources that content claims by using them.
 pub(crate) fn list_claims(
     networks: &BTreeMap<NetworkName, NetworkSpec>,
-    routes: &[RouteSpec],
+    routes: &[RouteDefinition],
 ) -> BTreeSet<ResourceName> {
     let shared = networks.values().filter_map(NetworkSpec::shared_name);
     let mut claims: BTreeSet<_> =
@@ -39,9 +38,9 @@ pub(crate) fn list_claims(
     claims
 }
 
-fn claims_of(revision: &Revision) -> BTreeSet<ResourceName> {
+fn claims_of(revision: &StoredRevision) -> BTreeSet<ResourceName> {
     let mut claims = list_claims(&revision.networks, &revision.routes);
-    let ports = revision.services.values().flat_map(|planned| planned.schedule.bound_ports());
+    let ports = revision.services.values().flat_map(|planned| &planned.schedule.bound_ports);
     claims.extend(ports.map(|port| port.to_resource()));
     claims
 }
@@ -55,11 +54,11 @@ pub fn covers(globs: &[String], name: &str) -> bool {
 
 impl State {
     /// Lists the revisions that deployments run or may return to by themselves.
-    pub fn live_revisions(&self) -> impl Iterator<Item = (&DeploymentName, &Revision)> {
+    pub fn live_revisions(&self) -> impl Iterator<Item = (&DeploymentName, &StoredRevision)> {
         self.deployments().flat_map(move |deployment| {
             let name = &deployment.name;
             let numbers = needed_revisions(deployment).into_iter();
-            numbers.filter_map(move |number| Some((name, &**self.revision(name, number)?)))
+            numbers.filter_map(move |number| Some((name, &**self.stored_revision(name, number)?)))
         })
     }
 
@@ -77,7 +76,7 @@ impl State {
             let recorded =
                 self.owners.find(&resource.to_string()).and_then(|owner| users.all.get(&**owner));
             let first_use = |name: &&&DeploymentName| {
-                let using = self.revisions(name).filter(|r| claims_of(r).contains(resource));
+                let using = self.stored_revisions(name).filter(|r| claims_of(r).contains(resource));
                 using.map(|revision| revision.at).min()
             };
             let owner = recorded.or_else(|| users.all.iter().min_by_key(first_use));
@@ -90,7 +89,7 @@ impl State {
     pub(crate) fn contested_owners(
         &self,
         name: &DeploymentName,
-        next: &Revision,
+        next: &StoredRevision,
     ) -> BTreeMap<ResourceName, DeploymentName> {
         let claims = claims_of(next);
         let contested = self.resource_users().into_iter().filter(|(resource, users)| {

@@ -4,11 +4,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, Feature, Intent, Mode, PlannedService, Protocol, Replica,
-    ReplicaState, Revision, RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
+    Deployment, DeploymentName, Feature, Intent, Mode, Protocol, Replica, ReplicaState,
+    RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
 };
 
-use super::State;
+use super::{State, StoredRevision, StoredService};
 
 /// Maximum number of ports that are compared between two versions. A service may publish thousands.
 const MAX_KNOWN_PORTS: usize = 32;
@@ -27,14 +27,14 @@ pub fn needed_revisions(deployment: &Deployment) -> BTreeSet<u64> {
 /// Returns whether a revision failed and was rolled back. An automatic rollback restores the last revision that ran, so those in
 /// between did not.
 pub fn was_rolled_back(state: &State, deployment: &DeploymentName, number: u64) -> bool {
-    state.revisions(deployment).any(|revision| match revision.origin {
+    state.stored_revisions(deployment).any(|revision| match revision.origin {
         RevisionOrigin::AutoRollback(restored) => (restored + 1..revision.number).contains(&number),
         _ => false,
     })
 }
 
 /// Returns the TCP ports to which the routes and published ports of a revision lead.
-fn list_ports(revision: &Revision, service: &ServiceName) -> BTreeSet<u16> {
+fn list_ports(revision: &StoredRevision, service: &ServiceName) -> BTreeSet<u16> {
     let routes =
         revision.routes.iter().filter(|r| r.service == *service && r.options.redirect_to.is_none());
     let published = revision.services.get(service).into_iter().flat_map(|s| &s.schedule.ports);
@@ -55,17 +55,20 @@ impl State {
     pub(crate) fn has_dropped_endpoint(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;
         let service = &replica.id.service;
-        let versions = self.service_of(replica).zip(self.service(deployment, service));
-        let ports = self.revision_in_force(deployment).map(|active| list_ports(active, service));
+        let versions =
+            self.service_of_replica(replica).zip(self.active_service(deployment, service));
+        let ports = self.active_revision(deployment).map(|active| list_ports(active, service));
         versions
             .is_some_and(|(own, next)| !own.schedule.networks.is_subset(&next.schedule.networks))
             || ports.is_some_and(|next| !self.known_ports(replica).is_subset(&next))
     }
 
     /// Returns the revision that the unfinished rollout of a deployment replaces.
-    pub(crate) fn outgoing_revision(&self, deployment: &DeploymentName) -> Option<&Revision> {
+    pub(crate) fn outgoing_revision(&self, deployment: &DeploymentName) -> Option<&StoredRevision> {
         let rollout = self.deployment(deployment)?.rollout.as_ref()?;
-        self.revision(deployment, rollout.from).filter(|_| rollout.ended_at.is_none()).map(|r| &**r)
+        self.stored_revision(deployment, rollout.from)
+            .filter(|_| rollout.ended_at.is_none())
+            .map(|r| &**r)
     }
 
     /// Returns whether the unfinished rollout of a deployment adds a service.
@@ -78,14 +81,14 @@ impl State {
     }
 
     /// Returns the newest revision that has the container of a replica. It defines how clients reach the replica.
-    pub(crate) fn defining_revision(&self, replica: &Replica) -> Option<&Revision> {
-        let has_container = |revision: &&Revision| {
+    pub(crate) fn defining_revision(&self, replica: &Replica) -> Option<&StoredRevision> {
+        let has_container = |revision: &&StoredRevision| {
             revision
                 .services
                 .get(&replica.id.service)
                 .is_some_and(|s| s.container == replica.container)
         };
-        self.revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
+        self.stored_revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
     }
 
     /// Lists the running jobs of removed services for which an added job waits: it may be one of them under a new name.
@@ -95,11 +98,12 @@ impl State {
     ) -> impl Iterator<Item = &'a Arc<Replica>> {
         use ReplicaState::{Running, Starting, Stopping};
         let is_job = |r: &Replica| {
-            r.tick.is_none() && self.service_of(r).is_some_and(|own| own.schedule.mode == Mode::Job)
+            r.tick.is_none()
+                && self.service_of_replica(r).is_some_and(|own| own.schedule.mode == Mode::Job)
         };
         let others = is_job(job).then(|| self.replicas_of(&job.id.deployment));
         others.into_iter().flatten().filter(move |other| {
-            self.service(&other.id.deployment, &other.id.service).is_none()
+            self.active_service(&other.id.deployment, &other.id.service).is_none()
                 && is_job(other)
                 && self
                     .defining_revision(other)
@@ -112,18 +116,18 @@ impl State {
     /// Returns whether a replica is a running job that an apply has changed or removed. It runs to its end.
     pub fn is_awaited_job(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;
-        let is_changed_job = |planned: &PlannedService| {
+        let is_changed_job = |planned: &StoredService| {
             planned.schedule.mode == Mode::Job && planned.container != replica.container
         };
-        let is_applied = |active: &Arc<Revision>| {
+        let is_applied = |active: &Arc<StoredRevision>| {
             self.revision_before_scaling(deployment, active.number)
                 .is_some_and(|r| r.origin == RevisionOrigin::Apply)
         };
-        self.service(deployment, &replica.id.service).is_none_or(is_changed_job)
-            && self.service_of(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
+        self.active_service(deployment, &replica.id.service).is_none_or(is_changed_job)
+            && self.service_of_replica(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
             && (replica.intent, replica.tick) == (Intent::Run, None)
             && matches!(replica.observed.state, ReplicaState::Starting | ReplicaState::Running)
-            && self.revision_in_force(deployment).is_some_and(is_applied)
+            && self.active_revision(deployment).is_some_and(is_applied)
             && self.supports(Feature::WatchedRollouts)
     }
 }
@@ -148,8 +152,8 @@ pub fn rollout_floor(
     deployment: &DeploymentName,
     service: &ServiceName,
 ) -> Option<RolloutFloor> {
-    let schedule = &state.service(deployment, service)?.schedule;
-    let origin = state.revision_in_force(deployment)?.origin;
+    let schedule = &state.active_service(deployment, service)?.schedule;
+    let origin = state.active_revision(deployment)?.origin;
     let mut covered = 0;
     let mut running = 0;
     for replica in state.replicas_of_service(deployment, service).filter(|r| r.tick.is_none()) {
@@ -158,7 +162,7 @@ pub fn rollout_floor(
         covered += u32::from(on_node && there && replica.intent == Intent::Run);
         running += u32::from(replica.is_running() && state.node(replica.node).is_some());
     }
-    let main = schedule.beside.as_ref().and_then(|main| state.service(deployment, main));
+    let main = schedule.beside.as_ref().and_then(|main| state.active_service(deployment, main));
     let counted = main.map_or(schedule, |main| &main.schedule);
     let desired = if counted.is_global() { covered } else { counted.replicas };
     Some(RolloutFloor { running, floor: schedule.floor(desired, origin) })

@@ -22,7 +22,7 @@ impl State {
     /// Returns whether a service of the revision in force is scheduled.
     #[must_use]
     pub fn runs_at_times(&self, deployment: &DeploymentName, service: &ServiceName) -> bool {
-        self.service(deployment, service).is_some_and(|s| s.schedule.cron.is_some())
+        self.active_service(deployment, service).is_some_and(|s| s.schedule.cron.is_some())
     }
 
     /// Returns whether a replica belongs to a run that is kept.

@@ -13,7 +13,7 @@ impl State {
         let users = LazyCell::new(|| self.resource_users());
         let mut open = BTreeMap::new();
         for (deployment, service, planned) in self.services_in_force() {
-            for port in planned.schedule.bound_ports() {
+            for &port in &planned.schedule.bound_ports {
                 let key = (port.address, port.protocol);
                 let is_owner = || {
                     users.get(&port.to_resource()).is_some_and(|users| users.owner == deployment)
@@ -31,7 +31,7 @@ impl State {
     /// Returns whether a deployment has this network, and has not given it a name in the cluster.
     pub fn has_private_network(&self, deployment: &DeploymentName, network: &NetworkName) -> bool {
         let spec =
-            self.revision_in_force(deployment).and_then(|revision| revision.networks.get(network));
+            self.active_revision(deployment).and_then(|revision| revision.networks.get(network));
         spec.is_some_and(|spec| spec.shared_name().is_none()) && self.preview(deployment).is_none()
     }
 

@@ -9,7 +9,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
         AccessSettings, AuditEvent, BackupSettings, Deployment, InvalidSetting, JoinToken,
-        NamedFile, Node, NodeId, OperatorToken, Replica, ReplicaEvent, Revision, Sealed, Settings,
+        NamedFile, Node, NodeId, OperatorToken, Replica, ReplicaEvent, Sealed, Settings,
         StoredCertificate, Subnet, VirtualAddress,
     },
     pb,
@@ -17,8 +17,8 @@ use jaco_model::{
 use prost::Message as _;
 
 use super::{
-    Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State, Table,
-    VolumeRecord, row::Row,
+    Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State,
+    StoredRevision, Table, VolumeRecord, row::Row,
 };
 use crate::command;
 
@@ -234,7 +234,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         files: keyed("secret or config", m.files, |f: &NamedFile| f.id.clone())?,
         deployments: keyed("deployment", m.deployments, |d: &Deployment| d.name.clone())?,
         revisions: read_table("revision", m.revisions, |r| {
-            let (name, revision) = <(_, Arc<Revision>)>::read(r)?;
+            let (name, revision) = <(_, Arc<StoredRevision>)>::read(r)?;
             Ok(((name, revision.number), revision))
         })?,
         replicas: keyed("replica", m.replicas, |r: &Replica| r.id.clone())?,

@@ -124,8 +124,8 @@ impl State {
         service: &ServiceName,
         container: &Digest,
     ) -> Option<BTreeSet<NetworkName>> {
-        let in_force = self.revision_in_force(deployment);
-        let kept = in_force.into_iter().chain(self.revisions(deployment));
+        let in_force = self.active_revision(deployment);
+        let kept = in_force.into_iter().chain(self.stored_revisions(deployment));
         let same = kept
             .filter_map(|revision| revision.services.get(service))
             .filter(|planned| planned.container == *container)

@@ -9,11 +9,11 @@ use std::{
 };
 
 use jaco_model::model::{
-    DeploymentName, Digest, Intent, Mode, NetworkName, NetworkSpec, PlannedService, Replica,
-    ReplicaId, Sealed, ServiceName, shares_data,
+    DeploymentName, Digest, Intent, Mode, NetworkName, NetworkSpec, Replica, ReplicaId, Sealed,
+    ServiceName, shares_data,
 };
 
-use super::{State, view::lowest_replica_id};
+use super::{State, StoredService, view::lowest_replica_id};
 
 /// The definition of a one-off task. It exists as long as the task's replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct TaskDefinition {
     /// The service from which the task was created.
     pub service: ServiceName,
     /// The task's schedule and container.
-    pub planned: PlannedService,
+    pub planned: StoredService,
     /// The task's networks. A revision lacks those that only inactive services use.
     pub networks: BTreeMap<NetworkName, NetworkSpec>,
     /// True if the task runs only while its client is attached.
@@ -86,7 +86,8 @@ impl State {
 
     /// Lists the volumes, including anonymous ones, and the host paths to which a replica or a task writes.
     pub fn data_written_by<'a>(&'a self, replica: &'a Replica) -> impl Iterator<Item = &'a str> {
-        let named = self.service_of(replica).into_iter().flat_map(|s| s.schedule.written_data());
+        let named =
+            self.service_of_replica(replica).into_iter().flat_map(|s| s.schedule.written_data());
         named.chain(self.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()))
     }
 
@@ -98,7 +99,7 @@ impl State {
         self.replicas_on(task.node).find(|r| {
             r.is_running()
                 && r.tick.is_none()
-                && self.service_of(r).is_some_and(|s| s.schedule.mode != Mode::Job)
+                && self.service_of_replica(r).is_some_and(|s| s.schedule.mode != Mode::Job)
                 && self.data_written_by(r).any(is_exclusive)
         })
     }
@@ -112,7 +113,8 @@ impl State {
     /// Returns the sent files that the revisions, tasks and inactive services of a deployment need.
     #[must_use]
     pub fn contents_of(&self, deployment: &DeploymentName) -> BTreeSet<Digest> {
-        let services = self.revisions(deployment).flat_map(|revision| revision.services.values());
+        let services =
+            self.stored_revisions(deployment).flat_map(|revision| revision.services.values());
         let services = services.chain(self.tasks_of(deployment).map(|(_, task)| &task.planned));
         let inactive = self.inactive_services(deployment).into_iter().flat_map(|row| &row.contents);
         services.flat_map(|planned| planned.schedule.contents()).chain(inactive.copied()).collect()

@@ -74,7 +74,7 @@ fn full() -> State {
         consumed_by: Some(name("node-2")),
     };
     s.state.join_tokens.put(join.hash, Arc::new(join));
-    let planned = s.state.service_of(&replica).unwrap().clone();
+    let planned = s.state.service_of_replica(&replica).unwrap().clone();
     s.state.tasks.put(name("shop.web.run.1"), Arc::new(crate::testing::builders::task(planned)));
     s.state
         .inactive_services

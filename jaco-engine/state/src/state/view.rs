@@ -4,12 +4,11 @@ use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
 use jaco_model::model::{
     AccessSettings, AuditEvent, BackupSettings, Deployment, DeploymentName, Digest, FileId,
-    Identity, Intent, JoinToken, NamedFile, Node, NodeId, NodeName, OperatorToken, PlannedService,
-    Protocol, Replica, ReplicaEvent, ReplicaId, Revision, RouteSpec, Sealed, ServiceName, Settings,
-    Slot, Volume,
+    Identity, Intent, JoinToken, NamedFile, Node, NodeId, NodeName, OperatorToken, Protocol,
+    Replica, ReplicaEvent, ReplicaId, RouteDefinition, Sealed, ServiceName, Settings, Slot, Volume,
 };
 
-use super::{Cluster, State};
+use super::{Cluster, State, StoredRevision, StoredService};
 use crate::command::Outcome;
 
 impl State {
@@ -86,8 +85,8 @@ impl State {
     /// Returns the services that use a secret or config by the revisions in force.
     pub fn users_of(&self, id: &FileId) -> impl Iterator<Item = (&DeploymentName, &ServiceName)> {
         self.deployments().flat_map(move |deployment| {
-            let services = self.revision_in_force(&deployment.name).map(|r| r.services.iter());
-            let using = move |service: &PlannedService| service.schedule.files.contains(id);
+            let services = self.active_revision(&deployment.name).map(|r| r.services.iter());
+            let using = move |service: &StoredService| service.schedule.files.contains(id);
             services
                 .into_iter()
                 .flatten()
@@ -145,34 +144,38 @@ impl State {
     }
     /// Returns a kept revision of a deployment.
     #[must_use]
-    pub fn revision(&self, name: &DeploymentName, number: u64) -> Option<&Arc<Revision>> {
+    pub fn stored_revision(
+        &self,
+        name: &DeploymentName,
+        number: u64,
+    ) -> Option<&Arc<StoredRevision>> {
         self.revisions.find(&(name.clone(), number))
     }
     /// Returns the revision in force of a deployment.
     #[must_use]
-    pub fn revision_in_force(&self, name: &DeploymentName) -> Option<&Arc<Revision>> {
-        self.deployment(name).and_then(|d| self.revision(name, d.revision))
+    pub fn active_revision(&self, name: &DeploymentName) -> Option<&Arc<StoredRevision>> {
+        self.deployment(name).and_then(|d| self.stored_revision(name, d.revision))
     }
     /// Returns the kept revisions of a deployment, oldest first.
-    pub fn revisions(
+    pub fn stored_revisions(
         &self,
         name: &DeploymentName,
-    ) -> impl DoubleEndedIterator<Item = &Arc<Revision>> {
+    ) -> impl DoubleEndedIterator<Item = &Arc<StoredRevision>> {
         self.revisions.range((name.clone(), 0)..=(name.clone(), u64::MAX)).map(|(_, r)| r)
     }
     /// Returns a service of the revision in force.
     #[must_use]
-    pub fn service(
+    pub fn active_service(
         &self,
         deployment: &DeploymentName,
         service: &ServiceName,
-    ) -> Option<&PlannedService> {
-        self.revision_in_force(deployment).and_then(|r| r.services.get(service))
+    ) -> Option<&StoredService> {
+        self.active_revision(deployment).and_then(|r| r.services.get(service))
     }
     /// Returns the services that are sidecars of a main service in the revision in force.
     #[must_use]
     pub fn sidecar_services(&self, name: &DeploymentName, main: &ServiceName) -> Vec<ServiceName> {
-        let services = self.revision_in_force(name).into_iter().flat_map(|r| &r.services);
+        let services = self.active_revision(name).into_iter().flat_map(|r| &r.services);
         let sidecars = services.filter(|(_, s)| s.schedule.beside.as_ref() == Some(main));
         sidecars.map(|(name, _)| name.clone()).collect()
     }
@@ -181,13 +184,13 @@ impl State {
     #[must_use]
     pub fn main_replica_id<'a>(&self, replica: &'a Replica) -> Option<&'a ReplicaId> {
         let main = &replica.beside.as_ref()?.replica;
-        let planned = self.service(&replica.id.deployment, &replica.id.service);
+        let planned = self.active_service(&replica.id.deployment, &replica.id.service);
         planned.is_none_or(|p| p.schedule.beside.as_ref() == Some(&main.service)).then_some(main)
     }
     /// Returns the sidecars that belong to a replica. O(services of its stored revisions).
     #[must_use]
     pub fn sidecars_of(&self, main: &ReplicaId) -> Vec<Arc<Replica>> {
-        let services = self.revisions(&main.deployment).flat_map(|r| &r.services);
+        let services = self.stored_revisions(&main.deployment).flat_map(|r| &r.services);
         let sidecars = services.filter(|(_, s)| s.schedule.beside.as_ref() == Some(&main.service));
         let names: BTreeSet<&ServiceName> = sidecars.map(|(name, _)| name).collect();
         let id = |service: &ServiceName| ReplicaId { service: service.clone(), ..main.clone() };
@@ -203,22 +206,22 @@ impl State {
     /// Returns whether a replica has the content of its service in the revision in force.
     #[must_use]
     pub fn is_current(&self, replica: &Replica) -> bool {
-        self.service(&replica.id.deployment, &replica.id.service)
+        self.active_service(&replica.id.deployment, &replica.id.service)
             .is_some_and(|s| s.container == replica.container && s.epoch == replica.epoch)
     }
     /// Returns the service definition that applies to a replica: the active revision's if the
     /// replica is current, otherwise its own revision's while it exists. A task has its own.
     #[must_use]
-    pub fn service_of(&self, replica: &Replica) -> Option<&PlannedService> {
+    pub fn service_of_replica(&self, replica: &Replica) -> Option<&StoredService> {
         let id = &replica.id;
         if let Some(task) = self.task(id) {
             return Some(&task.planned);
         }
-        let present = self.service(&id.deployment, &id.service);
+        let present = self.active_service(&id.deployment, &id.service);
         if present.is_some() && self.is_current(replica) {
             return present;
         }
-        self.revision(&id.deployment, replica.revision)
+        self.stored_revision(&id.deployment, replica.revision)
             .and_then(|r| r.services.get(&id.service))
             .or(present)
     }
@@ -327,15 +330,15 @@ impl State {
         self.routes.get(&(domain.to_owned(), path.to_owned()))
     }
     /// Routes in force of a domain, with the deployments that own them.
-    pub fn routes_of_domain<'a>(
+    pub fn active_routes_of_domain<'a>(
         &'a self,
         domain: &'a str,
-    ) -> impl Iterator<Item = (&'a DeploymentName, &'a RouteSpec)> {
+    ) -> impl Iterator<Item = (&'a DeploymentName, &'a RouteDefinition)> {
         self.routes
             .range((domain.to_owned(), String::new())..)
             .take_while(move |((d, _), _)| d == domain)
             .filter_map(|((domain, path), owner)| {
-                let revision = self.revision_in_force(owner)?;
+                let revision = self.active_revision(owner)?;
                 let mut routes = revision.routes.iter();
                 let route = routes.find(|r| r.domain == *domain && r.path == *path)?;
                 Some((owner, route))

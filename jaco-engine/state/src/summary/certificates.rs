@@ -57,7 +57,7 @@ fn users(state: &State) -> BTreeMap<String, Users> {
     let mut all: BTreeMap<String, Users> = BTreeMap::new();
     for deployment in state.deployments() {
         let owner = &deployment.name;
-        for route in state.revision_in_force(owner).into_iter().flat_map(|r| &r.routes) {
+        for route in state.active_revision(owner).into_iter().flat_map(|r| &r.routes) {
             let name = match &route.tls {
                 TlsMode::Auto => &route.domain,
                 TlsMode::Imported(name) => name,

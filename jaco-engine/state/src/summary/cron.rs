@@ -88,7 +88,7 @@ pub fn last_run_failures(state: &State) -> BTreeMap<(DeploymentName, ServiceName
     let services =
         state.deployments().flat_map(|row| row.ticks.keys().map(move |name| (row, name)));
     let results = services.filter_map(|(row, name)| {
-        let cron = state.service(&row.name, name)?.schedule.cron.as_ref()?;
+        let cron = state.active_service(&row.name, name)?.schedule.cron.as_ref()?;
         let has_failed = last_failure(&status(state, row, name, cron, 0)).is_some();
         Some(((row.name.clone(), name.clone()), has_failed))
     });
@@ -137,7 +137,7 @@ fn explain_missed_run(by: Duration) -> String {
 /// Returns the state of a run, derived from its replica.
 fn of_replica(state: &State, replica: &Replica) -> (RunState, Option<String>) {
     use ReplicaState as R;
-    let schedule = state.service_of(replica).map(|s| &s.schedule);
+    let schedule = state.service_of_replica(replica).map(|s| &s.schedule);
     let (shown, reason) = shown_state(state, replica, schedule);
     let run = match shown {
         R::Pending | R::Pulling | R::Starting | R::Updating => RunState::Pending,

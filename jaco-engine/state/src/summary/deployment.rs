@@ -4,19 +4,18 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{
     CronSchedule, Deployment, DeploymentPhase, DeploymentState, DeploymentStatus, Intent, Mode,
-    PlannedService, Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, RouteSpec,
-    ServiceName, ServiceStatus,
+    Replica, ReplicaState, RevisionOrigin, RolloutPhase, RolloutStatus, ServiceName, ServiceStatus,
 };
 
 use super::{cron, listeners, replica::shown_state};
 use crate::{
-    scheduler::{self, MAX_PULL_FAILURES, is_bound_to_node, may_replace_outdated, misplacement},
-    state::State,
+    scheduler::{self, MAX_PULL_FAILURES, find_misplacement, may_replace_outdated, stays_on_node},
+    state::{State, StoredService},
 };
 
 /// Returns the status of a deployment.
 pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
-    let revision = state.revision(&row.name, row.revision);
+    let revision = state.stored_revision(&row.name, row.revision);
     let mut replicas: BTreeMap<&ServiceName, Vec<&Replica>> = BTreeMap::new();
     for replica in state.replicas_of(&row.name) {
         replicas.entry(&replica.id.service).or_default().push(replica);
@@ -51,7 +50,7 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
         routes: revision
             .iter()
             .flat_map(|r| r.routes.iter().cloned())
-            .map(RouteSpec::hidden)
+            .map(|route| route.hidden().into())
             .collect(),
         created_at: row.created_at,
         updated_at: revision.map_or(row.created_at, |r| r.at),
@@ -143,7 +142,7 @@ fn overall(
 /// Describes the automatic rollback that has created the active revision, if any.
 fn describe_rollback(state: &State, row: &Deployment) -> Option<String> {
     let rollout = row.rollout.as_ref().filter(|rollout| rollout.to == row.revision)?;
-    let RevisionOrigin::AutoRollback(restored) = state.revision_in_force(&row.name)?.origin else {
+    let RevisionOrigin::AutoRollback(restored) = state.active_revision(&row.name)?.origin else {
         return None;
     };
     let cause = rollout.reason.as_ref()?;
@@ -154,7 +153,7 @@ fn service(
     state: &State,
     row: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
     replicas: &[&Replica],
 ) -> ServiceStatus {
     if let Some(cron) = &planned.schedule.cron {
@@ -165,7 +164,7 @@ fn service(
     let updated = count(wanted.iter().filter(|r| is_current(r)).count());
     let running = count(wanted.iter().filter(|r| does_its_work(state, r)).count());
     let desired = match row.phase {
-        DeploymentPhase::Running => scheduler::desired_replicas(state, row, name, planned),
+        DeploymentPhase::Running => scheduler::count_desired_replicas(state, row, name, planned),
         DeploymentPhase::Stopped | DeploymentPhase::Deleting { .. } => 0,
     };
     let (shown, reason) = service_state(state, row, name, planned, &wanted, desired);
@@ -180,7 +179,7 @@ fn scheduled(
     state: &State,
     row: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
     schedule: &CronSchedule,
 ) -> ServiceStatus {
     let replicas = planned.schedule.replicas;
@@ -203,7 +202,7 @@ fn service_state(
     state: &State,
     row: &Deployment,
     name: &ServiceName,
-    planned: &PlannedService,
+    planned: &StoredService,
     wanted: &[&Replica],
     desired: u32,
 ) -> (DeploymentState, Option<String>) {
@@ -220,7 +219,7 @@ fn service_state(
     let lacks_image = |r: &&Replica| r.observed.pull_failures >= MAX_PULL_FAILURES;
     let reason = |replica: Option<&&Replica>| {
         let replica = replica?;
-        let schedule = state.service_of(replica).map(|s| &s.schedule);
+        let schedule = state.service_of_replica(replica).map(|s| &s.schedule);
         let (_, reason) = shown_state(state, replica, schedule);
         Some(reason.map_or_else(|| replica.id.to_string(), |r| format!("{}: {r}", replica.id)))
     };
@@ -273,12 +272,12 @@ fn service_state(
 }
 
 /// Returns whether a replica runs on a node that its placement excludes, and can leave it.
-fn must_move(state: &State, planned: &PlannedService, replica: &Replica) -> bool {
+fn must_move(state: &State, planned: &StoredService, replica: &Replica) -> bool {
     let schedule = &planned.schedule;
     schedule.beside.is_none()
         && !replica.is_completed()
-        && !is_bound_to_node(schedule, replica)
-        && misplacement(state, schedule, replica).is_some()
+        && !stays_on_node(schedule, replica)
+        && find_misplacement(state, schedule, replica).is_some()
 }
 
 /// Returns whether a replica belongs to an ended run that is kept, or is a task that need not stop.

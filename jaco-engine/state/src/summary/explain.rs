@@ -212,7 +212,7 @@ impl Explainer<'_> {
     /// Returns the rule that decides where a replica is.
     fn justify(&self, replica: &Replica) -> Option<String> {
         let state = self.state;
-        let schedule = &self.state.service_of(replica)?.schedule;
+        let schedule = &self.state.service_of_replica(replica)?.schedule;
         let has_data = state
             .local_volumes_on(replica.node)
             .any(|record| state.mounts_volume(replica, &record.volume.name));
@@ -252,7 +252,7 @@ impl Explainer<'_> {
         });
         let applied = self
             .state
-            .revision_in_force(name)
+            .active_revision(name)
             .map(|r| (r.at, format!("{} created revision {}", r.actor.identity, r.number)));
         keep_last(self.now, applied.into_iter().chain(events).collect())
     }

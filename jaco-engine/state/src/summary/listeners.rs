@@ -18,10 +18,10 @@ pub(super) fn why_closed(state: &State, row: &Deployment) -> Option<String> {
 /// Describes the closed ports that a deployment binds to one address. They do not degrade it, because the loopback address of
 /// some nodes may have other users.
 pub(super) fn why_unbound(state: &State, row: &Deployment) -> Option<String> {
-    let services = state.revision_in_force(&row.name)?.services.values();
+    let services = state.active_revision(&row.name)?.services.values();
     describe_closed(
         state,
-        &services.flat_map(|s| s.schedule.bound_ports()).map(|port| port.to_string()).collect(),
+        &services.flat_map(|s| &s.schedule.bound_ports).map(|port| port.to_string()).collect(),
     )
 }
 
@@ -44,7 +44,9 @@ fn describe_closed(state: &State, needed: &BTreeSet<String>) -> Option<String> {
 
 /// Returns the names of the listeners for the published ports and the routes of a deployment.
 pub(super) fn needed_listeners(state: &State, row: &Deployment) -> BTreeSet<String> {
-    let Some(revision) = state.revision(&row.name, row.revision) else { return BTreeSet::new() };
+    let Some(revision) = state.stored_revision(&row.name, row.revision) else {
+        return BTreeSet::new();
+    };
     let ports = revision.services.values().flat_map(|service| &service.schedule.ports);
     let mut names: BTreeSet<String> =
         ports.filter_map(|port| Some(port_name((port.published?, port.protocol)))).collect();

@@ -1,14 +1,14 @@
 //! Explains why a replica is lost and what happens to it, and why a running one is going to leave its node.
 
 use jaco_model::model::{
-    Deployment, DeploymentPhase, Intent, Mode, Node, Replica, ReplicaState, ServiceSchedule,
+    Deployment, DeploymentPhase, Intent, Mode, Node, Replica, ReplicaState, ServiceDefinition,
 };
 
 use crate::{
     scheduler::{
-        Readings, describe_loss, is_bound_to_node,
-        lost::{Fate, Tie, fate, move_delay},
-        may_replace_outdated, misplacement,
+        Readings, describe_loss, find_misplacement,
+        lost::{Fate, Tie, decide_fate, delay_before_move},
+        may_replace_outdated, stays_on_node,
     },
     state::State,
 };
@@ -28,7 +28,7 @@ pub(super) fn why_lost(state: &State, replica: &Replica) -> Option<String> {
     if replica.intent == Intent::Remove {
         return Some(format!("{loss}; it is stopped when {} is back", node.name));
     }
-    let service = state.service_of(replica);
+    let service = state.service_of_replica(replica);
     if service.map_or(replica.has_ended(), |s| s.schedule.has_ended(replica)) {
         return None;
     }
@@ -55,11 +55,11 @@ fn describe_fate(state: &State, replica: &Replica, node: &Node) -> Option<String
         return None;
     }
     let service = &replica.id.service;
-    let schedule = &state.service(&deployment.name, service)?.schedule;
+    let schedule = &state.active_service(&deployment.name, service)?.schedule;
     let settings = state.settings();
     let placement = schedule.placement.as_ref().unwrap_or(&settings.default_placement);
     let name = &node.name;
-    let fate = fate(replica, schedule, placement, node, settings, &Readings::default())?;
+    let fate = decide_fate(replica, schedule, placement, node, settings, &Readings::default())?;
     Some(match fate {
         Fate::Waits(Tie::Data) => {
             let way_out = super::protection::suggest_recovery(state, replica, node)
@@ -83,7 +83,10 @@ fn describe_fate(state: &State, replica: &Replica, node: &Node) -> Option<String
                 "placed elsewhere if it stays away".to_owned()
             }
             None => {
-                format!("placed elsewhere {} after it was lost", move_delay(schedule, settings))
+                format!(
+                    "placed elsewhere {} after it was lost",
+                    delay_before_move(schedule, settings)
+                )
             }
         },
     })
@@ -93,7 +96,7 @@ fn describe_fate(state: &State, replica: &Replica, node: &Node) -> Option<String
 fn is_left_over(
     state: &State,
     deployment: &Deployment,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     replica: &Replica,
 ) -> bool {
     !state.is_current(replica) && !may_replace_outdated(deployment, schedule)
@@ -110,7 +113,7 @@ pub(super) fn why_it_leaves(state: &State, replica: &Replica) -> Option<String> 
     }
     let node = state.node(replica.node)?;
     let deployment = state.deployment(&replica.id.deployment)?;
-    let schedule = &state.service(&deployment.name, &replica.id.service)?.schedule;
+    let schedule = &state.active_service(&deployment.name, &replica.id.service)?.schedule;
     if !node.is_being_emptied() {
         return why_it_is_misplaced(state, deployment, schedule, replica);
     }
@@ -136,16 +139,16 @@ pub(super) fn why_it_leaves(state: &State, replica: &Replica) -> Option<String> 
 fn why_it_is_misplaced(
     state: &State,
     deployment: &Deployment,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     replica: &Replica,
 ) -> Option<String> {
     if deployment.phase != DeploymentPhase::Running || replica.tick.is_some() {
         return None;
     }
-    let cause = misplacement(state, schedule, replica)?;
+    let cause = find_misplacement(state, schedule, replica)?;
     Some(if schedule.is_global() {
         format!("about to stop: {cause}")
-    } else if is_bound_to_node(schedule, replica) {
+    } else if stays_on_node(schedule, replica) {
         let why = if schedule.mode == Mode::Job { "it is a job" } else { "its data is there" };
         format!("{cause}, but {why}, so it stays")
     } else if let Some(why) = deployment.unplaced.get(&replica.id.service) {

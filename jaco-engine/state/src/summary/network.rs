@@ -11,7 +11,7 @@ use crate::state::State;
 pub fn networks(state: &State) -> Vec<NetworkSummary> {
     let mut found: BTreeMap<(bool, String), NetworkSummary> = BTreeMap::new();
     for deployment in state.deployments() {
-        let Some(revision) = state.revision_in_force(&deployment.name) else { continue };
+        let Some(revision) = state.active_revision(&deployment.name) else { continue };
         for (network, spec) in &revision.networks {
             let name = state.name_network(&deployment.name, network, spec);
             let is_own = name.contains('/');

@@ -2,18 +2,18 @@
 
 use jaco_model::model::{
     DeploymentPhase, Health, Intent, Reason, Replica, ReplicaState, ReplicaStatus, RolloutPhase,
-    ServiceSchedule,
+    ServiceDefinition,
 };
 
 use super::{
     cron,
     lost::{why_it_leaves, why_lost},
 };
-use crate::{assignment, scheduler::misplacement, state::State};
+use crate::{assignment, scheduler::find_misplacement, state::State};
 
 /// Returns the status of a replica.
 pub(super) fn status(state: &State, replica: &Replica) -> ReplicaStatus {
-    let schedule = state.service_of(replica).map(|s| &s.schedule);
+    let schedule = state.service_of_replica(replica).map(|s| &s.schedule);
     let (shown, reason) = shown_state(state, replica, schedule);
     let seen = &replica.observed;
     ReplicaStatus {
@@ -40,7 +40,7 @@ pub(super) fn status(state: &State, replica: &Replica) -> ReplicaStatus {
 pub(super) fn shown_state(
     state: &State,
     replica: &Replica,
-    schedule: Option<&ServiceSchedule>,
+    schedule: Option<&ServiceDefinition>,
 ) -> (ReplicaState, Option<Reason>) {
     if let Some(reason) = why_lost(state, replica) {
         return (ReplicaState::Lost, wait(reason));
@@ -88,7 +88,7 @@ fn why_it_goes(state: &State, replica: &Replica) -> String {
         return "being stopped".to_owned();
     };
     let drained = state.node(replica.node).filter(|n| n.is_being_emptied());
-    let service = state.service(&id.deployment, &id.service);
+    let service = state.active_service(&id.deployment, &id.service);
     if let Some(scheduled_at) =
         replica.tick.filter(|_| state.runs_at_times(&id.deployment, &id.service))
     {
@@ -103,7 +103,7 @@ fn why_it_goes(state: &State, replica: &Replica) -> String {
         DeploymentPhase::Running if !state.is_current(replica) => "being stopped: it was replaced",
         DeploymentPhase::Running if drained.is_some() => "being stopped: its node is being drained",
         DeploymentPhase::Running => {
-            match service.and_then(|s| misplacement(state, &s.schedule, replica)) {
+            match service.and_then(|s| find_misplacement(state, &s.schedule, replica)) {
                 Some(cause) => return format!("being stopped: {cause}"),
                 None => "being stopped: it is no longer wanted",
             }
@@ -161,7 +161,7 @@ fn being_replaced(state: &State, replica: &Replica) -> Option<String> {
 }
 
 /// Describes a state for which the node has reported no reason.
-fn explain(state: ReplicaState, health: Health, schedule: Option<&ServiceSchedule>) -> String {
+fn explain(state: ReplicaState, health: Health, schedule: Option<&ServiceDefinition>) -> String {
     match (state, health) {
         (ReplicaState::Pulling, _) => {
             format!("fetches {}", schedule.map_or("its image", |s| s.image.as_str()))

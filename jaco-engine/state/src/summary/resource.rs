@@ -80,7 +80,7 @@ fn list_users<'a>(
 pub fn ports(state: &State) -> Vec<PortSummary> {
     let mut found = Vec::new();
     for deployment in state.deployments() {
-        let Some(revision) = state.revision_in_force(&deployment.name) else { continue };
+        let Some(revision) = state.active_revision(&deployment.name) else { continue };
         for (service, planned) in &revision.services {
             let published = planned.schedule.ports.iter().filter_map(|port| {
                 Some(PortSummary {
@@ -100,7 +100,7 @@ pub fn ports(state: &State) -> Vec<PortSummary> {
 
 #[cfg(test)]
 mod tests {
-    use jaco_model::model::{Protocol, PublishedPort, ServiceSchedule};
+    use jaco_model::model::{Protocol, PublishedPort, ServiceDefinition};
 
     use super::*;
     use crate::{
@@ -139,7 +139,7 @@ mod tests {
             port(Some(53), 5353, Protocol::Udp),
         ];
         let mut world = World::new(&["a"]);
-        let web = ServiceSchedule { ports: ports_of_web, ..service(1) };
+        let web = ServiceDefinition { ports: ports_of_web, ..service(1) };
         world.deploy("shop", &[("web", web, "web:1")]);
         let found: Vec<_> =
             ports(world.state()).iter().map(|p| (p.port, p.protocol, p.target)).collect();

@@ -16,10 +16,10 @@ use crate::{assignment, state::State};
 /// Returns the routes and the certificate of a domain in the state, or `None` if no route has the domain.
 #[must_use]
 pub fn stored_routes(state: &State, domain: &str) -> Option<StoredRoutes> {
-    let stored = state.routes_of_domain(domain);
+    let stored = state.active_routes_of_domain(domain);
     let stored = stored.map(|(deployment, route)| StoredRoute {
         deployment: deployment.clone(),
-        route: route.clone().hidden(),
+        route: route.clone().hidden().into(),
     });
     let routes: Vec<_> = stored.collect();
     let tls = &routes.first()?.route.tls;
@@ -58,7 +58,7 @@ struct RouteToServe {
 pub fn to_serve(state: &State, node: &Node, domain: &str) -> ToServe {
     let meshed = node.facts.mesh.is_some();
     let mut desired = ToServe::default();
-    for (deployment, route) in state.routes_of_domain(domain) {
+    for (deployment, route) in state.active_routes_of_domain(domain) {
         let finder = assignment::BackendFinder::new(state, deployment);
         let entrance = assignment::Entrance::from_route(route);
         let backends = finder.find(&entrance, &route.service, route.port).into_iter();
@@ -78,7 +78,7 @@ pub fn to_serve(state: &State, node: &Node, domain: &str) -> ToServe {
 /// Returns the fingerprint of the certificate for clients of a domain: its own, or else that of its wildcard.
 fn leaf(state: &State, domain: &str) -> Option<Digest> {
     let own = |domain: &str| {
-        state.routes_of_domain(domain).find_map(|(_, route)| {
+        state.active_routes_of_domain(domain).find_map(|(_, route)| {
             let name: Domain = certificate_of(&route.tls, domain)?.parse().ok()?;
             Some(state.certificates().find(&name)?.fingerprint)
         })

@@ -1,7 +1,7 @@
 use jaco_model::model::{
     CertificatePhase, CertificateSource, Domain, IssuanceAttempt, IssuancePhase, IssuanceProgress,
-    Listener, Node, NodeRoutes, ReplicaState, RouteMatch, RouteSpec, ServedDomain, ServedRoute,
-    ServedUpstream, Timestamp, TlsMode,
+    Listener, Node, NodeRoutes, ReplicaState, RouteDefinition, RouteMatch, ServedDomain,
+    ServedRoute, ServedUpstream, Timestamp, TlsMode,
 };
 
 use super::{certificates, serving};
@@ -15,15 +15,8 @@ const SHOP: &str = "shop.example.com";
 
 fn secured(deployment: &str, domain: &str, tls: TlsMode) -> Command {
     let mut command = Stack::new(deployment).service("web", "web:1", 1).command();
-    command.routes.push(RouteSpec {
-        domain: domain.to_owned(),
-        path: "/".to_owned(),
-        service: name("web"),
-        port: 80,
-        tls,
-        options: Default::default(),
-    });
-    Command::ApplyDeployment(Box::new(command))
+    command.routes.push(RouteDefinition::new(domain, "/", name("web"), 80).with_tls(tls));
+    Command::from(command)
 }
 
 fn import(s: &mut Scenario, domain: &str) {

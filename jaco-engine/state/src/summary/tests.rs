@@ -1,6 +1,6 @@
 use jaco_model::model::{
     Availability, DependencyCondition, DeploymentState, Health, Mode, NodeCondition, Observation,
-    Placement, Protocol, PublishedPort, ReplicaState, ServiceSchedule, Span, UpdateConfig,
+    Placement, Protocol, PublishedPort, ReplicaState, ServiceDefinition, Span, UpdateConfig,
 };
 
 use super::{deployment, deployments, ended_replicas, missing_replica, replica, replicas};
@@ -36,7 +36,7 @@ fn state(world: &World) -> DeploymentState {
 #[test]
 fn a_first_deploy_says_at_every_moment_what_it_waits_for() {
     let mut world = World::new(&["a"]);
-    let api = ServiceSchedule {
+    let api = ServiceDefinition {
         depends_on: [(name("db"), DependencyCondition::Healthy)].into(),
         ..service(1)
     };
@@ -117,7 +117,7 @@ fn a_port_that_a_node_cannot_open_degrades_the_deployment_that_needs_it() {
         protocol: Protocol::Tcp,
         proxy_protocol: None,
     };
-    let web = ServiceSchedule { ports: vec![port], ..service(1) };
+    let web = ServiceDefinition { ports: vec![port], ..service(1) };
     world.deploy("shop", &[("web", web, "web:1")]);
     world.deploy("blog", &[("web", service(1), "web:1")]);
     world.settle(&[]);
@@ -155,7 +155,7 @@ fn a_deployment_is_not_active_while_replicas_run_where_they_may_not() {
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     world.deploy("shop", &[("db", stateful(1, "data"), "x"), ("web", service(1), "x")]);
     world.settle(&[]);
-    let on_b = |schedule: ServiceSchedule| ServiceSchedule {
+    let on_b = |schedule: ServiceDefinition| ServiceDefinition {
         constraints: vec!["node.hostname == b".into()],
         ..schedule
     };
@@ -206,7 +206,7 @@ fn a_service_whose_image_cannot_be_fetched_has_failed() {
 #[test]
 fn a_node_that_was_away_during_an_update_has_replicas_to_replace() {
     let mut world = World::new(&["a", "b"]);
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     world.deploy("shop", &[("web", global.clone(), "web:1")]);
     world.settle(&[]);
     world.node_condition("b", NodeCondition::Down);
@@ -224,7 +224,7 @@ fn a_node_that_was_away_during_an_update_has_replicas_to_replace() {
 #[test]
 fn a_job_is_not_over_while_it_runs() {
     let mut world = World::new(&["a"]);
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     world.deploy("shop", &[("migrate", job, "x")]);
     world.settle(&[]);
     assert_eq!(state(&world), DeploymentState::Updating, "{:?}", shown(&world));
@@ -235,7 +235,8 @@ fn a_job_is_not_over_while_it_runs() {
 #[test]
 fn what_nobody_can_take_is_pending_with_the_filters() {
     let mut world = World::new(&["a"]);
-    let web = ServiceSchedule { constraints: vec!["node.labels.disk == ssd".into()], ..service(1) };
+    let web =
+        ServiceDefinition { constraints: vec!["node.labels.disk == ssd".into()], ..service(1) };
     world.deploy("shop", &[("web", web, "web:1")]);
     world.settle(&[]);
     let status = deployment(world.state(), &name("shop")).unwrap();
@@ -277,20 +278,20 @@ fn replicas_of_the_former_cluster_say_what_they_wait_for() {
 #[test]
 fn a_lost_replica_says_what_becomes_of_it() {
     let hosts = Placement::Hosts(vec![name("b")]);
-    let one = ServiceSchedule { singleton: true, ..stateless_in_place() };
-    let tight = ServiceSchedule { max_replicas_per_node: 1, ..service(2) };
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
-    let patient = ServiceSchedule { reschedule_after: Some(Span::secs(60)), ..service(1) };
+    let one = ServiceDefinition { singleton: true, ..stateless_in_place() };
+    let tight = ServiceDefinition { max_replicas_per_node: 1, ..service(2) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
+    let patient = ServiceDefinition { reschedule_after: Some(Span::secs(60)), ..service(1) };
     let mut world = World::new(&["b", "a"]);
     world.set_node("a", |n| n.availability = Availability::Cordoned);
     let services = [
         ("agent", global, "x"),
         ("db", stateful(1, "data"), "x"),
-        ("job", ServiceSchedule { mode: Mode::Job, ..service(1) }, "x"),
+        ("job", ServiceDefinition { mode: Mode::Job, ..service(1) }, "x"),
         ("one", one, "x"),
         ("patient", patient, "x"),
-        ("pinned", ServiceSchedule { placement: Some(hosts), ..service(1) }, "x"),
-        ("tight", ServiceSchedule { replicas: 1, ..tight.clone() }, "x"),
+        ("pinned", ServiceDefinition { placement: Some(hosts), ..service(1) }, "x"),
+        ("tight", ServiceDefinition { replicas: 1, ..tight.clone() }, "x"),
         ("web", service(1), "x"),
     ];
     world.deploy("shop", &services);
@@ -319,19 +320,19 @@ fn a_lost_replica_says_what_becomes_of_it() {
     insta::assert_snapshot!(story.join("\n"));
 }
 
-fn stateless_in_place() -> ServiceSchedule {
-    ServiceSchedule { update: UpdateConfig::default_for(true), ..service(1) }
+fn stateless_in_place() -> ServiceDefinition {
+    ServiceDefinition { update: UpdateConfig::default_for(true), ..service(1) }
 }
 
 #[test]
 fn what_is_on_a_node_that_is_being_emptied_says_what_it_waits_for() {
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
-    let tight = ServiceSchedule { max_replicas_per_node: 1, ..service(2) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
+    let tight = ServiceDefinition { max_replicas_per_node: 1, ..service(2) };
     let mut world = World::new(&["a", "b"]);
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     let services = [
         ("db", stateful(1, "data"), "x"),
-        ("job", ServiceSchedule { mode: Mode::Job, ..service(1) }, "x"),
+        ("job", ServiceDefinition { mode: Mode::Job, ..service(1) }, "x"),
         ("web", service(1), "x"),
     ];
     world.deploy("shop", &services);
@@ -349,7 +350,7 @@ fn what_is_on_a_node_that_is_being_emptied_says_what_it_waits_for() {
 #[test]
 fn results_that_are_kept_are_told_from_replicas_that_hold_up_a_drain() {
     let mut world = World::new(&["a"]);
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     world.deploy("shop", &[("job", job, "x"), ("web", service(1), "x")]);
     world.step();
     world.enter("shop.job.1", ReplicaState::Completed, "");

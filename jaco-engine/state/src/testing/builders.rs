@@ -7,17 +7,17 @@ use std::{collections::BTreeMap, net::SocketAddr};
 use jaco_model::model::{
     Actor, Availability, CertificateSource, ClusterId, ContainerSpec, DeploymentName, Digest,
     Identity, Intent, NetworkName, NetworkSpec, Node, NodeCondition, NodeFacts, NodeId, NodeName,
-    NodeStatus, Observation, OperatorToken, PlannedService, Replica, ReplicaId, ReplicaReport,
-    ReplicaState, Report, Role, RouteOptions, RouteSpec, Sealed, ServiceName, ServiceSchedule,
-    Slot, Span, StoredCertificate, Timestamp, TlsMode, TransferKind, UpdateConfig, VolumeName,
-    VolumeRef, VolumeSpec, VolumeTransfer,
+    NodeStatus, Observation, OperatorToken, Replica, ReplicaId, ReplicaReport, ReplicaState,
+    Report, Role, RouteDefinition, RouteSettings, Sealed, ServiceDefinition, ServiceName, Slot,
+    Span, StoredCertificate, Timestamp, TransferKind, UpdateConfig, VolumeName, VolumeRef,
+    VolumeSpec, VolumeTransfer,
 };
 
 use crate::{
     command::{
-        Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
+        Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
     },
-    state::{Cluster, InactiveServices, State, TaskDefinition, Transaction},
+    state::{Cluster, InactiveServices, State, StoredService, TaskDefinition, Transaction},
 };
 
 /// A secret that [`Stack`] puts into every container's environment. No log entry or snapshot may contain it.
@@ -107,41 +107,18 @@ pub fn certificate(domain: &str, source: CertificateSource) -> StoredCertificate
 
 /// Returns the schedule of a stateless service with default values, on the network `default`.
 #[must_use]
-pub fn schedule(image: &str, replicas: u32) -> ServiceSchedule {
-    ServiceSchedule {
-        image: image.to_owned(),
+pub fn schedule(image: &str, replicas: u32) -> ServiceDefinition {
+    ServiceDefinition {
         replicas,
-        placement: None,
-        constraints: Vec::new(),
-        max_replicas_per_node: 0,
-        mode: Default::default(),
-        restart: Default::default(),
-        update: UpdateConfig::default_for(false),
-        rollback: None,
-        depends_on: BTreeMap::new(),
-        volumes: Vec::new(),
-        stateful: false,
-        files: Default::default(),
-        ports: Vec::new(),
-        platform: None,
-        singleton: false,
-        reschedule_after: None,
-        spread_over: Vec::new(),
-        service_labels: BTreeMap::new(),
-        reserved_cpu_millis: 0,
-        reserved_memory_bytes: 0,
-        cron: None,
-        beside: None,
         networks: [NetworkName::default_network()].into(),
-        networks_beside: Default::default(),
-        endpoint: Default::default(),
+        ..ServiceDefinition::new(image)
     }
 }
 
 /// Builds the command that applies a deployment.
 #[derive(Debug, Clone)]
 pub struct Stack {
-    command: ApplyDeployment,
+    command: ApplyDefinition,
 }
 
 impl Stack {
@@ -149,7 +126,7 @@ impl Stack {
     #[must_use]
     pub fn new(deployment: &str) -> Self {
         Self {
-            command: ApplyDeployment {
+            command: ApplyDefinition {
                 deployment: name(deployment),
                 services: BTreeMap::new(),
                 networks: BTreeMap::from([(
@@ -171,7 +148,7 @@ impl Stack {
     }
     /// Adds a service with this schedule. Its container is derived from the image.
     #[must_use]
-    pub fn scheduled(mut self, service: &str, schedule: ServiceSchedule) -> Self {
+    pub fn scheduled(mut self, service: &str, schedule: ServiceDefinition) -> Self {
         let environment = BTreeMap::from([("SECRET".to_owned(), Some(SENTINEL.to_owned()))]);
         let spec =
             ContainerSpec { image: schedule.image.clone(), environment, ..Default::default() };
@@ -192,31 +169,24 @@ impl Stack {
         let update = UpdateConfig { monitor: Span(0), ..UpdateConfig::default_for(true) };
         self.scheduled(
             service,
-            ServiceSchedule { volumes, stateful: true, update, ..schedule(image, 1) },
+            ServiceDefinition { volumes, stateful: true, update, ..schedule(image, 1) },
         )
     }
     /// Adds a service that uses secrets and configs of the cluster.
     #[must_use]
     pub fn using(self, service: &str, image: &str, files: &[&str]) -> Self {
         let files = files.iter().map(|id| name(id)).collect();
-        self.scheduled(service, ServiceSchedule { files, ..schedule(image, 1) })
+        self.scheduled(service, ServiceDefinition { files, ..schedule(image, 1) })
     }
     /// Adds a route.
     #[must_use]
     pub fn route(mut self, domain: &str, path: &str, service: &str) -> Self {
-        self.command.routes.push(RouteSpec {
-            domain: domain.into(),
-            path: path.into(),
-            service: name(service),
-            port: 80,
-            tls: TlsMode::Auto,
-            options: RouteOptions::default(),
-        });
+        self.command.routes.push(RouteDefinition::new(domain, path, name(service), 80));
         self
     }
     /// Sets the options of the route that was added last.
     #[must_use]
-    pub fn options(mut self, options: RouteOptions) -> Self {
+    pub fn options(mut self, options: RouteSettings) -> Self {
         if let Some(route) = self.command.routes.last_mut() {
             route.options = options;
         }
@@ -224,14 +194,14 @@ impl Stack {
     }
     /// Returns the command, for changes that the other methods do not support.
     #[must_use]
-    pub fn command(self) -> ApplyDeployment {
+    pub fn command(self) -> ApplyDefinition {
         self.command
     }
 }
 
 impl From<Stack> for Command {
     fn from(stack: Stack) -> Self {
-        Self::ApplyDeployment(Box::new(stack.command))
+        stack.command.into()
     }
 }
 
@@ -411,7 +381,7 @@ pub fn with_cluster(state: State, cluster: Cluster) -> State {
 
 /// Returns the definition of an attached task of `web`.
 #[must_use]
-pub fn task(planned: PlannedService) -> TaskDefinition {
+pub fn task(planned: StoredService) -> TaskDefinition {
     TaskDefinition {
         service: name("web"),
         planned,

@@ -6,20 +6,19 @@ use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 use jaco_model::model::{
     Actor, Availability, ClusterId, DependencyCondition, DeploymentName, Digest, Health, Identity,
     Intent, Node, NodeCondition, NodeFacts, NodeId, NodeName, NodeStatus, Observation,
-    OperatorToken, PlannedService, Reason, Replica, ReplicaId, ReplicaReport, ReplicaState, Report,
-    RestartPolicy, Role, RouteSpec, Sealed, ServiceName, ServiceSchedule, Span, Timestamp,
-    UpdateConfig,
+    OperatorToken, Reason, Replica, ReplicaId, ReplicaReport, ReplicaState, Report, Role,
+    RouteDefinition, Sealed, ServiceDefinition, ServiceName, Span, Timestamp, UpdateConfig,
 };
 
 use crate::{
     assignment,
     command::{
-        Action, ApplyDeployment, Command, Envelope, InitCluster, Outcome, Reconcile, RemoveNode,
+        Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, RemoveNode,
         RolloutEnd, SetAvailability, UpdateNode,
     },
     restore::{RestoredHost, begin_incarnation},
     scheduler::{Plan, Readings, plan_with},
-    state::State,
+    state::{State, StoredService},
 };
 
 /// Parses a name, which must be valid.
@@ -33,41 +32,14 @@ pub fn name<N: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> N {
 
 /// Returns the schedule of a stateless service. Tests change the fields that matter to them.
 #[must_use]
-pub fn service(replicas: u32) -> ServiceSchedule {
-    ServiceSchedule {
-        image: "app:1".to_owned(),
-        replicas,
-        placement: None,
-        constraints: Vec::new(),
-        max_replicas_per_node: 0,
-        mode: jaco_model::model::Mode::Service,
-        restart: RestartPolicy::default(),
-        update: UpdateConfig::default_for(false),
-        rollback: None,
-        depends_on: BTreeMap::new(),
-        volumes: Vec::new(),
-        stateful: false,
-        files: Default::default(),
-        ports: Vec::new(),
-        platform: None,
-        singleton: false,
-        reschedule_after: None,
-        spread_over: Vec::new(),
-        service_labels: BTreeMap::new(),
-        reserved_cpu_millis: 0,
-        reserved_memory_bytes: 0,
-        cron: None,
-        beside: None,
-        networks: Default::default(),
-        networks_beside: Default::default(),
-        endpoint: Default::default(),
-    }
+pub fn service(replicas: u32) -> ServiceDefinition {
+    ServiceDefinition { replicas, ..ServiceDefinition::new("app:1") }
 }
 
 /// Returns the schedule of a sidecar whose containers are attached to those of the service `main`.
 #[must_use]
-pub fn sidecar_of(main: &str) -> ServiceSchedule {
-    ServiceSchedule {
+pub fn sidecar_of(main: &str) -> ServiceDefinition {
+    ServiceDefinition {
         beside: Some(name(main)),
         depends_on: [(name(main), DependencyCondition::Started)].into(),
         update: UpdateConfig::default_for(true),
@@ -79,14 +51,14 @@ pub fn sidecar_of(main: &str) -> ServiceSchedule {
 #[must_use]
 #[deprecated(since = "0.1.1", note = "renamed to `sidecar_of`")]
 #[doc(hidden)]
-pub fn companion(main: &str) -> ServiceSchedule {
+pub fn companion(main: &str) -> ServiceDefinition {
     sidecar_of(main)
 }
 
 /// Returns the schedule of a service with one volume.
 #[must_use]
-pub fn stateful(replicas: u32, volume: &str) -> ServiceSchedule {
-    ServiceSchedule {
+pub fn stateful(replicas: u32, volume: &str) -> ServiceDefinition {
+    ServiceDefinition {
         volumes: vec![volume.to_owned()],
         stateful: true,
         update: UpdateConfig::default_for(true),
@@ -241,7 +213,7 @@ impl World {
     ///
     /// # Panics
     /// Panics if the deployment is rejected.
-    pub fn deploy(&mut self, deployment: &str, services: &[(&str, ServiceSchedule, &str)]) {
+    pub fn deploy(&mut self, deployment: &str, services: &[(&str, ServiceDefinition, &str)]) {
         self.deploy_with(deployment, services, Vec::new());
     }
 
@@ -249,14 +221,14 @@ impl World {
     pub fn deploy_with(
         &mut self,
         deployment: &str,
-        services: &[(&str, ServiceSchedule, &str)],
-        routes: Vec<RouteSpec>,
+        services: &[(&str, ServiceDefinition, &str)],
+        routes: Vec<RouteDefinition>,
     ) {
         let contents = services.iter().map(|(service, schedule, content)| {
-            let schedule = ServiceSchedule { image: (*content).to_owned(), ..schedule.clone() };
+            let schedule = ServiceDefinition { image: (*content).to_owned(), ..schedule.clone() };
             (name(service), (schedule, Digest::of(content.as_bytes())))
         });
-        let apply = ApplyDeployment {
+        let apply = ApplyDefinition {
             deployment: name(deployment),
             services: contents.collect(),
             networks: BTreeMap::new(),
@@ -266,7 +238,7 @@ impl World {
             documents: services.iter().map(|s| (Digest::of(s.2.as_bytes()), sealed())).collect(),
             privileged: BTreeMap::new(),
         };
-        let outcome = self.command(Command::ApplyDeployment(Box::new(apply)));
+        let outcome = self.command(Command::from(apply));
         assert!(matches!(outcome, Outcome::Revision { .. }), "{outcome:?}");
     }
 
@@ -471,10 +443,10 @@ impl World {
 
     /// Returns a service of the current revision.
     #[must_use]
-    pub fn planned(&self, deployment: &str, service: &str) -> Option<&PlannedService> {
+    pub fn planned(&self, deployment: &str, service: &str) -> Option<&StoredService> {
         let deployment: DeploymentName = name(deployment);
         let service: ServiceName = name(service);
-        self.state.service(&deployment, &service)
+        self.state.active_service(&deployment, &service)
     }
 
     /// Changes a node's condition with a command.

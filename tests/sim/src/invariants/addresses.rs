@@ -27,7 +27,7 @@ pub(super) struct Addresses {
 
 /// Returns true if the current revision needs this virtual address.
 fn asks(state: &State, key: &VirtualAddressKey) -> bool {
-    let planned = state.service(&key.deployment, &key.service);
+    let planned = state.active_service(&key.deployment, &key.service);
     planned.is_some_and(|p| p.schedule.virtual_networks().any(|n| *n == key.network))
 }
 

@@ -1,7 +1,7 @@
 //! Checks that no step of a rollout leaves fewer running replicas than the service's minimum.
 
 use jaco_api::model::{
-    DeploymentName, DeploymentPhase, Intent, Replica, RolloutPhase, ServiceName, ServiceSchedule,
+    DeploymentName, DeploymentPhase, Intent, Replica, RolloutPhase, ServiceDefinition, ServiceName,
     Slot,
 };
 use jaco_engine::{
@@ -26,7 +26,7 @@ impl Invariant for Floor {
         let Command::Reconcile(batch) = &envelope.command else { return Ok(()) };
         let name = &batch.deployment;
         let (Some(row), Some(revision)) =
-            (step.before.deployment(name), step.before.revision_in_force(name))
+            (step.before.deployment(name), step.before.active_revision(name))
         else {
             return Ok(());
         };
@@ -63,7 +63,7 @@ fn serving(
     state: &State,
     deployment: &DeploymentName,
     service: &ServiceName,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
 ) -> u32 {
     let serves = |r: &Replica| r.is_running() || (schedule.may_complete() && r.is_completed());
     let all = state.replicas_of_service(deployment, service);

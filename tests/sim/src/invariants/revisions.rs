@@ -2,15 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::{DeploymentName, Revision, UpdateOrder};
+use jaco_api::model::{DeploymentName, UpdateOrder};
 use jaco_engine::testing::replay::ReplayedEntry;
 
 use super::{Broken, Invariant};
+use jaco_engine::state::StoredRevision;
 
 #[derive(Default)]
 pub(super) struct Revisions {
     /// All revisions of the existing deployments, including deleted revisions.
-    known: BTreeMap<DeploymentName, BTreeMap<u64, Arc<Revision>>>,
+    known: BTreeMap<DeploymentName, BTreeMap<u64, Arc<StoredRevision>>>,
 }
 
 impl Invariant for Revisions {
@@ -22,7 +23,7 @@ impl Invariant for Revisions {
         for deployment in step.after.deployments() {
             let name = &deployment.name;
             let known = self.known.entry(name.clone()).or_default();
-            for revision in step.after.revisions(name) {
+            for revision in step.after.stored_revisions(name) {
                 match known.get(&revision.number) {
                     Some(same) if Arc::ptr_eq(same, revision) => {}
                     Some(other) if !same_content(other, revision) => {
@@ -49,7 +50,7 @@ impl Invariant for Revisions {
 
 /// Returns true if a revision still has the same content. A restart only raises its epochs, and an anonymous volume only
 /// binds a service to its node.
-fn same_content(was: &Revision, is: &Revision) -> bool {
+fn same_content(was: &StoredRevision, is: &StoredRevision) -> bool {
     let mut then = was.clone();
     for (name, service) in &mut then.services {
         if let Some(now) = is.services.get(name).filter(|now| now.epoch >= service.epoch) {

@@ -47,7 +47,7 @@ impl Invariant for SidecarPlacement {
 fn alone(state: &State, present: bool) -> Option<String> {
     state.replicas().filter(|r| r.intent == Intent::Run).find_map(|replica| {
         let attached_to = replica.beside.as_ref()?;
-        let planned = state.service(&replica.id.deployment, &replica.id.service)?;
+        let planned = state.active_service(&replica.id.deployment, &replica.id.service)?;
         let main =
             planned.schedule.beside.as_ref().filter(|m| **m == attached_to.replica.service)?;
         let generation = |n: u64| present.then_some(n);

@@ -13,7 +13,7 @@ use crate::{
     scenario::Deployment,
     world::{
         World,
-        observer::{ObservedAct, RunningCopy, service_of},
+        observer::{ObservedAct, RunningCopy, service_of_replica},
     },
 };
 
@@ -46,7 +46,7 @@ impl Singleton {
 fn is_fenced(world: &World) -> bool {
     let name = Deployment::Cron.name().parse().expect("our names are valid");
     let state = world.replay.newest();
-    let revision = state.revision_in_force(&name);
+    let revision = state.active_revision(&name);
     revision.is_some_and(|r| r.services.values().all(|s| s.schedule.singleton))
 }
 
@@ -78,7 +78,8 @@ impl Invariant for Singleton {
         let now = world.now();
         let mut copies = Vec::new();
         let is_cron = |c: &&Container| {
-            service_of(c).is_some_and(|(deployment, _)| deployment == Deployment::Cron.name())
+            service_of_replica(c)
+                .is_some_and(|(deployment, _)| deployment == Deployment::Cron.name())
         };
         for (host, containers) in world.hosts_with_containers() {
             let cron = containers.iter().filter(is_cron);

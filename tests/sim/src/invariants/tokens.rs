@@ -106,7 +106,7 @@ impl ExpectedToken {
                         && DataName::new(of, name.source, service.name()) == name
                 })
             }
-            _ => state.revision_in_force(&deployment.name).is_some_and(|revision| {
+            _ => state.active_revision(&deployment.name).is_some_and(|revision| {
                 revision.services.values().any(|s| s.schedule.volumes.contains(&self.token.storage))
             }),
         })

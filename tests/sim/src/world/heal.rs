@@ -69,7 +69,7 @@ impl World {
         let mut is_repaired = true;
         for deployment in Deployment::WITH_DATA {
             let name = deployment.name().parse().expect("our names are valid");
-            let services = state.revision_in_force(&name).map_or(0, |r| r.services.len());
+            let services = state.active_revision(&name).map_or(0, |r| r.services.len());
             let operation = match phase_of(&state, deployment) {
                 Some(DeploymentPhase::Stopped) => Operation::Start(deployment),
                 _ if services == layout.services().count() => continue,

@@ -170,11 +170,11 @@ impl ObserverState {
         let Some(engine) = self.engines.get(host) else { return Vec::new() };
         let present = engine.containers();
         let started = present.iter().find(|c| c.id == id || c.name == id);
-        let Some(service) = started.and_then(service_of) else { return Vec::new() };
+        let Some(service) = started.and_then(service_of_replica) else { return Vec::new() };
         let mut copies = Vec::new();
         for (host, engine) in &self.engines {
             let containers = engine.containers();
-            let of_service = containers.iter().filter(|c| service_of(c) == Some(service));
+            let of_service = containers.iter().filter(|c| service_of_replica(c) == Some(service));
             copies.extend(of_service.filter_map(|c| RunningCopy::new(host, c)));
         }
         copies
@@ -183,7 +183,7 @@ impl ObserverState {
 
 /// Returns the deployment and service of a container, if it has them.
 #[must_use]
-pub fn service_of(container: &Container) -> Option<(&str, &str)> {
+pub fn service_of_replica(container: &Container) -> Option<(&str, &str)> {
     let label = |key: &str| container.labels.get(key).map(String::as_str);
     Some((label(label::DEPLOYMENT)?, label(label::SERVICE)?))
 }

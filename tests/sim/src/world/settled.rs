@@ -141,7 +141,7 @@ fn unsettled_deployments(state: &State, left: &mut Vec<String>) {
 /// Returns the final state of a replica.
 fn end_of(state: &State, replica: &Replica) -> ReplicaState {
     let is_job =
-        state.service_of(replica).is_some_and(|service| service.schedule.mode == Mode::Job);
+        state.service_of_replica(replica).is_some_and(|service| service.schedule.mode == Mode::Job);
     // The state does not show whether a service ends by itself.
     let ends = is_job || replica.id.deployment.as_str() == Deployment::Batch.name();
     if ends { ReplicaState::Completed } else { ReplicaState::Running }

@@ -11,7 +11,7 @@ use jaco_api::{
 use super::{Effect, Owner, Owners, Proposal, Use, refusal, resources::Resource, review};
 use crate::{
     admission::{
-        StorageFacts, covers, document_of, permit_change, token, volumes::without_own_paths,
+        StorageFacts, covers, open_definition, permit_change, token, volumes::without_own_paths,
     },
     command::{AdoptVolumes, Command, ScaleDeployment, SetFile},
     seal::Keyring,
@@ -99,14 +99,15 @@ pub(in crate::admission) fn review_stored(
     (deployment, number): (&DeploymentName, Option<u64>),
     effect: Effect<'_>,
 ) -> Result<(), ApiError> {
-    let in_force = state.revision_in_force(deployment);
-    let Some(revision) = number.map_or(in_force, |number| state.revision(deployment, number))
+    let in_force = state.active_revision(deployment);
+    let Some(revision) =
+        number.map_or(in_force, |number| state.stored_revision(deployment, number))
     else {
         return Ok(());
     };
-    let document = without_own_paths(state, document_of(state, keyring, deployment, revision)?);
+    let document = without_own_paths(state, open_definition(state, keyring, deployment, revision)?);
     let active =
-        in_force.and_then(|revision| document_of(state, keyring, deployment, revision).ok());
+        in_force.and_then(|revision| open_definition(state, keyring, deployment, revision).ok());
     let external_networks = &BTreeSet::new();
     let proposal =
         Proposal { document: &document, active: active.as_ref(), effect, external_networks };
@@ -117,7 +118,9 @@ pub(in crate::admission) fn review_stored(
 fn list_growing(state: &State, scale: &ScaleDeployment) -> BTreeSet<ServiceName> {
     let deployment = &scale.deployment;
     let growing = scale.replicas.iter().filter(|(name, count)| {
-        state.service(deployment, name).is_some_and(|planned| planned.schedule.replicas < **count)
+        state
+            .active_service(deployment, name)
+            .is_some_and(|planned| planned.schedule.replicas < **count)
     });
     let with_sidecars = |name: &ServiceName| {
         state.sidecar_services(deployment, name).into_iter().chain([name.clone()])

@@ -4,7 +4,9 @@ use jaco_api::model::{Check, Finding, Principal, Role, Timestamp};
 
 use super::{Owner, Owners, Use, list_uses, refusal, resources::Resource};
 use crate::{
-    admission::{StorageFacts, VisibleDeployments, authenticate::holder_of, covers, document_of},
+    admission::{
+        StorageFacts, VisibleDeployments, authenticate::holder_of, covers, open_definition,
+    },
     seal::Keyring,
     state::State,
 };
@@ -29,8 +31,8 @@ pub(crate) fn list_exceptions(
     for name in state.deployments().map(|deployment| &deployment.name) {
         let changers: Vec<&Principal> =
             holders.iter().filter(|who| covers(&who.deployments, name.as_str())).collect();
-        let revision = state.revision_in_force(name).filter(|_| !changers.is_empty());
-        let Some(document) = revision.and_then(|r| document_of(state, keyring, name, r).ok())
+        let revision = state.active_revision(name).filter(|_| !changers.is_empty());
+        let Some(document) = revision.and_then(|r| open_definition(state, keyring, name, r).ok())
         else {
             continue;
         };

@@ -22,8 +22,8 @@ use jaco_api::{
     error::ApiError,
     manifest::Diagnostic,
     model::{
-        DeploymentName, DeploymentPhase, ManifestDocument, NetworkName, Principal, ResourceKind,
-        ServiceName,
+        DeploymentDefinition, DeploymentName, DeploymentPhase, NetworkName, Principal,
+        ResourceKind, ServiceName,
     },
 };
 pub(super) use owners::is_protected;
@@ -48,9 +48,9 @@ pub(super) enum Effect<'a> {
 /// Content that a caller wants to put into effect.
 #[derive(Clone, Copy)]
 pub(super) struct Proposal<'a> {
-    pub(super) document: &'a ManifestDocument,
+    pub(super) document: &'a DeploymentDefinition,
     /// The manifest of the active revision.
-    pub(super) active: Option<&'a ManifestDocument>,
+    pub(super) active: Option<&'a DeploymentDefinition>,
     pub(super) effect: Effect<'a>,
     /// The networks that the manifest joins on purpose.
     pub(super) external_networks: &'a BTreeSet<NetworkName>,
@@ -88,7 +88,7 @@ impl Use {
 }
 
 /// Lists the resources of a manifest that have an owner.
-fn list_uses(owners: &Owners<'_>, document: &ManifestDocument) -> Vec<Use> {
+fn list_uses(owners: &Owners<'_>, document: &DeploymentDefinition) -> Vec<Use> {
     let resources = list_resources(owners.state, document).into_iter();
     let uses = resources.map(|(resource, services)| Use {
         owner: owners.find(&resource, document),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use jaco_api::model::{
-    DeploymentName, FILE_VOLUME_PREFIX, ManifestDocument, Node, NodeStatus, ResourceKind,
-    ResourceName, RouteSpec, TlsMode, path_below,
+    DeploymentDefinition, DeploymentName, FILE_VOLUME_PREFIX, Node, NodeStatus, ResourceKind,
+    ResourceName, RouteDefinition, TlsMode, path_below,
 };
 
 use super::resources::Resource;
@@ -47,7 +47,7 @@ impl<'a> Owners<'a> {
     }
 
     /// Returns the owner of a resource, as seen from the manifest that names it.
-    pub(super) fn find(&self, resource: &Resource, document: &ManifestDocument) -> Owner {
+    pub(super) fn find(&self, resource: &Resource, document: &DeploymentDefinition) -> Owner {
         let own = &document.deployment;
         let owner = match resource {
             Resource::Volume { name, .. } => {
@@ -148,8 +148,8 @@ impl<'a> Owners<'a> {
         prefer_other(oldest.into_iter(), own).unwrap_or(Owner::Nobody)
     }
 
-    fn find_for_claim(&self, name: &ResourceName, document: &ManifestDocument) -> Owner {
-        let is_named = |route: &RouteSpec<_>| matches!(&route.tls, TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name));
+    fn find_for_claim(&self, name: &ResourceName, document: &DeploymentDefinition) -> Owner {
+        let is_named = |route: &RouteDefinition<_>| matches!(&route.tls, TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name));
         // A new domain takes requests from the routes of its wildcard.
         let users = self.users.get(name).or_else(|| self.users.get(&wildcard_of(name)?));
         match (users, name.kind) {

@@ -3,7 +3,7 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{Diagnostic, PreviewRequest},
-    model::{Feature, FileKind, ManifestDocument, ResourceKind},
+    model::{DeploymentDefinition, Feature, FileKind, ResourceKind},
 };
 
 use super::{
@@ -22,7 +22,7 @@ use crate::{
 pub(in crate::admission) fn review_preview(
     state: &State,
     facts: &StorageFacts,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
     PreviewRequest { spec, limit, .. }: &PreviewRequest,
 ) -> Result<Vec<Diagnostic>, ApiError> {
     require_feature(state, Feature::DeploymentModes, "previews")?;

@@ -10,9 +10,9 @@ use std::{
 use jaco_api::{
     manifest,
     model::{
-        ContainerSpec, Digest, FileId, ManifestDocument, MountSource, NetworkSpec, RegistryPath,
-        ResourceKind, ResourceName, RouteSpec, ServiceName, ServiceSchedule, TlsMode,
-        network_address,
+        ContainerSpec, DeploymentDefinition, Digest, FileId, MountSource, NetworkSpec,
+        RegistryPath, ResourceKind, ResourceName, RouteDefinition, ServiceDefinition, ServiceName,
+        TlsMode, network_address,
     },
 };
 
@@ -74,11 +74,17 @@ impl fmt::Display for Resource {
 /// Lists the resources of a manifest, each with the services that use it.
 pub(super) fn list_resources(
     state: &State,
-    document: &ManifestDocument,
+    document: &DeploymentDefinition,
 ) -> BTreeMap<Resource, BTreeSet<ServiceName>> {
     // The mounts repeat all that the volumes declare.
-    let ManifestDocument { deployment: _, services, networks, volumes: _, routes, acme_email: _ } =
-        document;
+    let DeploymentDefinition {
+        deployment: _,
+        services,
+        networks,
+        volumes: _,
+        routes,
+        acme_email: _,
+    } = document;
     let mut found: BTreeMap<Resource, BTreeSet<ServiceName>> = BTreeMap::new();
     let mut add = |resource, service: &ServiceName| {
         found.entry(resource).or_default().insert(service.clone());
@@ -97,9 +103,9 @@ pub(super) fn list_resources(
             add(resource, service);
         }
     }
-    for RouteSpec { domain, path: _, service, port: _, tls, options } in routes {
-        if let Some(auth) = options.extras().auth
-            && let Some(owner) = auth.deployment
+    for RouteDefinition { domain, service, tls, options, .. } in routes {
+        if let Some(auth) = &options.auth
+            && let Some(owner) = &auth.deployment
         {
             add(claim(ResourceKind::Auth, &format!("{owner}/{}", auth.service)), service);
         }
@@ -111,7 +117,7 @@ pub(super) fn list_resources(
             TlsMode::Off => {}
         }
     }
-    for right in manifest::host_rights(document, &state.settings().bind_allowlist) {
+    for right in manifest::typed::host_rights(document, &state.settings().bind_allowlist) {
         let privilege =
             Resource::Privilege { rank: right.rank(), name: right.right, is_kept: right.is_kept };
         right.services.iter().for_each(|service| add(privilege.clone(), service));
@@ -123,24 +129,57 @@ fn claim(kind: ResourceKind, name: &str) -> Resource {
     Resource::Claim(ResourceName::new(kind, name))
 }
 
-fn list_in_schedule(schedule: &ServiceSchedule) -> impl Iterator<Item = Resource> {
-    #[rustfmt::skip]
-    let ServiceSchedule {
-        files, ports,
-        // The container and the networks of the manifest have these references. The labels list the sent files.
-        image: _, volumes: _, networks: _, networks_beside: _, service_labels: _,
+fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resource> {
+    // Names all fields, so that a new one must be considered here.
+    let ServiceDefinition {
+        files,
+        ports,
+        initial_contents,
+        mounted_contents,
+        // The container and the networks of the manifest have these references.
+        image: _,
+        volumes: _,
+        networks: _,
+        networks_beside: _,
+        storage: _,
+        // The first deployment that publishes such a port owns it, and the others get a warning.
+        bound_ports: _,
         // These concern only the deployment itself.
-        replicas: _, placement: _, constraints: _, max_replicas_per_node: _, mode: _, restart: _, update: _, rollback: _,
-        depends_on: _, stateful: _, endpoint: _, platform: _, singleton: _, reschedule_after: _, spread_over: _,
-        reserved_cpu_millis: _, reserved_memory_bytes: _, cron: _, beside: _,
+        replicas: _,
+        placement: _,
+        constraints: _,
+        max_replicas_per_node: _,
+        mode: _,
+        restart: _,
+        update: _,
+        rollback: _,
+        depends_on: _,
+        stateful: _,
+        endpoint: _,
+        platform: _,
+        singleton: _,
+        reschedule_after: _,
+        spread_over: _,
+        reserved_cpu_millis: _,
+        reserved_memory_bytes: _,
+        cron: _,
+        beside: _,
+        labels: _,
+        copy_policies: _,
+        pages: _,
+        image_platforms: _,
+        nodes_with_path: _,
+        unreadable: _,
     } = schedule;
+
     let ports = ports.iter().filter_map(|port| port.published).map(Resource::Port);
     let files = files.iter().cloned().map(Resource::File);
     // A node delivers files to a volume even if the container mounts it read-only.
-    let filled = schedule
-        .volume_contents()
-        .map(|(name, _)| Resource::Volume { name: name.to_owned(), writes: true });
-    ports.chain(files).chain(filled).chain(schedule.contents().map(Resource::SentFile))
+    let filled =
+        initial_contents.keys().map(|name| Resource::Volume { name: name.clone(), writes: true });
+    let sent =
+        mounted_contents.iter().chain(initial_contents.values()).copied().map(Resource::SentFile);
+    ports.chain(files).chain(filled).chain(sent)
 }
 
 fn list_in_container(container: &ContainerSpec) -> Vec<Resource> {

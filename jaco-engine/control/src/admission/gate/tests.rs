@@ -5,7 +5,7 @@ use jaco_api::{error::ErrorCode, manifest::Source};
 use super::*;
 use crate::{
     admission::{
-        Admitted, apply,
+        AdmittedManifest, admit_manifest,
         tests::{deployer, world},
     },
     seal::Keyring,
@@ -16,9 +16,14 @@ fn limited() -> Principal {
     Principal { deployments: vec!["b-*".to_owned()], allow_privileged: false, ..deployer() }
 }
 
-fn admit(world: &World, who: &Principal, jaco: &str, compose: &str) -> Result<Admitted, ApiError> {
+fn admit(
+    world: &World,
+    who: &Principal,
+    jaco: &str,
+    compose: &str,
+) -> Result<AdmittedManifest, ApiError> {
     let source = |text: &str| Source { name: String::new(), text: text.to_owned() };
-    apply(world.state(), who, &Keyring::ephemeral(), &source(jaco), &source(compose))
+    admit_manifest(world.state(), who, &Keyring::ephemeral(), &source(jaco), &source(compose))
 }
 
 fn try_service(world: &World, keys: &str, rest: &str) -> Option<ErrorCode> {

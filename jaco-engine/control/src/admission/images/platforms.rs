@@ -8,9 +8,9 @@ use jaco_api::{
     model::{Feature, Node, PullPolicy},
 };
 
-use crate::{admission::Admitted, state::State};
+use crate::{admission::AdmittedManifest, state::State};
 
-impl Admitted {
+impl AdmittedManifest {
     /// Returns the images that `jaco apply --build` has sent.
     pub(crate) fn built_images(&self) -> BTreeSet<String> {
         let images = self.document.services.values().map(|(_, spec)| spec);
@@ -28,18 +28,14 @@ impl Admitted {
         let deployment = &self.document.deployment;
         for (name, (schedule, spec)) in &mut self.document.services {
             let is_chosen = schedule.platform.is_some() || !state.supports(Feature::PinnedBuilds);
-            let old = state.service(deployment, name);
-            let known: BTreeSet<_> = old
-                .iter()
-                .flat_map(|old| old.schedule.image_platforms())
-                .map(str::to_owned)
-                .collect();
+            let old = state.active_service(deployment, name);
+            let known = old.map(|old| old.schedule.image_platforms.clone()).unwrap_or_default();
             // The digest stays while its registry is unreachable.
             let is_same = schedule.image != spec.image
                 && old.is_some_and(|old| old.schedule.image == schedule.image);
             let listed =
                 platforms.get(&spec.image).or(is_same.then_some(&known)).filter(|_| !is_chosen);
-            schedule.set_image_platforms(listed.unwrap_or(&BTreeSet::new()));
+            schedule.image_platforms = listed.cloned().unwrap_or_default();
             let fits = |node: &Node| schedule.has_image_for(&node.facts.platform);
             let mut replicas = state.replicas_of_service(deployment, name);
             let is_stuck = replicas.any(|r| {
@@ -47,10 +43,11 @@ impl Admitted {
             });
             if !is_stuck && old.is_some_and(|old| old.container == spec.digest()) {
                 // What has become known since the last apply is no change by itself.
-                schedule.set_image_platforms(&known);
+                schedule.image_platforms = known;
             } else if !state.nodes().any(|node| fits(node)) {
                 let image = &schedule.image;
-                let listed = schedule.image_platforms().join(" and ");
+                let listed = Vec::from_iter(schedule.image_platforms.iter().map(String::as_str));
+                let listed = listed.join(" and ");
                 let message = format!(
                     "no node can run {deployment}/{name}: {image} exists only for {listed}"
                 );

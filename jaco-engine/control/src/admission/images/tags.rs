@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::{
     manifest::Diagnostic,
-    model::{ContainerSpec, ManifestDocument, MountSource, NodeId, PullPolicy, Replica},
+    model::{ContainerSpec, DeploymentDefinition, MountSource, NodeId, PullPolicy, Replica},
 };
 
 use super::builds::{NodeBuild, has_content_tag, unpin};
 use crate::{
-    admission::{Admitted, apply::seal_containers},
+    admission::{AdmittedManifest, apply::seal_containers},
     seal::Keyring,
     state::State,
 };
@@ -106,7 +106,7 @@ fn references<'a>(specs: impl IntoIterator<Item = &'a ContainerSpec>) -> Referen
 }
 
 /// Returns the references of all services of a deployment.
-fn all_references(in_force: Option<&ManifestDocument>) -> References {
+fn all_references(in_force: Option<&DeploymentDefinition>) -> References {
     let services = in_force.into_iter().flat_map(|document| document.services.values());
     references(services.map(|(_, spec)| spec))
 }
@@ -137,11 +137,11 @@ fn with_references(
     spec
 }
 
-impl Admitted {
+impl AdmittedManifest {
     /// Returns the images whose tags have to be looked up, and how the services in force refer to them.
     pub(crate) fn tagged_images(
         &self,
-        in_force: Option<&ManifestDocument>,
+        in_force: Option<&DeploymentDefinition>,
     ) -> BTreeMap<TaggedImage, TagUse> {
         let known = all_references(in_force);
         let images = self.document.services.values().flat_map(|(_, spec)| tags_of(spec));
@@ -171,7 +171,7 @@ impl Admitted {
         &mut self,
         state: &State,
         keyring: &Keyring,
-        in_force: Option<&ManifestDocument>,
+        in_force: Option<&DeploymentDefinition>,
         tags: &TagMeanings,
     ) {
         let known = all_references(in_force);
@@ -189,7 +189,7 @@ impl Admitted {
                 let before = own.get(image).and_then(BTreeSet::first);
                 before.unwrap_or(&image.name).clone()
             });
-            let planned = state.service(&self.document.deployment, name);
+            let planned = state.active_service(&self.document.deployment, name);
             if moved.is_empty() && planned.is_some_and(|old| old.container == unchanged.digest()) {
                 *spec = unchanged;
                 continue;
@@ -264,7 +264,7 @@ mod tests {
     use super::*;
     use crate::{
         admission::{
-            apply, describe, document_of,
+            admit_manifest, describe_effects, open_definition,
             tests::{deployer, world},
         },
         testing::world::{World, name},
@@ -294,18 +294,18 @@ mod tests {
             Self { world: world(&["a"]), keyring: Keyring::ephemeral() }
         }
 
-        fn in_force(&self) -> Option<ManifestDocument> {
+        fn in_force(&self) -> Option<DeploymentDefinition> {
             let state = self.world.state();
             let shop = name("shop");
-            let revision = state.revision_in_force(&shop)?;
-            Some(document_of(state, &self.keyring, &shop, revision).unwrap())
+            let revision = state.active_revision(&shop)?;
+            Some(open_definition(state, &self.keyring, &shop, revision).unwrap())
         }
 
-        fn admit(&self, services: &str) -> Admitted {
+        fn admit(&self, services: &str) -> AdmittedManifest {
             let source = |text: String| Source { name: "file".to_owned(), text };
             let jaco = source("deployment: shop\n".to_owned());
             let compose = source(format!("services: {{{services}}}\n"));
-            apply(self.world.state(), &deployer(), &self.keyring, &jaco, &compose).unwrap()
+            admit_manifest(self.world.state(), &deployer(), &self.keyring, &jaco, &compose).unwrap()
         }
 
         /// Applies services while the tag has this meaning.
@@ -316,7 +316,7 @@ mod tests {
             let tags = TagMeanings::from([(image, meaning)]);
             admitted.pin_images(self.world.state(), &self.keyring, in_force.as_ref(), &tags);
             let mut differences = Vec::new();
-            describe(self.world.state(), &admitted, &mut differences);
+            describe_effects(self.world.state(), &admitted, &mut differences);
             let web = differences.into_iter().find(|found| found.subject == "service web");
             let warnings: Vec<String> =
                 admitted.warnings.iter().map(|warning| warning.message.clone()).collect();

@@ -7,7 +7,7 @@ use jaco_api::{
     manifest::Diagnostic,
     model::{
         ContainerSpec, DeploymentName, Hazard, Health, Intent, Mount, MountSource, NodeId, Replica,
-        ReplicaId, ReplicaState, ServiceName, ServiceSchedule, shares_data,
+        ReplicaId, ReplicaState, ServiceDefinition, ServiceName, shares_data,
     },
 };
 
@@ -22,7 +22,7 @@ use crate::{
 pub(super) fn mount_anonymous_volumes(
     state: &State,
     request: &TaskRequest,
-    schedule: &mut ServiceSchedule,
+    schedule: &mut ServiceDefinition,
     spec: &mut ContainerSpec,
 ) {
     let TaskRequest { deployment, service, .. } = request;
@@ -87,7 +87,7 @@ pub(super) fn choose_node(
     let node = match (&Vec::from_iter(nodes)[..], find_failing_writer(state, name, &task.service)) {
         (&[node], _) | ([], Some(node)) => Ok(node),
         ([], None) => {
-            let deployment = state.deployment(name).zip(state.revision_in_force(name));
+            let deployment = state.deployment(name).zip(state.active_revision(name));
             let deployment = deployment.ok_or_else(|| "the deployment is gone".to_owned());
             deployment.and_then(|(row, revision)| place_task(state, (row, revision), task))
         }
@@ -119,7 +119,7 @@ fn find_failing_writer(
 pub(super) fn list_new_volumes(
     state: &State,
     TaskSource { document, found, .. }: &TaskSource,
-    schedule: &ServiceSchedule,
+    schedule: &ServiceDefinition,
     node: NodeId,
 ) -> Vec<VolumeRecord> {
     let describe = |name: &String| {
@@ -159,7 +159,7 @@ pub(super) fn list_writers<'a>(state: &'a State, data: &str, node: NodeId) -> Ve
         let is_local = replica.node == node;
         let is_reachable = is_local
             || state
-                .service_of(replica)
+                .service_of_replica(replica)
                 .is_some_and(|s| s.schedule.network_address(data).is_some());
         let can_wait = is_local && state.task(&replica.id).is_none();
         is_reachable

@@ -11,21 +11,21 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{Diagnostic, UNBUILT_IMAGE},
     model::{
-        ContainerSpec, DeploymentName, ExecCommand, Feature, Healthcheck, Logging,
-        ManifestDocument, Mode, NetworkName, NetworkSpec, Placement, PlannedService, Principal,
-        RestartCondition, RestartPolicy, ServiceName, ServiceSchedule,
+        ContainerSpec, DeploymentDefinition, DeploymentName, ExecCommand, Feature, Healthcheck,
+        Logging, Mode, NetworkName, NetworkSpec, Placement, Principal, RestartCondition,
+        RestartPolicy, ServiceDefinition, ServiceName,
     },
 };
 
 use super::{
-    Admitted, OUTDATED_NODES_HINT, document_of,
+    AdmittedManifest, OUTDATED_NODES_HINT,
     gate::{Effect, review_stored},
-    permit_change,
+    open_definition, permit_change,
 };
 use crate::{
     command::CreateTask,
     seal::{self, Keyring},
-    state::{State, TaskDefinition, VolumeRecord},
+    state::{State, StoredService, TaskDefinition, VolumeRecord},
 };
 
 /// A caller's request for a task.
@@ -40,7 +40,7 @@ pub(crate) struct TaskRequest {
 
 /// A manifest that has passed the gate, from which a task takes its service.
 pub(crate) struct TaskSource {
-    document: ManifestDocument,
+    document: DeploymentDefinition,
     /// The networks, with sealed options.
     networks: BTreeMap<NetworkName, NetworkSpec>,
     /// The volumes that nodes have and the state lacks.
@@ -49,8 +49,8 @@ pub(crate) struct TaskSource {
     privileged: BTreeMap<ServiceName, Vec<String>>,
 }
 
-impl From<Admitted> for TaskSource {
-    fn from(Admitted { document, command, found, .. }: Admitted) -> Self {
+impl From<AdmittedManifest> for TaskSource {
+    fn from(AdmittedManifest { document, command, found, .. }: AdmittedManifest) -> Self {
         let found = found.map(|(volumes, _)| volumes).unwrap_or_default();
         Self { document, networks: command.networks, found, privileged: command.privileged }
     }
@@ -66,7 +66,7 @@ impl TaskRequest {
                 .with("hint", OUTDATED_NODES_HINT));
         }
         let reserved = self.service.for_tasks();
-        if state.service(&self.deployment, &reserved).is_some() {
+        if state.active_service(&self.deployment, &reserved).is_some() {
             let message =
                 format!("the tasks of {} are named {reserved}, like another service", self.service);
             return Err(
@@ -78,7 +78,7 @@ impl TaskRequest {
 
     fn explain_missing(&self, state: &State) -> ApiError {
         let Self { deployment, service, .. } = self;
-        let Some(revision) = state.revision_in_force(deployment) else {
+        let Some(revision) = state.active_revision(deployment) else {
             let message = format!("there is no deployment {deployment}");
             return ApiError::new(ErrorCode::DeploymentNotFound, message)
                 .with("hint", "tasks run in an existing deployment; `jaco up -d` creates it");
@@ -100,10 +100,10 @@ impl TaskRequest {
         keyring: &Keyring,
     ) -> Result<TaskSource, ApiError> {
         let revision =
-            state.revision_in_force(&self.deployment).ok_or_else(|| self.explain_missing(state))?;
+            state.active_revision(&self.deployment).ok_or_else(|| self.explain_missing(state))?;
         let growing = [self.service.clone()].into();
         review_stored(state, who, keyring, (&self.deployment, None), Effect::Grow(&growing))?;
-        let document = document_of(state, keyring, &self.deployment, revision)?;
+        let document = open_definition(state, keyring, &self.deployment, revision)?;
         Ok(TaskSource {
             document,
             networks: revision.networks.clone(),
@@ -141,7 +141,7 @@ impl TaskRequest {
         networks.retain(|name, _| own.networks.contains(name));
         let mut task = TaskDefinition {
             service: service.clone(),
-            planned: PlannedService { schedule: own, container: spec.digest(), epoch: 0 },
+            planned: StoredService::new(own, spec.digest()),
             networks,
             is_attached: self.is_attached,
             is_manual_run,
@@ -211,7 +211,7 @@ impl TaskRequest {
             spec.stop_signal = Some("SIGTERM".to_owned());
         }
         if self.is_attached {
-            spec.labels.insert(ContainerSpec::ATTACHED_LABEL.to_owned(), "true".to_owned());
+            spec.mark_attached();
         }
         if self.is_attached && !is_manual_run {
             // The output may be a database dump, which must reach neither the disk nor the readers of logs.
@@ -222,8 +222,8 @@ impl TaskRequest {
 }
 
 /// Returns the schedule of a job that starts once, waits for nothing and reserves nothing.
-fn adapt_schedule(service: &ServiceSchedule, spec: &ContainerSpec) -> ServiceSchedule {
-    ServiceSchedule {
+fn adapt_schedule(service: &ServiceDefinition, spec: &ContainerSpec) -> ServiceDefinition {
+    ServiceDefinition {
         replicas: 1,
         placement: service.placement.clone().filter(|placement| *placement != Placement::Global),
         mode: Mode::Job,

@@ -1,7 +1,7 @@
 //! Describes the data that the containers of a manifest can reach, so that two manifests can be compared.
 
 use jaco_api::model::{
-    ManifestDocument, Mount, MountSource, NodeName, ServiceName, binds_host_directory,
+    DeploymentDefinition, Mount, MountSource, NodeName, ServiceName, binds_host_directory,
     image_repository, is_system_path, network_address, path_below, volume_location,
 };
 
@@ -72,7 +72,10 @@ pub(super) fn paths_overlap(a: &str, b: &str) -> bool {
 }
 
 /// Returns the node to which a constraint binds a service or its main service.
-pub(super) fn pinned_node(document: &ManifestDocument, service: &ServiceName) -> Option<NodeName> {
+pub(super) fn pinned_node(
+    document: &DeploymentDefinition,
+    service: &ServiceName,
+) -> Option<NodeName> {
     let (own, _) = document.services.get(service)?;
     let main = own.beside.as_ref().and_then(|main| document.services.get(main));
     let mut constraints = main.map_or(own, |(schedule, _)| schedule).constraints.iter();
@@ -80,7 +83,7 @@ pub(super) fn pinned_node(document: &ManifestDocument, service: &ServiceName) ->
 }
 
 /// Lists the mounts of a manifest that may contain data, except anonymous volumes and sent files.
-pub(super) fn list_accesses(document: &ManifestDocument) -> Vec<DataAccess<'_>> {
+pub(super) fn list_accesses(document: &DeploymentDefinition) -> Vec<DataAccess<'_>> {
     let mut found = Vec::new();
     for (service, (_, container)) in &document.services {
         let repository = image_repository(&container.image);
@@ -128,7 +131,7 @@ pub(super) fn join_path(directory: &str, rest: &str) -> String {
 
 /// Lists the paths of single nodes that services mount whose schedules do not describe their storage. Before 0.1.2, these
 /// were the relative paths of manifests that were applied on a node.
-pub fn pinned_host_paths(document: &ManifestDocument) -> Vec<(NodeName, String)> {
+pub fn pinned_host_paths(document: &DeploymentDefinition) -> Vec<(NodeName, String)> {
     let is_undescribed = |access: &DataAccess<'_>| {
         access.volume().is_none()
             && document.services.get(access.service).is_some_and(|(s, _)| !s.describes_storage())
@@ -149,11 +152,11 @@ pub fn pinned_host_paths(document: &ManifestDocument) -> Vec<(NodeName, String)>
 /// Returns a manifest without the mounts that the cluster, not the caller, has chosen, and that the deployment had already.
 /// Keeping its storage gives a deployment no new rights.
 pub(in crate::admission) fn without_kept_paths(
-    document: &ManifestDocument,
-    proposed: &ManifestDocument,
-    in_force: Option<&ManifestDocument>,
-) -> ManifestDocument {
-    let has = |document: &ManifestDocument, mount: &Mount| {
+    document: &DeploymentDefinition,
+    proposed: &DeploymentDefinition,
+    in_force: Option<&DeploymentDefinition>,
+) -> DeploymentDefinition {
+    let has = |document: &DeploymentDefinition, mount: &Mount| {
         let mut mounts = document.services.values().flat_map(|(_, container)| &container.mounts);
         mounts.any(|other| other.source == mount.source && (mount.read_only || !other.read_only))
     };
@@ -170,8 +173,8 @@ pub(in crate::admission) fn without_kept_paths(
 /// deployment no new rights.
 pub(in crate::admission) fn without_own_paths(
     state: &State,
-    mut document: ManifestDocument,
-) -> ManifestDocument {
+    mut document: DeploymentDefinition,
+) -> DeploymentDefinition {
     let recorded = state.volumes_of(&document.deployment).map(|volume| volume.name.as_str());
     let described = document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
     let names = recorded.filter(|name| is_host_path(name)).chain(described.map(|(name, _)| name));

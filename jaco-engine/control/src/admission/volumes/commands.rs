@@ -185,7 +185,7 @@ pub(super) fn find_planned(state: &State, id: &str, node: NodeId) -> Option<Volu
     let (deployment, key) = id.split_once('/')?;
     let deployment: DeploymentName = deployment.parse().ok()?;
     let spec = state
-        .revision_in_force(&deployment)?
+        .active_revision(&deployment)?
         .volumes
         .get(&VolumeName::new(key).unwrap_or_else(|_| key_of_directory(key)))?;
     Some(VolumeRecord {

@@ -60,9 +60,8 @@ impl<'a> StorageChoice<'a> {
 
     /// Returns the content that the active revision has for a volume.
     fn content_in_force(&self, name: &str) -> Option<Digest> {
-        let mut contents =
-            self.in_force?.services.values().flat_map(|(schedule, _)| schedule.volume_contents());
-        contents.find(|(volume, _)| *volume == name).map(|(_, content)| content)
+        let mut services = self.in_force?.services.values();
+        services.find_map(|(schedule, _)| schedule.initial_contents.get(name).copied())
     }
 
     /// Returns whether a path inside an existing store is among the files that were delivered to it, or will be.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use jaco_api::{
     manifest::deployment_name,
     model::{
-        DeploymentName, DeploymentPhase, Hazard, Intent, ManifestDocument, MountSource,
-        PlannedService, ServiceName,
+        DeploymentDefinition, DeploymentName, DeploymentPhase, Hazard, Intent, MountSource,
+        ServiceName,
     },
 };
 
@@ -17,8 +17,8 @@ use super::{
     named::original_name,
 };
 use crate::{
-    admission::{document_of, volumes::writers::warn_about_more_writers},
-    state::host_path_name,
+    admission::{open_definition, volumes::writers::warn_about_more_writers},
+    state::{StoredService, host_path_name},
 };
 
 /// Returns whether either access is to an absolute path, which belongs to the host and may be on two different nodes.
@@ -27,7 +27,7 @@ fn is_absolute(a: &DataAccess<'_>, b: &DataAccess<'_>) -> bool {
 }
 
 impl StorageChoice<'_> {
-    pub(super) fn find_hazards(&mut self, document: &ManifestDocument) {
+    pub(super) fn find_hazards(&mut self, document: &DeploymentDefinition) {
         let accesses = list_accesses(document);
         let previous = self.in_force.map(list_accesses).unwrap_or_default();
         self.check_other_deployments(document);
@@ -48,7 +48,7 @@ impl StorageChoice<'_> {
     }
 
     /// Checks whether a manifest shares data with other deployments.
-    pub(super) fn check_other_deployments(&mut self, document: &ManifestDocument) {
+    pub(super) fn check_other_deployments(&mut self, document: &DeploymentDefinition) {
         let accesses = list_accesses(document);
         if accesses.is_empty() {
             return;
@@ -77,9 +77,9 @@ impl StorageChoice<'_> {
 
     /// Returns the manifests with data that other deployments run or may return to, and whether each is the active one. That
     /// one comes first.
-    fn open_other_manifests(&self) -> Vec<(ManifestDocument, bool)> {
+    fn open_other_manifests(&self) -> Vec<(DeploymentDefinition, bool)> {
         let state = self.state;
-        let has_data = |s: &PlannedService| s.schedule.stateful || !s.schedule.volumes.is_empty();
+        let has_data = |s: &StoredService| s.schedule.stateful || !s.schedule.volumes.is_empty();
         let mut manifests = Vec::new();
         for other in state.deployments().filter(|other| other.name != *self.deployment) {
             let rollout = other.rollout.iter().filter(|rollout| rollout.ended_at.is_none());
@@ -92,10 +92,10 @@ impl StorageChoice<'_> {
                 .chain([other.revision])
                 .collect();
             for number in numbers.into_iter().rev() {
-                let revision = state.revision(&other.name, number);
+                let revision = state.stored_revision(&other.name, number);
                 let document =
                     revision.filter(|revision| revision.services.values().any(has_data)).and_then(
-                        |revision| document_of(state, self.keyring, &other.name, revision).ok(),
+                        |revision| open_definition(state, self.keyring, &other.name, revision).ok(),
                     );
                 manifests.extend(document.map(|document| (document, number == other.revision)));
             }
@@ -128,7 +128,7 @@ impl StorageChoice<'_> {
     }
 
     /// Returns the name that people know for the data of an access.
-    fn describe_access(&self, document: &ManifestDocument, access: &DataAccess<'_>) -> String {
+    fn describe_access(&self, document: &DeploymentDefinition, access: &DataAccess<'_>) -> String {
         match (access.volume(), &access.root) {
             (Some(name), _) => self.describe_volume(document, name),
             (None, DataRoot::Host(Some(node))) => {
@@ -233,7 +233,7 @@ impl StorageChoice<'_> {
     }
 
     /// Checks that a manifest does not replace another project from a directory of the same name.
-    fn check_project(&mut self, document: &ManifestDocument) {
+    fn check_project(&mut self, document: &DeploymentDefinition) {
         let name = self.deployment;
         let stays = self
             .state
@@ -258,12 +258,12 @@ impl StorageChoice<'_> {
     /// Warns where a service finds other data at a path than before.
     fn check_changed_storage(
         &mut self,
-        document: &ManifestDocument,
+        document: &DeploymentDefinition,
         accesses: &[DataAccess<'_>],
         previous: &[DataAccess<'_>],
     ) {
         let Some(in_force) = self.in_force else { return };
-        let original = |document: &ManifestDocument, access: &DataAccess<'_>| {
+        let original = |document: &DeploymentDefinition, access: &DataAccess<'_>| {
             let spec = document
                 .volumes
                 .values()

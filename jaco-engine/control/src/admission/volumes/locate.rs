@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        FILE_VOLUME_PREFIX, ManifestDocument, MountSource, NodeId, NodeName, ServiceSchedule,
+        DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName, ServiceDefinition,
         network_address,
     },
 };
 
 use super::{FoundVolume, StorageChoice, VolumeCreator, list_names};
 use crate::{
-    scheduler::filter::{NodeRequirements, expels},
+    scheduler::filter::{PlacementRequirements, find_expulsion},
     state::{VolumeRecord, is_host_path, key_in_revision},
 };
 
@@ -24,12 +24,15 @@ struct WantedVolume<'d> {
     /// True if it only describes where its data is.
     has_device: bool,
     /// The services that mount it, without sidecars.
-    users: Vec<&'d ServiceSchedule>,
+    users: Vec<&'d ServiceDefinition>,
 }
 
 impl StorageChoice<'_> {
     /// Records the volumes that nodes have and the state lacks. Warns about volumes that are not where they belong.
-    pub(super) fn locate_volumes(&mut self, document: &ManifestDocument) -> Result<(), ApiError> {
+    pub(super) fn locate_volumes(
+        &mut self,
+        document: &DeploymentDefinition,
+    ) -> Result<(), ApiError> {
         let mains = || {
             document.services.values().map(|(schedule, _)| schedule).filter(|s| s.beside.is_none())
         };
@@ -77,7 +80,7 @@ impl StorageChoice<'_> {
     }
 
     /// Returns the id that a volume of a manifest has or will have.
-    pub(super) fn describe_volume(&self, document: &ManifestDocument, name: &str) -> String {
+    pub(super) fn describe_volume(&self, document: &DeploymentDefinition, name: &str) -> String {
         let mut paths =
             document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
         let path = paths.find(|(volume, _)| *volume == name).map(|(_, path)| path.to_owned());
@@ -181,12 +184,12 @@ impl StorageChoice<'_> {
         }
     }
 
-    fn may_run_on(&self, services: &[&ServiceSchedule], node: NodeId) -> bool {
-        let allows = |schedule: &&ServiceSchedule| {
+    fn may_run_on(&self, services: &[&ServiceDefinition], node: NodeId) -> bool {
+        let allows = |schedule: &&ServiceDefinition| {
             let placement =
                 schedule.placement.as_ref().unwrap_or(&self.state.settings().default_placement);
-            let requirements = NodeRequirements { schedule, placement, pins: &[] };
-            self.state.node(node).is_some_and(|node| expels(&requirements, node).is_none())
+            let requirements = PlacementRequirements { schedule, placement, pins: &[] };
+            self.state.node(node).is_some_and(|node| find_expulsion(&requirements, node).is_none())
         };
         services.iter().all(allows)
     }
@@ -213,7 +216,7 @@ impl StorageChoice<'_> {
     /// Checks a volume that no node has reported.
     fn check_absent(&mut self, wanted: &WantedVolume<'_>) -> Result<(), ApiError> {
         let WantedVolume { name, id, .. } = wanted;
-        let revision = self.state.revision_in_force(self.deployment);
+        let revision = self.state.active_revision(self.deployment);
         let is_planned = self
             .state
             .services_in_force()
@@ -278,7 +281,7 @@ impl StorageChoice<'_> {
     }
 
     /// Checks that each service has all its data on one node. Refuses a new host directory that would separate it.
-    fn check_split_services(&mut self, document: &ManifestDocument) -> Result<(), ApiError> {
+    fn check_split_services(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         let placed = document
             .services
             .iter()
@@ -314,7 +317,7 @@ impl StorageChoice<'_> {
     }
 
     /// Refuses a volume on another node than the anonymous volumes of its service, which would then begin without them.
-    fn check_anonymous_volumes(&self, document: &ManifestDocument) -> Result<(), ApiError> {
+    fn check_anonymous_volumes(&self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         for row in self.state.anonymous_volumes_of(self.deployment) {
             let service = &row.replica.service;
             let here = self.state.node_name(row.node);
@@ -328,7 +331,7 @@ impl StorageChoice<'_> {
             };
             let before = self
                 .state
-                .service(self.deployment, service)
+                .active_service(self.deployment, service)
                 .map(|planned| &planned.schedule.volumes);
             let mut added = schedule
                 .local_volumes()
@@ -365,7 +368,7 @@ impl StorageChoice<'_> {
     }
 
     /// Warns if the placement of services excludes the node of their volume.
-    fn suggest_move(&mut self, id: &str, users: &[&ServiceSchedule], node: NodeId) {
+    fn suggest_move(&mut self, id: &str, users: &[&ServiceDefinition], node: NodeId) {
         if self.may_run_on(users, node) {
             return;
         }

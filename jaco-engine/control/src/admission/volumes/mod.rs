@@ -27,11 +27,11 @@ use jaco_api::{
     error::ApiError,
     manifest::{Diagnostic, StorageBindings, StorageRequest},
     model::{
-        DeploymentName, Digest, Feature, Hazard, ManifestDocument, Mount, NodeId, ServiceName,
+        DeploymentDefinition, DeploymentName, Digest, Feature, Hazard, Mount, NodeId, ServiceName,
     },
 };
 
-use super::document_of;
+use super::open_definition;
 use crate::{
     seal::Keyring,
     state::{State, VolumeRecord},
@@ -58,7 +58,7 @@ pub(super) struct StorageChoice<'a> {
     keyring: &'a Keyring,
     deployment: &'a DeploymentName,
     /// The manifest of the active revision.
-    in_force: Option<&'a ManifestDocument>,
+    in_force: Option<&'a DeploymentDefinition>,
     facts: &'a StorageFacts,
     pub(super) bindings: StorageBindings,
     /// The rows of volumes that nodes have found.
@@ -71,7 +71,7 @@ impl<'a> StorageChoice<'a> {
     fn new(
         (state, keyring): (&'a State, &'a Keyring),
         deployment: &'a DeploymentName,
-        in_force: Option<&'a ManifestDocument>,
+        in_force: Option<&'a DeploymentDefinition>,
         facts: &'a StorageFacts,
     ) -> Self {
         let mut bindings = StorageBindings::default();
@@ -88,9 +88,9 @@ impl<'a> StorageChoice<'a> {
     pub(super) fn choose(
         (state, keyring): (&'a State, &'a Keyring),
         deployment: &'a DeploymentName,
-        in_force: Option<&'a ManifestDocument>,
+        in_force: Option<&'a DeploymentDefinition>,
         facts: &'a StorageFacts,
-        (proposed, request): (&ManifestDocument, &StorageRequest),
+        (proposed, request): (&DeploymentDefinition, &StorageRequest),
     ) -> Result<Self, ApiError> {
         let mut choice = Self::new((state, keyring), deployment, in_force, facts);
         choice.bind_named_volumes(request)?;
@@ -103,7 +103,7 @@ impl<'a> StorageChoice<'a> {
     ///
     /// # Errors
     /// `volume_not_found`, or `conflict` if the node of a service's data is ambiguous.
-    pub(super) fn review(&mut self, document: &ManifestDocument) -> Result<(), ApiError> {
+    pub(super) fn review(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         self.locate_volumes(document)?;
         self.find_hazards(document);
         Ok(())
@@ -166,11 +166,11 @@ pub(crate) fn find_rollback_hazards(
     deployment: &DeploymentName,
     to: u64,
 ) -> Vec<Diagnostic> {
-    let open = |revision| document_of(state, keyring, deployment, revision).ok();
-    let Some(restored) = state.revision(deployment, to).and_then(|r| open(r)) else {
+    let open = |revision| open_definition(state, keyring, deployment, revision).ok();
+    let Some(restored) = state.stored_revision(deployment, to).and_then(|r| open(r)) else {
         return Vec::new();
     };
-    let active = state.revision_in_force(deployment).and_then(|r| open(r));
+    let active = state.active_revision(deployment).and_then(|r| open(r));
     let facts = StorageFacts::default();
     let mut choice = StorageChoice::new((state, keyring), deployment, active.as_ref(), &facts);
     choice.check_other_deployments(&restored);

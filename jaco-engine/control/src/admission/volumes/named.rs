@@ -179,8 +179,10 @@ impl<'a> StorageChoice<'a> {
             _ => return name,
         };
         let original = previous.map_or(name.as_str(), original_name);
-        let stored =
-            self.state.revisions(self.deployment).flat_map(|revision| revision.volumes.values());
+        let stored = self
+            .state
+            .stored_revisions(self.deployment)
+            .flat_map(|revision| revision.volumes.values());
         let mut specs = stored.filter(|spec| spec.engine_name == original).cloned();
         let has_driver = |mut spec: VolumeSpec| {
             open_values(self.keyring, spec.driver_opts.values_mut()).is_ok()

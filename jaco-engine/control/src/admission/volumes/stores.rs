@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_api::{
     manifest::{PathMount, PathProposal, StorageRequest},
     model::{
-        DeploymentPhase, FILE_VOLUME_PREFIX, ManifestDocument, MountSource, NodeName, VolumeName,
-        VolumeSpec, directory_of_key, key_of_directory, match_path_suffix, path_below,
+        DeploymentDefinition, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource, NodeName,
+        VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix, path_below,
         unnamed_file_path,
     },
 };
@@ -73,7 +73,7 @@ impl StorageChoice<'_> {
     /// Returns the existing stores and the requested mounts, both with the same spelling of each path.
     pub(super) fn find_stores(
         &self,
-        proposed: &ManifestDocument,
+        proposed: &DeploymentDefinition,
         request: &StorageRequest,
     ) -> (Vec<PathStore>, Vec<PathMount>) {
         let mut stores = self.list_stores();

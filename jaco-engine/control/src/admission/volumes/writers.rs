@@ -2,10 +2,13 @@
 
 use jaco_api::{
     manifest::Diagnostic,
-    model::{DeploymentName, PlannedService, ServiceName, ServiceSchedule},
+    model::{DeploymentName, ServiceDefinition, ServiceName},
 };
 
-use crate::{command::Command, state::State};
+use crate::{
+    command::Command,
+    state::{State, StoredService},
+};
 
 /// Returns the warnings about data for a rollback or a change of replica counts.
 pub(crate) fn data_warnings(state: &State, command: &Command) -> Vec<Diagnostic> {
@@ -19,7 +22,7 @@ pub(crate) fn data_warnings(state: &State, command: &Command) -> Vec<Diagnostic>
                 warn_about_more_writers(
                     state,
                     service,
-                    &state.service(&scale.deployment, service)?.schedule,
+                    &state.active_service(&scale.deployment, service)?.schedule,
                     *replicas,
                 )
             };
@@ -33,7 +36,7 @@ pub(crate) fn data_warnings(state: &State, command: &Command) -> Vec<Diagnostic>
 pub(in crate::admission) fn warn_about_more_writers(
     state: &State,
     service: &ServiceName,
-    before: &ServiceSchedule,
+    before: &ServiceDefinition,
     replicas: u32,
 ) -> Option<Diagnostic> {
     let written = describe_volumes(
@@ -51,11 +54,11 @@ pub(in crate::admission) fn warn_about_more_writers(
 /// Warns about each writer that a rollback returns to another container, or to other data.
 fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) -> Vec<Diagnostic> {
     let Some((present, restored)) =
-        state.revision_in_force(deployment).zip(state.revision(deployment, to))
+        state.active_revision(deployment).zip(state.stored_revision(deployment, to))
     else {
         return Vec::new();
     };
-    let warn = |(service, now): (&ServiceName, &PlannedService)| {
+    let warn = |(service, now): (&ServiceName, &StoredService)| {
         let old = restored.services.get(service).filter(|old| old.container != now.container)?;
         let anonymous = state.replica_volumes_of(deployment, service).map(|row| row.name.as_str());
         let written = now.schedule.written_data();

@@ -160,7 +160,7 @@ impl IssuerContext {
 /// Returns the e-mail addresses for all domains that need certificates. Deployments without one use `default`.
 fn list_contact(state: &State, default: Option<&str>) -> Vec<String> {
     let emails = state.domains_to_obtain().filter_map(|(_, owner)| {
-        let own = state.revision_in_force(owner).and_then(|revision| revision.acme_email.clone());
+        let own = state.active_revision(owner).and_then(|revision| revision.acme_email.clone());
         own.or_else(|| default.map(str::to_owned))
     });
     emails.collect::<BTreeSet<_>>().into_iter().collect()

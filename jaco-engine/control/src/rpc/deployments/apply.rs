@@ -13,7 +13,8 @@ use jaco_api::{
 use super::{closed_ports, host_paths, jobs, revision};
 use crate::{
     admission::{
-        self, Admitted, RequestedManifest, StorageFacts, TagMeaning, TagMeanings, VolumeQuery,
+        self, AdmittedManifest, RequestedManifest, StorageFacts, TagMeaning, TagMeanings,
+        VolumeQuery,
     },
     command::STORAGE_CHANGED,
     rpc::{Api, Membership, files::contents, images, volumes::inventories},
@@ -171,14 +172,14 @@ async fn pin_images(
     api: &Api,
     membership: &Membership,
     who: &Principal,
-    admitted: &mut Admitted,
+    admitted: &mut AdmittedManifest,
 ) -> (Arc<State>, TagMeanings) {
     let deployment = admitted.document.deployment.clone();
     let keyring = &membership.keyring;
     // An old document that cannot be read must not prevent a new one.
     let in_force = |state: &State| {
-        let revision = state.revision_in_force(&deployment)?;
-        admission::document_of(state, keyring, &deployment, revision).ok()
+        let revision = state.active_revision(&deployment)?;
+        admission::open_definition(state, keyring, &deployment, revision).ok()
     };
     let state = membership.state.newest();
     let tagged = admitted.tagged_images(in_force(&state).as_ref());
@@ -196,17 +197,17 @@ async fn pin_images(
 fn preview_apply(
     membership: &Membership,
     state: &State,
-    admitted: &Admitted,
+    admitted: &AdmittedManifest,
     show_secrets: bool,
     answer: &mut pb::ApplyResponse,
 ) -> Result<(), ApiError> {
     let deployment = &admitted.document.deployment;
-    let present = state.revision_in_force(deployment);
+    let present = state.active_revision(deployment);
     let before = present
-        .map(|r| admission::document_of(state, &membership.keyring, deployment, r))
+        .map(|r| admission::open_definition(state, &membership.keyring, deployment, r))
         .transpose()?;
-    let mut differences = manifest::diff(before.as_ref(), &admitted.document, show_secrets);
-    admission::describe(state, admitted, &mut differences);
+    let mut differences = manifest::typed::diff(before.as_ref(), &admitted.document, show_secrets);
+    admission::describe_effects(state, admitted, &mut differences);
     answer.revision = present.map_or(0, |r| r.number);
     answer.changed = before.as_ref() != Some(&admitted.document);
     answer.differences = differences.into_iter().map(Into::into).collect();

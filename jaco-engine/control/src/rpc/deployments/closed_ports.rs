@@ -29,7 +29,7 @@ pub(super) async fn find_hazards(
     after: &State,
 ) -> Vec<Diagnostic> {
     let Some((old, new)) =
-        before.revision_in_force(deployment).zip(after.revision_in_force(deployment))
+        before.active_revision(deployment).zip(after.active_revision(deployment))
     else {
         return Vec::new();
     };

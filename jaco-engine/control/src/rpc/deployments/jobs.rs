@@ -31,7 +31,7 @@ pub(super) fn warn_about_waits<'a>(
     deployment: &'a DeploymentName,
 ) -> impl Iterator<Item = Diagnostic> {
     list_awaited(state, deployment).map(|job| {
-        let outcome = match state.service(deployment, &job.service) {
+        let outcome = match state.active_service(deployment, &job.service) {
             Some(_) => "its new version waits for it",
             None => "is removed when it ends",
         };
@@ -52,7 +52,7 @@ pub(super) async fn interrupt(
     let mut attempt = 1;
     loop {
         let state = membership.state.newest();
-        let stop = |job: &ReplicaId| match state.service(deployment, &job.service) {
+        let stop = |job: &ReplicaId| match state.active_service(deployment, &job.service) {
             Some(_) => Action::Advance { replica: job.clone() },
             None => Action::Remove { replica: job.clone() },
         };

@@ -13,7 +13,7 @@ use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
     manifest,
-    model::{DeploymentName, Principal, Revision},
+    model::{DeploymentName, Principal},
     pb::{self, deploy_server},
 };
 use tonic::{Request, Response, Status};
@@ -22,7 +22,7 @@ use super::{Api, routes::headers::HeaderView, transport::gate::caller};
 use crate::{
     admission,
     command::{Command, Outcome, RollbackDeployment},
-    state::State,
+    state::{State, StoredRevision},
     summary,
 };
 use apply::AllowedHazards;
@@ -140,14 +140,14 @@ impl deploy_server::Deploy for DeployService {
         HeaderView::new(&who, &membership.keyring).show_status(&mut status);
         let revision = stored_revision(&state, &deployment, message.revision)?;
         let mut document =
-            admission::document_of(&state, &membership.keyring, &deployment, &revision)?;
+            admission::open_definition(&state, &membership.keyring, &deployment, &revision)?;
         // Nobody may read the passwords of a service's clients, not even with `show_secrets`.
         document = match message.show_secrets {
-            true => manifest::mask_passwords(&document),
+            true => manifest::typed::mask_passwords(&document),
             false if admission::permit_change(&who, &deployment).is_ok() => {
-                manifest::mask(&document)
+                manifest::typed::mask(&document)
             }
-            false => manifest::mask_for_viewers(&document),
+            false => manifest::typed::mask_for_viewers(&document),
         };
         let text = serde_json::to_string(&document)
             .expect("a manifest document has only string keys and finite numbers");
@@ -167,7 +167,7 @@ impl deploy_server::Deploy for DeployService {
         let deployment = name(&request.into_inner().deployment)?;
         admission::permit_read(&who, &deployment)?;
         let row = state.deployment(&deployment).ok_or_else(|| missing(&deployment))?;
-        let revisions = state.revisions(&deployment).rev();
+        let revisions = state.stored_revisions(&deployment).rev();
         let revisions = revisions.map(|r| summarize(r, r.number == row.revision)).collect();
         Ok(Response::new(pb::HistoryResponse { revisions }))
     }
@@ -224,10 +224,10 @@ fn stored_revision(
     state: &State,
     deployment: &DeploymentName,
     number: u64,
-) -> Result<Arc<Revision>, ApiError> {
+) -> Result<Arc<StoredRevision>, ApiError> {
     let row = state.deployment(deployment).ok_or_else(|| missing(deployment))?;
     let number = if number == 0 { row.revision } else { number };
-    state.revision(deployment, number).cloned().ok_or_else(|| {
+    state.stored_revision(deployment, number).cloned().ok_or_else(|| {
         ApiError::new(
             ErrorCode::NoPreviousRevision,
             format!("revision {number} of deployment {deployment} is not kept"),
@@ -259,7 +259,7 @@ fn unexpected(outcome: &Outcome) -> ApiError {
     )
 }
 
-fn summarize(revision: &Revision, in_force: bool) -> pb::RevisionSummary {
+fn summarize(revision: &StoredRevision, in_force: bool) -> pb::RevisionSummary {
     let images = revision.services.iter();
     pb::RevisionSummary {
         number: revision.number,

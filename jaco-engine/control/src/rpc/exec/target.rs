@@ -75,7 +75,7 @@ fn of_service(
         );
     }
     let all: Vec<_> = state.replicas_of_service(deployment, service).collect();
-    if all.is_empty() && state.service(deployment, service).is_none() {
+    if all.is_empty() && state.active_service(deployment, service).is_none() {
         let message = format!("deployment {deployment} has no service {service}");
         return missing(ErrorCode::ServiceNotFound, message);
     }

@@ -227,7 +227,7 @@ impl LogSelector {
                 format!("there is no deployment {deployment}"),
             ),
             Self::Service(deployment, Some(service))
-                if state.service(deployment, service).is_none()
+                if state.active_service(deployment, service).is_none()
                     && self.replicas(state).is_empty()
                     && self.former_replicas(state).next().is_none() =>
             {

@@ -9,7 +9,7 @@ use jaco_api::{
 };
 
 use crate::{
-    admission::{VisibleDeployments, document_of},
+    admission::{VisibleDeployments, open_definition},
     rpc::{Api, Membership, nodes::ask::ask_all},
     state::State,
 };
@@ -87,8 +87,8 @@ fn add_limits(
 ) {
     for name in state.deployments().map(|row| &row.name).filter(|name| selects(name.as_str())) {
         let document = state
-            .revision_in_force(name)
-            .and_then(|revision| document_of(state, &membership.keyring, name, revision).ok());
+            .active_revision(name)
+            .and_then(|revision| open_definition(state, &membership.keyring, name, revision).ok());
         for (service, (_, container)) in document.into_iter().flat_map(|document| document.services)
         {
             let series = history.services.entry(format!("{name}/{service}")).or_default();

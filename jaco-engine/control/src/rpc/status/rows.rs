@@ -62,7 +62,7 @@ impl RowSelection {
         }
         let Some(service) = &self.service else { return Ok(()) };
         let has_replicas = state.replicas_of_service(deployment, service).next().is_some();
-        if state.service(deployment, service).is_none() && !has_replicas {
+        if state.active_service(deployment, service).is_none() && !has_replicas {
             let message = format!("deployment {deployment} has no service {service}");
             return Err(ApiError::new(ErrorCode::ServiceNotFound, message));
         }

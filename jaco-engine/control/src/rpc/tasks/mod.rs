@@ -120,7 +120,8 @@ fn open_inactive(
     let TaskRequest { deployment, service, .. } = request;
     let state = membership.state.newest();
     let inactive = state.inactive_services(deployment).filter(|row| row.services.contains(service));
-    let Some(inactive) = inactive.filter(|_| state.service(deployment, service).is_none()) else {
+    let Some(inactive) = inactive.filter(|_| state.active_service(deployment, service).is_none())
+    else {
         return Ok(None);
     };
     let plain = membership.keyring.open(seal::MANIFEST, &inactive.manifest).ok();
@@ -154,9 +155,9 @@ async fn admit_manifest(
     let mut admitted = requested.admit(&state, who, keyring, &facts)?;
     allowed.check(&admitted.warnings)?;
     // No tag is looked up, so a task gets the same build as the deployed services.
-    let active = state.revision_in_force(&request.deployment);
+    let active = state.active_revision(&request.deployment);
     let active = active.and_then(|revision| {
-        admission::document_of(&state, keyring, &request.deployment, revision).ok()
+        admission::open_definition(&state, keyring, &request.deployment, revision).ok()
     });
     admitted.pin_images(&state, keyring, active.as_ref(), &TagMeanings::new());
     let paths = admitted.host_paths();

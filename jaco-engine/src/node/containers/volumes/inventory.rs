@@ -102,15 +102,13 @@ impl NodeVolumes {
         let prefixes =
             [format!("jaco_{deployment}_dir"), format!("{FILE_VOLUME_PREFIX}{deployment}_")];
         if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
-            let services = state
-                .revision_in_force(deployment)
+            let mut services = state
+                .active_revision(deployment)
                 .into_iter()
                 .flat_map(|revision| revision.services.values());
-            let content = services
-                .flat_map(|service| service.schedule.volume_contents())
-                .find(|(volume, _)| volume == name);
-            let sent = content
-                .and_then(|(_, content)| self.contents.read(&self.membership.keyring, &content));
+            let content = services.find_map(|service| service.schedule.initial_contents.get(name));
+            let sent =
+                content.and_then(|content| self.contents.read(&self.membership.keyring, content));
             // What cannot be read counts as data.
             found.is_unwritten = matches!(
                 self.files.is_written(name, sent.as_ref().map(|archive| archive.as_slice())).await,

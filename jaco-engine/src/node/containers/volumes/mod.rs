@@ -59,7 +59,7 @@ fn changed_volumes(
         // The volumes of a scheduled run are removed with it.
         let replica = state.replica(id).filter(|r| r.node == membership.id && r.tick.is_none());
         let Some(replica) = replica.filter(|r| r.intent == Intent::Run) else { continue };
-        let Some(service) = state.service_of(replica) else { continue };
+        let Some(service) = state.service_of_replica(replica) else { continue };
         let named: BTreeSet<&String> = service.schedule.volumes.iter().collect();
         let own = volumes
             .iter()

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::inventory::{NodeVolumes, has_random_name};
 use crate::{
-    admission::{VolumeCreator, VolumeQuery, document_of, pinned_host_paths},
+    admission::{VolumeCreator, VolumeQuery, open_definition, pinned_host_paths},
     assignment::volumes_to_remove,
     command::{Command, RecordVolumes},
     retry::Backoff,
@@ -95,9 +95,9 @@ impl NodeVolumes {
         for deployment in
             state.deployments().map(|deployment| &deployment.name).filter(|_| is_inventory)
         {
-            let revision = state.revision_in_force(deployment);
+            let revision = state.active_revision(deployment);
             let document = revision.and_then(|revision| {
-                document_of(state, &self.membership.keyring, deployment, revision).ok()
+                open_definition(state, &self.membership.keyring, deployment, revision).ok()
             });
             for (there, path) in document.iter().flat_map(pinned_host_paths) {
                 let name = host_path_name(&there, &path);

@@ -2,7 +2,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jaco_model::model::{
     Assignment, Attachment, ContainerSpec, Digest, FileContent, Intent, NamedFile, NetworkName,
-    NodeId, Observation, ReplicaState, RouteOptions, RouteSpec, TlsMode,
+    NodeId, Observation, ReplicaState, RouteDefinition, TlsMode,
 };
 
 use super::{DrainRequest, DrainingReplicas, is_published};
@@ -28,14 +28,8 @@ impl Documents for Same {
 /// Builds a node that runs `shop/web` with a route and `shop/db` without one.
 fn world() -> World {
     let mut world = World::new(&["a"]);
-    let route = RouteSpec {
-        domain: "shop.example.com".to_owned(),
-        path: "/".to_owned(),
-        service: name("web"),
-        port: 8080,
-        tls: TlsMode::Off,
-        options: RouteOptions::default(),
-    };
+    let route =
+        RouteDefinition::new("shop.example.com", "/", name("web"), 8080).with_tls(TlsMode::Off);
     let services = [("web", service(1), "web:1"), ("db", service(1), "db:1")];
     world.deploy_with("shop", &services, vec![route]);
     while world.step() {}

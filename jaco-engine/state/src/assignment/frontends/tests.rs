@@ -1,11 +1,11 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    Frontends, NetworkName, NodeCondition, NodeId, Observation, Protocol, ProxyProtocol,
-    PublishedPort, ReplicaState, RouteOptions, RouteSpec, TlsMode,
+    NetworkName, NodeCondition, NodeId, Observation, Protocol, ProxyProtocol, PublishedPort,
+    ReplicaState, RouteDefinition, TlsMode,
 };
 
-use super::{frontends, served_frontends};
+use super::{NodeFrontends, served_frontends};
 use crate::testing::world::{World, name, seen, service};
 
 /// Builds a cluster with `shop/web` on both nodes, one route, and three ports of which two are published.
@@ -24,14 +24,8 @@ fn world() -> World {
         port(None, 8080, Protocol::Tcp, None),
         port(Some(6379), 6379, Protocol::Tcp, Some(ProxyProtocol::V1)),
     ];
-    let route = RouteSpec {
-        domain: "shop.example.com".to_owned(),
-        path: "/".to_owned(),
-        service: name("web"),
-        port: 8080,
-        tls: TlsMode::Off,
-        options: RouteOptions::default(),
-    };
+    let route =
+        RouteDefinition::new("shop.example.com", "/", name("web"), 8080).with_tls(TlsMode::Off);
     world.deploy_with("shop", &[("web", schedule, "web:1")], vec![route]);
     while world.step() {}
     world
@@ -43,8 +37,8 @@ fn runs_at(world: &mut World, replica: &str, address: &str) {
     world.observe(replica, Observation { addresses, reason: None, ..running });
 }
 
-fn of(world: &World) -> Frontends {
-    frontends(world.state(), NodeId(1)).unwrap()
+fn of(world: &World) -> NodeFrontends {
+    served_frontends(world.state(), NodeId(1)).unwrap().frontends
 }
 
 fn answering(world: &World) -> Vec<(String, bool)> {
@@ -55,7 +49,7 @@ fn answering(world: &World) -> Vec<(String, bool)> {
 #[test]
 fn routes_and_ports_lead_to_replicas_that_run() {
     let mut world = world();
-    assert_eq!(frontends(world.state(), NodeId(9)), None);
+    assert_eq!(served_frontends(world.state(), NodeId(9)), None);
     assert!(of(&world).routes[0].backends.is_empty(), "known before anything runs");
     runs_at(&mut world, "shop.web.1", "10.244.0.2");
     runs_at(&mut world, "shop.web.2", "10.244.1.2");
@@ -111,7 +105,9 @@ fn each_replica_is_reached_as_its_own_revision_defines_it() {
                 protocol: Protocol::Tcp,
                 proxy_protocol: None,
             }];
-            let route = RouteSpec { service: name(service_name), port, ..route.clone() };
+            let mut route = route.clone();
+            route.service = name(service_name);
+            route.port = port;
             world.deploy_with("shop", &[(service_name, schedule, image)], vec![route]);
             while world.step() {}
         };

@@ -173,7 +173,7 @@ fn a_dropped_network_does_not_regain_the_host_access_of_an_earlier_revision() {
     for spec in [Some(open), Some(NetworkSpec::default()), None] {
         let mut apply = Stack::new("shop").service("web", "web:1", 1).command();
         apply.networks = spec.map(|spec| (network.clone(), spec)).into_iter().collect();
-        scenario.run(Command::ApplyDeployment(Box::new(apply)));
+        scenario.run(Command::from(apply));
     }
     let id = NetworkId { deployment: name("shop"), network };
     assert!(!super::describe(&scenario.state, &id).host_access);

@@ -17,8 +17,10 @@ pub(super) fn replace_paths(state: &State, replica: &Replica, spec: &mut Arc<Con
     for at in 0..spec.mounts.len() {
         let MountSource::Bind { path, .. } = &spec.mounts[at].source else { continue };
         // A revision from before 0.1.2 does not list its paths.
-        let services =
-            [state.service_of(replica), state.service(&replica.id.deployment, &replica.id.service)];
+        let services = [
+            state.service_of_replica(replica),
+            state.active_service(&replica.id.deployment, &replica.id.service),
+        ];
         let names = services.into_iter().flatten().flat_map(|service| &service.schedule.volumes);
         let records = names.filter_map(|name| state.volume_record(name, replica.node));
         let mut replaced = records.filter(|record| record.is_replaced_path());
@@ -43,7 +45,7 @@ pub(super) fn assign_volumes(
     spec: &ContainerSpec,
 ) -> Option<AssignedVolumes> {
     let runs = replica.intent == Intent::Run && state.supports(Feature::VolumeIdentity);
-    let schedule = &state.service_of(replica).filter(|_| runs)?.schedule;
+    let schedule = &state.service_of_replica(replica).filter(|_| runs)?.schedule;
     let mut assigned = AssignedVolumes::default();
     assigned.releases_data = (!schedule.depends_on.is_empty() && may_hold_data(state, replica))
         || state.holding_transfer(replica).is_some();

@@ -6,11 +6,14 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Intent, Replica, ReplicaId, Revision, ServiceName,
-    ServiceSchedule, shares_data,
+    DeploymentName, DeploymentPhase, Intent, Replica, ReplicaId, ServiceDefinition, ServiceName,
+    shares_data,
 };
 
-use crate::{assignment::depend::has_started, state::State};
+use crate::{
+    assignment::depend::has_started,
+    state::{State, StoredRevision},
+};
 
 /// Lists the replicas of the same node that a replica may have to wait for, each with its first generation that may keep
 /// running. The node compares their mounts.
@@ -31,7 +34,7 @@ pub(in crate::assignment) fn list_local_predecessors(
 /// Lists the predecessors on other nodes that write to a network volume of a replica.
 pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replica) -> Vec<String> {
     let own = state
-        .service_of(replica)
+        .service_of_replica(replica)
         .map(|service| written_exports(&service.schedule))
         .unwrap_or_default();
     // Only a node can tell whether a failed writer is being restarted, so tasks do not wait for other nodes.
@@ -39,7 +42,8 @@ pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replic
         return Vec::new();
     }
     let writes = |other: &Replica| {
-        let (Some(service), Some(node)) = (state.service_of(other), state.node(other.node)) else {
+        let (Some(service), Some(node)) = (state.service_of_replica(other), state.node(other.node))
+        else {
             return false;
         };
         // A task keeps running on a node that is cut off.
@@ -59,7 +63,9 @@ pub(in crate::assignment) fn remote_predecessors(state: &State, replica: &Replic
 pub(in crate::assignment) fn may_hold_data(state: &State, replica: &Replica) -> bool {
     let ReplicaId { deployment, service, .. } = &replica.id;
     is_being_replaced(state, replica)
-        && state.revisions(deployment).any(|revision| !written_by(revision, service).is_empty())
+        && state
+            .stored_revisions(deployment)
+            .any(|revision| !written_by(revision, service).is_empty())
 }
 
 /// Returns whether `dependency`, or a service that it depends on, waits for data that an outdated replica of `service`
@@ -70,7 +76,7 @@ pub(in crate::assignment) fn waits_for_handover(
     service: &ServiceName,
     dependency: &ServiceName,
 ) -> bool {
-    let Some(active) = state.revision_in_force(deployment) else { return false };
+    let Some(active) = state.active_revision(deployment) else { return false };
     let replicas = state.replicas_of_service(deployment, service);
     let outdated = replicas.filter(|r| r.intent == Intent::Run && !state.is_current(r));
     let outdated: Vec<_> = outdated.filter_map(|replica| revision_of(state, replica)).collect();
@@ -112,7 +118,7 @@ fn is_predecessor(state: &State, other: &Replica, replica: &Replica) -> bool {
         return are_rivals((theirs, service), (own, &replica.id.service));
     }
     // Admission has accepted the sharing between deployments, so only the data that the other one gives up is handed over.
-    let kept = state.revision_in_force(deployment).map(|active| written_by(active, service));
+    let kept = state.active_revision(deployment).map(|active| written_by(active, service));
     let kept = kept.unwrap_or_default();
     let needed = written_by(own, &replica.id.service);
     is_new && written_by(theirs, service).iter().any(|d| needed.contains(d) && !kept.contains(d))
@@ -123,7 +129,7 @@ fn writes_any(state: &State, replica: &Replica, data: &[String]) -> bool {
 }
 
 /// Returns whether two services of a deployment, each in a revision, write to data that neither revision lets them share.
-fn are_rivals(a: (&Revision, &ServiceName), b: (&Revision, &ServiceName)) -> bool {
+fn are_rivals(a: (&StoredRevision, &ServiceName), b: (&StoredRevision, &ServiceName)) -> bool {
     let writes = |revision, service, data| written_by(revision, service).contains(&data);
     let mut shared = written_by(a.0, a.1).into_iter().filter(|data| writes(b.0, b.1, data));
     shared.any(|data| !writes(a.0, b.1, data) && !writes(b.0, a.1, data))
@@ -133,10 +139,10 @@ fn are_rivals(a: (&Revision, &ServiceName), b: (&Revision, &ServiceName)) -> boo
 fn is_leaving(state: &State, replica: &Replica) -> bool {
     let ReplicaId { deployment, service, .. } = &replica.id;
     // A removed service without data keeps serving until the rollout has ended.
-    let has_data = || state.service_of(replica).is_none_or(|own| own.schedule.has_data());
+    let has_data = || state.service_of_replica(replica).is_none_or(|own| own.schedule.has_data());
     let is_unwanted =
         state.deployment(deployment).is_none_or(|d| d.phase != DeploymentPhase::Running)
-            || (state.service(deployment, service).is_none() && has_data());
+            || (state.active_service(deployment, service).is_none() && has_data());
     replica.intent == Intent::Remove || (is_unwanted && state.task(&replica.id).is_none())
 }
 
@@ -145,18 +151,18 @@ fn is_being_replaced(state: &State, replica: &Replica) -> bool {
 }
 
 /// Returns the newest revision that has the container of a replica.
-fn revision_of<'a>(state: &'a State, replica: &Replica) -> Option<&'a Revision> {
+fn revision_of<'a>(state: &'a State, replica: &Replica) -> Option<&'a StoredRevision> {
     let ReplicaId { deployment, service, .. } = &replica.id;
-    state.revisions(deployment).rev().map(|revision| &**revision).find(|revision| {
+    state.stored_revisions(deployment).rev().map(|revision| &**revision).find(|revision| {
         revision.services.get(service).is_some_and(|s| s.container == replica.container)
     })
 }
 
-fn written_by<'a>(revision: &'a Revision, service: &ServiceName) -> Vec<&'a str> {
+fn written_by<'a>(revision: &'a StoredRevision, service: &ServiceName) -> Vec<&'a str> {
     revision.services.get(service).map(|s| s.schedule.written_data()).unwrap_or_default()
 }
 
-fn written_exports(schedule: &ServiceSchedule) -> BTreeSet<&str> {
+fn written_exports(schedule: &ServiceDefinition) -> BTreeSet<&str> {
     let written = schedule.written_data().into_iter();
     written.filter_map(|volume| schedule.network_address(volume)).collect()
 }

@@ -1,7 +1,8 @@
 use jaco_model::{
     error::ErrorCode,
     model::{
-        CronSchedule, EndpointMode, Mode, NodeId, ServiceSchedule, UpdateConfig, VirtualAddressKey,
+        CronSchedule, EndpointMode, Mode, NodeId, ServiceDefinition, UpdateConfig,
+        VirtualAddressKey,
     },
 };
 
@@ -19,13 +20,13 @@ fn pool(s: &mut Scenario, value: &str) -> Outcome {
     s.run(Command::SetSetting(SetSetting { key: "service_pool".into(), value: value.into() }))
 }
 
-fn on(networks: &[&str], image: &str) -> ServiceSchedule {
+fn on(networks: &[&str], image: &str) -> ServiceDefinition {
     let networks = networks.iter().map(|n| name(n)).collect();
-    ServiceSchedule { networks, ..schedule(image, 1) }
+    ServiceDefinition { networks, ..schedule(image, 1) }
 }
 
-fn dnsrr(schedule: ServiceSchedule) -> ServiceSchedule {
-    ServiceSchedule { endpoint: EndpointMode::Dnsrr, ..schedule }
+fn dnsrr(schedule: ServiceDefinition) -> ServiceDefinition {
+    ServiceDefinition { endpoint: EndpointMode::Dnsrr, ..schedule }
 }
 
 /// Lists the virtual addresses, such as `shop default web 10.242.0.1`.
@@ -72,10 +73,10 @@ fn a_service_has_one_address_on_each_network_before_its_first_container() {
 #[test]
 fn what_has_no_address_is_given_none() {
     let mut s = Scenario::new();
-    let job = ServiceSchedule { mode: Mode::Job, ..on(&["default"], "job:1") };
+    let job = ServiceDefinition { mode: Mode::Job, ..on(&["default"], "job:1") };
     let cron = Some(CronSchedule::new("* * * * *"));
-    let timed = ServiceSchedule { cron, ..on(&["default"], "timed:1") };
-    let main = ServiceSchedule {
+    let timed = ServiceDefinition { cron, ..on(&["default"], "timed:1") };
+    let main = ServiceDefinition {
         networks_beside: [name("back")].into(),
         ..on(&["back", "front"], "lead:1")
     };
@@ -133,7 +134,7 @@ fn the_next_generation_in_place_leaves_the_old_networks() {
     let update = UpdateConfig::default_for(true);
     let on = |networks: &[&str], image| {
         let update = update.clone();
-        Stack::new("shop").scheduled("web", ServiceSchedule { update, ..on(networks, image) })
+        Stack::new("shop").scheduled("web", ServiceDefinition { update, ..on(networks, image) })
     };
     s.run(on(&["back"], "web:1"));
     let ids = s.create("shop", "web", 1);

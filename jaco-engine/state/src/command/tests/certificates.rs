@@ -2,8 +2,8 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AcmeOrder, AuditKind, CertificateSource, Challenge, DeploymentName, Domain,
-        IssuanceAttempt, IssuancePhase, IssuanceProgress, RouteOptions, RouteSpec,
-        StoredCertificate, Timestamp, TlsMode,
+        IssuanceAttempt, IssuancePhase, IssuanceProgress, RouteDefinition, StoredCertificate,
+        Timestamp, TlsMode,
     },
 };
 
@@ -31,12 +31,8 @@ fn deployed() -> Scenario {
 
 fn secured(deployment: &str, domain: &str, tls: TlsMode) -> Command {
     let mut command = Stack::new(deployment).service("web", "web:1", 1).command();
-    let path = "/".to_owned();
-    let domain = domain.to_owned();
-    let service = name("web");
-    let options = RouteOptions::default();
-    command.routes.push(RouteSpec { domain, path, service, port: 80, tls, options });
-    Command::ApplyDeployment(Box::new(command))
+    command.routes.push(RouteDefinition::new(domain, "/", name("web"), 80).with_tls(tls));
+    Command::from(command)
 }
 
 fn row(s: &Scenario) -> Option<Issuance> {

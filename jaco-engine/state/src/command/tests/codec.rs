@@ -6,7 +6,7 @@ use jaco_model::{
         AcmeOrder, AuditKind, Availability, CertificateSource, Challenge, Digest, Domain,
         HeaderChanges, HeaderRules, IssuanceAttempt, IssuancePhase, IssuanceProgress, JoinToken,
         NetworkName, NodeCondition, NodeId, Observation, Reason, RedirectSpec, RenewalWindow,
-        ReplicaReport, Report, RequestRate, RouteOptions, RouteProtocol, Span, Stickiness, Subnet,
+        ReplicaReport, Report, RequestRate, RouteProtocol, RouteSettings, Span, Stickiness, Subnet,
         SubnetKey, Timestamp, TxtRecord,
     },
     pb,
@@ -124,29 +124,26 @@ fn report() -> Report {
 }
 
 /// Builds options with every field set.
-fn options() -> RouteOptions {
+fn options() -> RouteSettings {
     let changes = HeaderChanges {
         set: BTreeMap::from([("x-a".into(), "1".into())]),
         remove: vec!["server".into()],
     };
-    RouteOptions {
-        strip_path: true,
-        redirect_to: Some(RedirectSpec {
-            url: "https://b.example".into(),
-            permanent: true,
-            keep_path: true,
-        }),
-        headers: HeaderRules { request: changes.clone(), response: changes },
-        timeout: Some(Span::secs(5)),
-        max_body: Some(u64::MAX),
-        sticky: Some(Stickiness::Ip),
-        basic_auth: BTreeMap::from([("ann".into(), sealed(b"password"))]),
-        rate_limit: Some(RequestRate { requests: 6, per: Span::secs(60), burst: 2 }),
-        allow: vec!["10.0.0.0/8".parse().unwrap()],
-        deny: vec!["2001:db8::/32".parse().unwrap()],
-        compress: true,
-        protocol: RouteProtocol::H2c,
-    }
+    let mut options = RouteSettings::default();
+    options.strip_path = true;
+    options.redirect_to =
+        Some(RedirectSpec { url: "https://b.example".into(), permanent: true, keep_path: true });
+    options.headers = HeaderRules { request: changes.clone(), response: changes };
+    options.timeout = Some(Span::secs(5));
+    options.max_body = Some(u64::MAX);
+    options.sticky = Some(Stickiness::Ip);
+    options.basic_auth = BTreeMap::from([("ann".into(), sealed(b"password"))]);
+    options.rate_limit = Some(RequestRate { requests: 6, per: Span::secs(60), burst: 2 });
+    options.allow = vec!["10.0.0.0/8".parse().unwrap()];
+    options.deny = vec!["2001:db8::/32".parse().unwrap()];
+    options.compress = true;
+    options.protocol = RouteProtocol::H2c;
+    options
 }
 
 fn subnet(released: Option<u64>) -> Subnet {
@@ -269,7 +266,7 @@ fn commands() -> Vec<Command> {
             deployments: vec!["shop".into()],
         }),
         Command::DeleteFile(DeleteFile { id: name("config/app.toml") }),
-        Command::ApplyDeployment(Box::new(stack)),
+        Command::from(stack),
         Command::RollbackDeployment(RollbackDeployment { deployment: deployment(), to: Some(3) }),
         Command::RollbackDeployment(RollbackDeployment { deployment: deployment(), to: None }),
         Command::DeleteDeployment(DeleteDeployment { deployment: deployment(), volumes: true }),

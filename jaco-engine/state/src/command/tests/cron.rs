@@ -6,7 +6,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         Concurrency, CronSchedule, Intent, Mode, NodeId, Observation, ReplicaId, ReplicaState,
-        RunFate, ServiceSchedule, Span, Timestamp,
+        RunFate, ServiceDefinition, Span, Timestamp,
     },
 };
 use proptest::prelude::*;
@@ -28,8 +28,8 @@ fn every_minute(concurrency: Concurrency) -> CronSchedule {
     CronSchedule { concurrency, ..CronSchedule::new("* * * * *") }
 }
 
-fn backup(image: &str, cron: CronSchedule) -> ServiceSchedule {
-    ServiceSchedule { cron: Some(cron), mode: Mode::Job, ..schedule(image, 1) }
+fn backup(image: &str, cron: CronSchedule) -> ServiceDefinition {
+    ServiceDefinition { cron: Some(cron), mode: Mode::Job, ..schedule(image, 1) }
 }
 
 fn stack(cron: CronSchedule) -> Stack {

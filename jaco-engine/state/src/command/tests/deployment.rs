@@ -71,7 +71,7 @@ fn revision_numbers_rise_past_retention_and_start_again_with_a_new_life() {
     for n in 1..=15 {
         assert_eq!(s.run(shop(&format!("web:{n}"))), changed(n));
     }
-    let kept: Vec<_> = s.state.revisions(&name("shop")).map(|r| r.number).collect();
+    let kept: Vec<_> = s.state.stored_revisions(&name("shop")).map(|r| r.number).collect();
     assert_eq!(kept, (6..=15).collect::<Vec<_>>());
     assert_eq!(s.state.documents.len(), 10, "a document goes with its last revision");
 
@@ -93,7 +93,7 @@ fn scalings_push_no_version_out_of_the_history() {
             s.run(scale("web", count));
         }
     }
-    let kept: Vec<_> = s.state.revisions(&name("shop")).map(|r| r.number).collect();
+    let kept: Vec<_> = s.state.stored_revisions(&name("shop")).map(|r| r.number).collect();
     // The first and the last revision of ten versions, and the last ten revisions.
     let ends = (2..10).flat_map(|version| [4 * version + 1, 4 * version + 4]);
     assert_eq!(kept, ends.filter(|n| *n < 39).chain(39..=48).collect::<Vec<_>>());
@@ -105,8 +105,8 @@ fn a_rollback_restores_the_whole_content() {
     s.run(shop("web:1").route("shop.example", "/", "web"));
     s.run(shop("web:2").service("api", "api:1", 1));
     assert_eq!(s.run(rollback(None)), Outcome::RolledBack { restored: 1, number: 3 });
-    let one = s.state.revision(&name("shop"), 1).unwrap();
-    let three = s.state.revision(&name("shop"), 3).unwrap();
+    let one = s.state.stored_revision(&name("shop"), 1).unwrap();
+    let three = s.state.stored_revision(&name("shop"), 3).unwrap();
     assert_eq!((&one.services, &one.routes), (&three.services, &three.routes));
     assert_eq!(s.state.route_owner("shop.example", "/"), Some(&name("shop")));
 
@@ -127,8 +127,10 @@ fn routes_and_ports_have_one_owner() {
         protocol: Protocol::Tcp,
         proxy_protocol: None,
     };
-    let with_port =
-        || jaco_model::model::ServiceSchedule { ports: vec![port.clone()], ..schedule("db:1", 1) };
+    let with_port = || jaco_model::model::ServiceDefinition {
+        ports: vec![port.clone()],
+        ..schedule("db:1", 1)
+    };
     s.run(shop("web:1").route("shop.example", "/", "web").scheduled("db", with_port()));
 
     let blog = || Stack::new("blog").service("web", "blog:1", 1);
@@ -139,10 +141,7 @@ fn routes_and_ports_have_one_owner() {
     assert_eq!(refused(&s.run(blog().scheduled("db", with_port()))), ErrorCode::PortConflict);
     let mut plain = blog().route("shop.example", "/blog", "web").command();
     plain.routes[0].tls = TlsMode::Off;
-    assert_eq!(
-        refused(&s.run(Command::ApplyDeployment(Box::new(plain)))),
-        ErrorCode::RouteTlsMixed
-    );
+    assert_eq!(refused(&s.run(Command::from(plain))), ErrorCode::RouteTlsMixed);
     assert_eq!(s.run(blog().route("shop.example", "/blog", "web")), changed(1));
 
     s.run(shop("web:1"));
@@ -156,7 +155,7 @@ fn documents_that_are_gone_must_come_again() {
     let mut s = Scenario::new();
     let mut command = shop("web:1").command();
     command.documents.clear();
-    let outcome = s.run(Command::ApplyDeployment(Box::new(command)));
+    let outcome = s.run(Command::from(command));
     assert_eq!(refused(&outcome), ErrorCode::Conflict);
 }
 
@@ -169,7 +168,7 @@ fn scale_makes_a_revision_and_restarts_nothing() {
     assert_eq!(s.run(scale("web", 5)), unchanged(2));
     assert_eq!(refused(&s.run(scale("nope", 1))), ErrorCode::ServiceNotFound);
 
-    let placed = |placement| jaco_model::model::ServiceSchedule {
+    let placed = |placement| jaco_model::model::ServiceDefinition {
         placement: Some(placement),
         ..schedule("web:1", 1)
     };
@@ -190,8 +189,9 @@ fn a_restart_raises_epochs_and_makes_no_revision() {
     };
     s.deploy(shop("web:1").service("api", "api:1", 1));
     assert_eq!(s.run(restart(&["web"])), changed(1));
-    let epoch =
-        |s: &Scenario, service| s.state.service(&name("shop"), &name(service)).unwrap().epoch;
+    let epoch = |s: &Scenario, service| {
+        s.state.active_service(&name("shop"), &name(service)).unwrap().epoch
+    };
     assert_eq!((epoch(&s, "web"), epoch(&s, "api")), (1, 0));
     assert_eq!(super::rollout(&s, "shop").to, 1);
     assert_eq!(refused(&s.run(restart(&["nope"]))), ErrorCode::ServiceNotFound);

@@ -35,7 +35,7 @@ fn a_new_content_rolls_exactly_the_services_that_use_it() {
     s.deploy(shop());
     s.deploy(Stack::new("blog").using("web", "blog:1", &["config/db"]));
     let epoch = |s: &Scenario, deployment: &str, service: &str| {
-        s.state.service(&name(deployment), &name(service)).unwrap().epoch
+        s.state.active_service(&name(deployment), &name(service)).unwrap().epoch
     };
 
     assert_eq!(s.run(set("secret/db", b"two")), Outcome::Done);
@@ -63,7 +63,7 @@ fn a_new_content_starts_no_rollout_of_a_stopped_deployment() {
     s.run(Command::HoldDeployment(SetStopped { deployment: name("shop"), stopped: true }));
     s.run(set("secret/db", b"two"));
     assert_eq!(deployment(&s, "shop").rollout, None);
-    assert_eq!(s.state.service(&name("shop"), &name("web")).unwrap().epoch, 1);
+    assert_eq!(s.state.active_service(&name("shop"), &name("web")).unwrap().epoch, 1);
 }
 
 #[test]

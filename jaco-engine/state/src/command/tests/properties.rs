@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
     Concurrency, CronSchedule, DeploymentName, EndpointMode, Mode, NodeId, Observation, ReplicaId,
-    ReplicaReport, ReplicaState, Report, RouteOptions, ServiceSchedule, Slot, Span, SubnetKey,
+    ReplicaReport, ReplicaState, Report, RouteSettings, ServiceDefinition, Slot, Span, SubnetKey,
     Timestamp, VirtualAddressKey, overlap,
 };
 use proptest::prelude::*;
@@ -64,7 +64,7 @@ impl RandomStep {
             _ => EndpointMode::Vip,
         };
         let replicas = u32::from(self.b % 3);
-        let web = ServiceSchedule { networks, endpoint, ..schedule(&image, replicas) };
+        let web = ServiceDefinition { networks, endpoint, ..schedule(&image, replicas) };
         let stack = Stack::new(deployment.as_ref()).scheduled("web", web);
         let stack = if self.a.is_multiple_of(3) { stack.stateful("db", "db:1") } else { stack };
         let stack = if self.a % 3 == 1 { stack.scheduled("backup", self.backup()) } else { stack };
@@ -73,11 +73,13 @@ impl RandomStep {
         }
         let users = BTreeMap::from([("ann".to_owned(), sealed(SENTINEL.as_bytes()))]);
         let basic_auth = if self.b.is_multiple_of(2) { users } else { BTreeMap::new() };
-        let options = RouteOptions { basic_auth, strip_path: true, ..RouteOptions::default() };
+        let mut options = RouteSettings::default();
+        options.basic_auth = basic_auth;
+        options.strip_path = true;
         stack.route("shop.example", "/", "web").options(options)
     }
 
-    fn backup(&self) -> ServiceSchedule {
+    fn backup(&self) -> ServiceDefinition {
         let concurrency = [Concurrency::Forbid, Concurrency::Replace, Concurrency::Allow];
         let cron = CronSchedule {
             concurrency: concurrency[usize::from(self.b % 3)],
@@ -85,7 +87,7 @@ impl RandomStep {
             ..CronSchedule::new(["* * * * * *", "*/2 * * * * *"][usize::from(self.b % 2)])
         };
         let image = format!("backup:{}", self.b % 2);
-        ServiceSchedule { cron: Some(cron), mode: Mode::Job, ..schedule(&image, 1) }
+        ServiceDefinition { cron: Some(cron), mode: Mode::Job, ..schedule(&image, 1) }
     }
 
     fn scheduled_run(&self, state: &State) -> StartScheduledRun {
@@ -276,15 +278,18 @@ impl DeploymentHistory {
                 self.revisions.remove(&name);
                 self.replicas.retain(|id| id.deployment != name);
                 assert_eq!(new.replicas_of(&name).count(), 0);
-                assert_eq!(new.revisions(&name).count(), 0);
+                assert_eq!(new.stored_revisions(&name).count(), 0);
                 continue;
             };
             let highest = self.revisions.entry(name.clone()).or_insert(0);
             assert!(row.revision >= *highest && row.revision <= *highest + 1);
             *highest = row.revision;
-            assert!(new.revision_in_force(&name).is_some());
+            assert!(new.active_revision(&name).is_some());
             if let Some(rollout) = row.rollout.as_ref().filter(|r| r.ended_at.is_none()) {
-                assert!(new.revision(&name, rollout.from).is_some(), "a rollout can go back");
+                assert!(
+                    new.stored_revision(&name, rollout.from).is_some(),
+                    "a rollout can go back"
+                );
                 assert_eq!(rollout.to, row.revision);
             }
             let same = old.deployment(&name) == Some(row)
@@ -337,7 +342,7 @@ fn check_subnets(old: &State, new: &State, command: &Command) {
         }
     }
     for replica in new.replicas().filter(|r| new.is_current(r)) {
-        let networks = new.service_of(replica).map(|s| s.schedule.networks.clone());
+        let networks = new.service_of_replica(replica).map(|s| s.schedule.networks.clone());
         for network in networks.unwrap_or_default() {
             let deployment = replica.id.deployment.clone();
             let key = SubnetKey { deployment, network, node: replica.node };
@@ -359,7 +364,7 @@ fn check_subnets(old: &State, new: &State, command: &Command) {
 /// it, and no longer than something of the service exists.
 fn check_addresses(old: &State, new: &State) {
     let asks = |state: &State, key: &VirtualAddressKey| {
-        let planned = state.service(&key.deployment, &key.service);
+        let planned = state.active_service(&key.deployment, &key.service);
         planned.is_some_and(|p| p.schedule.virtual_networks().any(|n| *n == key.network))
     };
     let mut taken = BTreeSet::new();
@@ -383,7 +388,7 @@ fn check_addresses(old: &State, new: &State) {
     for replica in new.replicas().filter(|r| r.tick.is_none() && new.is_current(r)) {
         let ReplicaId { deployment, service, .. } = &replica.id;
         if old.replicas_of_service(deployment, service).next().is_none() {
-            let planned = new.service(deployment, service).unwrap();
+            let planned = new.active_service(deployment, service).unwrap();
             let lacks = new.lacking_addresses(deployment, service, &planned.schedule).next();
             assert_eq!(lacks, None, "{} is there before its address", replica.id);
         }

@@ -2,7 +2,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditKind, Intent, NodeId, Placement, Reason, ReplicaId, ReplicaReport, ReplicaState,
-        Report, ServiceSchedule, Slot, UpdateConfig,
+        Report, ServiceDefinition, Slot, UpdateConfig,
     },
 };
 
@@ -19,7 +19,7 @@ fn shop(image: &str, replicas: u32) -> Stack {
 
 fn in_place(image: &str, replicas: u32, parallelism: u32) -> Stack {
     let update = UpdateConfig { parallelism, ..UpdateConfig::default_for(true) };
-    Stack::new("shop").scheduled("web", ServiceSchedule { update, ..schedule(image, replicas) })
+    Stack::new("shop").scheduled("web", ServiceDefinition { update, ..schedule(image, replicas) })
 }
 
 fn create() -> Action {
@@ -76,7 +76,7 @@ fn indexes_are_never_used_again_in_the_life_of_a_deployment() {
 #[test]
 fn a_global_replica_is_named_after_its_node() {
     let mut s = Scenario::new().with_nodes(2);
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..schedule("agent:1", 1) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..schedule("agent:1", 1) };
     s.run(Stack::new("shop").scheduled("web", global));
     let on = |n: u64| Action::Create {
         service: name("web"),
@@ -103,7 +103,7 @@ fn an_image_is_fetched_before_the_next_generation() {
     let ids = s.deploy(in_place("web:1", 1, 1));
     s.run(in_place("web:2", 1, 1));
     s.reconcile("shop", vec![Action::Prepare { replica: ids[0].clone() }]);
-    let desired = s.state.service(&name("shop"), &name("web")).unwrap().container;
+    let desired = s.state.active_service(&name("shop"), &name("web")).unwrap().container;
     let preparation = s.replica(&ids[0]).preparation.unwrap();
     assert_eq!((preparation.container, preparation.result), (desired, None));
 

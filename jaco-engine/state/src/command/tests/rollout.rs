@@ -68,12 +68,12 @@ fn an_apply_supersedes_a_rollout_and_keeps_the_last_good_revision() {
     for n in 4..=20 {
         s.run(shop(&format!("web:{n}")));
     }
-    assert!(s.state.revision(&name("shop"), 1).is_some(), "a rollout under way needs it");
+    assert!(s.state.stored_revision(&name("shop"), 1).is_some(), "a rollout under way needs it");
     assert_eq!(rollout(&s, "shop").from, 1);
     end(&mut s, RolloutEnd::Completed);
     s.run(shop("web:21"));
     assert_eq!(rollout(&s, "shop").from, 20);
-    assert!(s.state.revision(&name("shop"), 1).is_none(), "nothing needs it any more");
+    assert!(s.state.stored_revision(&name("shop"), 1).is_none(), "nothing needs it any more");
 }
 
 #[test]
@@ -83,9 +83,9 @@ fn a_failed_rollout_restores_the_former_content_as_a_new_revision() {
     s.run(shop("web:2").service("api", "api:1", 1));
     end(&mut s, failed("no such image"));
 
-    let restored = s.state.revision_in_force(&name("shop")).unwrap();
+    let restored = s.state.active_revision(&name("shop")).unwrap();
     assert_eq!((restored.number, restored.origin), (3, RevisionOrigin::AutoRollback(1)));
-    assert_eq!(restored.services, s.state.revision(&name("shop"), 1).unwrap().services);
+    assert_eq!(restored.services, s.state.stored_revision(&name("shop"), 1).unwrap().services);
     let web = &restored.services[&name::<ServiceName>("web")];
     for id in &ids {
         let replica = s.replica(id);
@@ -145,7 +145,7 @@ fn a_restart_amid_a_failing_rollout_is_not_undone_where_the_content_is_the_same(
         services: Default::default(),
     }));
     end(&mut s, failed("never healthy"));
-    let epoch = |service| s.state.service(&name("shop"), &name(service)).unwrap().epoch;
+    let epoch = |service| s.state.active_service(&name("shop"), &name(service)).unwrap().epoch;
     assert_eq!((epoch("web"), epoch("api")), (0, 1));
 }
 
@@ -157,7 +157,7 @@ fn what_was_good_last_is_kept_however_many_rollouts_fail_after_it() {
     for image in ["web:2", "web:3", "web:4"] {
         s.run(shop(image));
         assert_eq!(rollout(&s, "shop").from, 1);
-        assert!(s.state.revision(&name("shop"), 1).is_some());
+        assert!(s.state.stored_revision(&name("shop"), 1).is_some());
         end(&mut s, RolloutEnd::Failed { reason: "given up".into() });
     }
 }

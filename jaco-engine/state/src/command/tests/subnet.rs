@@ -1,7 +1,7 @@
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditKind, Availability, NodeId, ReplicaState, ServiceSchedule, Subnet, SubnetKey,
+        AuditKind, Availability, NodeId, ReplicaState, ServiceDefinition, Subnet, SubnetKey,
         UpdateConfig,
     },
 };
@@ -19,9 +19,9 @@ fn set(key: &str, value: &str) -> Command {
     Command::SetSetting(SetSetting { key: key.into(), value: value.into() })
 }
 
-fn on(networks: &[&str], image: &str) -> ServiceSchedule {
+fn on(networks: &[&str], image: &str) -> ServiceDefinition {
     let networks = networks.iter().map(|n| name(n)).collect();
-    ServiceSchedule { networks, ..schedule(image, 1) }
+    ServiceDefinition { networks, ..schedule(image, 1) }
 }
 
 fn key(deployment: &str, network: &str, node: u64) -> SubnetKey {
@@ -128,7 +128,7 @@ fn a_replica_that_changes_networks_has_both_until_it_has_changed() {
     let mut s = Scenario::new();
     let on = |network, image| {
         let update = UpdateConfig::default_for(true);
-        Stack::new("shop").scheduled("web", ServiceSchedule { update, ..on(&[network], image) })
+        Stack::new("shop").scheduled("web", ServiceDefinition { update, ..on(&[network], image) })
     };
     s.run(on("back", "web:1"));
     let ids = s.create("shop", "web", 1);

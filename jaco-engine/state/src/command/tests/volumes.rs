@@ -10,7 +10,7 @@ use jaco_model::{
 use super::refused;
 use crate::{
     command::{
-        ApplyDeployment, Command, DeleteDeployment, NoteVolumes, Outcome, RollbackDeployment,
+        ApplyDefinition, Command, DeleteDeployment, NoteVolumes, Outcome, RollbackDeployment,
         SetStopped, UpdateNode, VolumeRemoval,
     },
     testing::world::{World, name, service, stateful},
@@ -156,7 +156,7 @@ fn deploy_with_external_volume(world: &mut World, deployment: &str) {
     let container = Digest::of(b"db:1");
     let sealed = Sealed { key_id: 1, bytes: Arc::from(&b"sealed"[..]) };
     let spec = VolumeSpec { engine_name: DATA.to_owned(), external: true, ..Default::default() };
-    let apply = ApplyDeployment {
+    let apply = ApplyDefinition {
         deployment: name(deployment),
         services: [(name("db"), (stateful(1, DATA), container))].into(),
         networks: BTreeMap::new(),
@@ -166,7 +166,7 @@ fn deploy_with_external_volume(world: &mut World, deployment: &str) {
         documents: [(container, sealed)].into(),
         privileged: BTreeMap::new(),
     };
-    let outcome = world.command(Command::ApplyDeployment(Box::new(apply)));
+    let outcome = world.command(Command::from(apply));
     assert!(matches!(outcome, Outcome::Revision { changed: true, .. }), "{outcome:?}");
     world.settle(&[]);
 }

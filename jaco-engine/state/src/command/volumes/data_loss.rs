@@ -53,10 +53,10 @@ pub(in crate::command) fn forget_loss(tx: &mut Transaction<'_>, record: &VolumeR
 pub(in crate::command) fn note_start(tx: &mut Transaction<'_>, replica: &Replica) {
     let state = tx.view();
     let volumes =
-        state.service_of(replica).into_iter().flat_map(|service| &service.schedule.volumes);
+        state.service_of_replica(replica).into_iter().flat_map(|service| &service.schedule.volumes);
     // A main service also lists the volumes of its sidecars, which exist only when these have started.
-    let revision = state.revision(&replica.id.deployment, replica.revision);
-    let revisions = revision.into_iter().chain(state.revision_in_force(&replica.id.deployment));
+    let revision = state.stored_revision(&replica.id.deployment, replica.revision);
+    let revisions = revision.into_iter().chain(state.active_revision(&replica.id.deployment));
     let schedules = revisions.flat_map(|revision| revision.services.values()).map(|s| &s.schedule);
     let sidecars = schedules.filter(|s| s.beside.as_ref() == Some(&replica.id.service));
     let of_sidecars: Vec<&String> = sidecars.flat_map(|schedule| &schedule.volumes).collect();

@@ -4,11 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    DeploymentName, Feature, Intent, PlannedService, Replica, ReplicaState, Revision, Rollout,
-    ServiceName,
+    DeploymentName, Feature, Intent, Replica, ReplicaState, Rollout, ServiceName,
 };
 
-use crate::state::{RevisionContent, State};
+use crate::state::{RevisionContent, State, StoredRevision, StoredService};
 
 /// Changes the content that an automatic rollback restores so that no data is downgraded. Returns a sentence for each
 /// service that stays at its new version.
@@ -18,15 +17,16 @@ pub(in crate::command) fn keep_writers(
     rollout: &Rollout,
     restored: &mut RevisionContent,
 ) -> Vec<String> {
-    let failed = state.revision_in_force(deployment);
+    let failed = state.active_revision(deployment);
     let Some(failed) = failed.filter(|_| state.supports(Feature::DataPreservingRollbacks)) else {
         return Vec::new();
     };
-    let mut kept: BTreeMap<&ServiceName, (&Revision, String)> = BTreeMap::new();
+    let mut kept: BTreeMap<&ServiceName, (&StoredRevision, String)> = BTreeMap::new();
     for replica in state.replicas_of(deployment).filter(|r| has_started_well(state, rollout, r)) {
         let name = &replica.id.service;
-        let own =
-            state.revision(deployment, replica.revision).filter(|_| !state.is_current(replica));
+        let own = state
+            .stored_revision(deployment, replica.revision)
+            .filter(|_| !state.is_current(replica));
         let revision = own.unwrap_or(failed);
         let Some(service) = revision.services.get(name).filter(|_| revision.number > rollout.from)
         else {
@@ -40,7 +40,7 @@ pub(in crate::command) fn keep_writers(
         keep_service(restored, revision, name);
     }
     // A service that has handed its data over to a kept one must not write to it again.
-    let handed_over = |(name, old): (&ServiceName, &PlannedService)| {
+    let handed_over = |(name, old): (&ServiceName, &StoredService)| {
         let now = failed.services.get(name).map(|s| s.schedule.written_data()).unwrap_or_default();
         let mut given_up =
             old.schedule.written_data().into_iter().filter(|data| !now.contains(data));
@@ -53,7 +53,7 @@ pub(in crate::command) fn keep_writers(
     for name in &predecessors {
         keep_service(restored, failed, name);
     }
-    let sentence = |(name, (_, data)): (&&ServiceName, &(&Revision, String))| {
+    let sentence = |(name, (_, data)): (&&ServiceName, &(&StoredRevision, String))| {
         format!("{name} stays at the new version because it writes to {data}")
     };
     kept.iter().map(sentence).collect()
@@ -81,7 +81,7 @@ fn has_started_well(state: &State, rollout: &Rollout, replica: &Replica) -> bool
 fn upgraded_data(
     state: &State,
     replica: &Replica,
-    service: &PlannedService,
+    service: &StoredService,
     restored: &RevisionContent,
 ) -> Option<String> {
     let mut written = service.schedule.written_data();
@@ -98,7 +98,7 @@ fn upgraded_data(
         // An added service goes, unless it has taken over the data of another service, for example under a new name.
         None => {
             let failed =
-                state.revision_in_force(&replica.id.deployment).map(|r| RevisionContent::of(r))?;
+                state.active_revision(&replica.id.deployment).map(|r| RevisionContent::of(r))?;
             let has_lost = |data: &&str| {
                 restored
                     .services
@@ -114,7 +114,7 @@ fn upgraded_data(
 
 /// Replaces a service of the restored content by its version in a revision, with its routes, networks and volumes. Removes
 /// the service if the revision does not have it.
-fn keep_service(restored: &mut RevisionContent, revision: &Revision, name: &ServiceName) {
+fn keep_service(restored: &mut RevisionContent, revision: &StoredRevision, name: &ServiceName) {
     let old = restored.services.remove(name);
     restored.routes.retain(|route| route.service != *name);
     let Some(mut service) = revision.services.get(name).cloned() else {

@@ -12,14 +12,17 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        DeploymentName, Feature, NodeId, PlannedService, ReplicaId, Revision, ServiceName,
-        ServiceSchedule, UpdateOrder, Volume, unnamed_file_path,
+        DeploymentName, Feature, NodeId, ReplicaId, ServiceDefinition, ServiceName, UpdateOrder,
+        Volume, unnamed_file_path,
     },
     pb,
 };
 
 use super::{Outcome, rejection::Rejection};
-use crate::state::{ReplicaVolume, State, Transaction, VolumeRecord, row::Row, unbind_from_paths};
+use crate::state::{
+    ReplicaVolume, State, StoredRevision, StoredService, Transaction, VolumeRecord, row::Row,
+    unbind_from_paths,
+};
 use removal::VolumeRemoval;
 
 /// Records the anonymous volumes that a node found for its replicas, or removes a volume from the node.
@@ -74,16 +77,17 @@ fn bind_in_revisions(
     tx: &mut Transaction<'_>,
     deployment: &DeploymentName,
     volume: Option<&String>,
-    has_data: impl Fn(&ServiceName, &ServiceSchedule) -> bool,
+    has_data: impl Fn(&ServiceName, &ServiceDefinition) -> bool,
 ) {
-    let revisions: Vec<Arc<Revision>> = tx.view().revisions(deployment).cloned().collect();
+    let revisions: Vec<Arc<StoredRevision>> =
+        tx.view().stored_revisions(deployment).cloned().collect();
     for revision in revisions {
-        let mut changed = Revision::clone(&revision);
+        let mut changed = StoredRevision::clone(&revision);
         let services = revision.services.iter().filter(|(name, s)| has_data(name, &s.schedule));
         for name in
             services.flat_map(|(name, s)| [Some(name), s.schedule.beside.as_ref()]).flatten()
         {
-            let Some(PlannedService { schedule, .. }) = changed.services.get_mut(name) else {
+            let Some(StoredService { schedule, .. }) = changed.services.get_mut(name) else {
                 continue;
             };
             bind_to_node(schedule);
@@ -145,7 +149,7 @@ pub(super) fn restore_anonymous_volume(tx: &mut Transaction<'_>, volume: &Volume
 }
 
 /// Binds the replicas of a service to their nodes. Never runs two containers with the same volume.
-fn bind_to_node(schedule: &mut ServiceSchedule) {
+fn bind_to_node(schedule: &mut ServiceDefinition) {
     schedule.stateful = true;
     schedule.update.order = UpdateOrder::StopFirst;
     if let Some(rollback) = &mut schedule.rollback {
@@ -157,9 +161,9 @@ fn bind_to_node(schedule: &mut ServiceSchedule) {
 pub fn bind_to_volumes<'a>(
     state: &State,
     deployment: &DeploymentName,
-    services: impl Iterator<Item = (&'a ServiceName, &'a mut ServiceSchedule)>,
+    services: impl Iterator<Item = (&'a ServiceName, &'a mut ServiceDefinition)>,
 ) {
-    let mut services: BTreeMap<&ServiceName, &mut ServiceSchedule> = services.collect();
+    let mut services: BTreeMap<&ServiceName, &mut ServiceDefinition> = services.collect();
     for schedule in services.values_mut() {
         unbind_from_paths(schedule, |name| state.is_replaced_path(name));
     }

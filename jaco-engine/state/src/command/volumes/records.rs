@@ -19,7 +19,7 @@ use jaco_model::{
 use super::data_loss;
 use crate::{
     command::{
-        ApplyDeployment, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
+        ApplyDefinition, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
         volumes,
     },
     state::{
@@ -35,7 +35,7 @@ pub const STORAGE_CHANGED: &str = "storage_changed";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApplyWithVolumes {
     /// The manifest.
-    pub apply: ApplyDeployment,
+    pub apply: ApplyDefinition,
     /// The volumes that nodes have, and that the state lacks or has on the wrong node.
     pub volumes: Vec<VolumeRecord>,
     /// Digest of the facts on which the choice of storage relied.
@@ -77,7 +77,7 @@ pub struct ForgetVolume {
     pub is_present: bool,
 }
 
-impl ApplyDeployment {
+impl ApplyDefinition {
     /// Returns the digest of the facts on which the choice of its storage relies.
     pub fn storage_basis(&self, state: &State) -> Digest {
         let chosen = self.services.values().flat_map(|(schedule, _)| &schedule.volumes);
@@ -331,7 +331,7 @@ fn refuse_split_service(state: &State, record: &VolumeRecord) -> Result<(), Reje
 pub(in crate::command) fn name_volumes(tx: &mut Transaction<'_>, deployment: &DeploymentName) {
     let state = tx.view();
     let Some(revision) =
-        state.revision_in_force(deployment).filter(|_| state.supports(Feature::VolumeIdentity))
+        state.active_revision(deployment).filter(|_| state.supports(Feature::VolumeIdentity))
     else {
         return;
     };
@@ -376,7 +376,7 @@ impl Row for ApplyWithVolumes {
     }
     fn read(m: pb::ApplyWithVolumes) -> Result<Self, InvalidMessage> {
         Ok(Self {
-            apply: ApplyDeployment::read(required("apply", m.apply)?)?,
+            apply: ApplyDefinition::read(required("apply", m.apply)?)?,
             volumes: read_rows(m.volumes)?,
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,

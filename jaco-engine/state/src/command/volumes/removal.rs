@@ -2,12 +2,12 @@
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AuditKind, Deployment, Intent, NodeId, Revision, Volume, volume_location},
+    model::{AuditKind, Deployment, Intent, NodeId, Volume, volume_location},
 };
 
 use crate::{
     command::rejection::Rejection,
-    state::{State, Transaction, is_host_path, payload},
+    state::{State, StoredRevision, Transaction, is_host_path, payload},
 };
 
 /// Removes a volume of a node with its data.
@@ -60,7 +60,7 @@ impl VolumeRemoval {
         }
         let users = || state.deployments().filter(|_| state.has_volume_on(name, volume.node));
         for deployment in users() {
-            if let Some(revision) = state.revision(&deployment.name, deployment.revision)
+            if let Some(revision) = state.stored_revision(&deployment.name, deployment.revision)
                 && let Some(service) = user_in(revision, name)
             {
                 let user = format!("{}/{service}", deployment.name);
@@ -94,13 +94,13 @@ impl VolumeRemoval {
         let rollout = deployment.rollout.as_ref();
         let id = state.describe_volume(volume);
         let restored = rollout.filter(|r| r.ended_at.is_none()).map(|rollout| rollout.from);
-        let restored = restored.and_then(|number| state.revision(name, number));
+        let restored = restored.and_then(|number| state.stored_revision(name, number));
         if restored.is_some_and(|revision| user_in(revision, volume).is_some()) {
             let message =
                 format!("volume {id} will be needed again if the current rollout of {name} fails");
             return Err(Rejection::conflict(message).hint("try again when the rollout has ended"));
         }
-        let mut users = state.revisions(name).rev();
+        let mut users = state.stored_revisions(name).rev();
         let user = users.find(|revision| user_in(revision, volume).is_some());
         let Some(user) = user.filter(|_| !self.force) else { return Ok(()) };
         let message = format!(
@@ -113,7 +113,10 @@ impl VolumeRemoval {
 }
 
 /// Returns a service of a revision that names a volume.
-pub(in crate::command) fn user_in<'a>(revision: &'a Revision, volume: &str) -> Option<&'a str> {
+pub(in crate::command) fn user_in<'a>(
+    revision: &'a StoredRevision,
+    volume: &str,
+) -> Option<&'a str> {
     let mut services = revision.services.iter();
     let names = |volumes: &[String]| volumes.iter().any(|name| name == volume);
     services.find(|(_, service)| names(&service.schedule.volumes)).map(|(name, _)| name.as_str())

@@ -6,7 +6,7 @@ use jaco_model::model::{Node, Replica, Slot};
 
 use super::{
     super::{
-        filter::{explain, refuses},
+        filter::{explain, find_refusal},
         input::active_rollout,
         pass::Pass,
     },
@@ -73,7 +73,7 @@ impl<'a> Steps<'_, 'a> {
         if nodes.is_empty() {
             let requirements = service.requirements(&[]);
             let mut refusals = BTreeMap::new();
-            for refusal in pass.state.nodes().filter_map(|n| refuses(&requirements, n)) {
+            for refusal in pass.state.nodes().filter_map(|n| find_refusal(&requirements, n)) {
                 *refusals.entry(refusal).or_default() += 1;
             }
             self.unplaced = Some(explain(&refusals));

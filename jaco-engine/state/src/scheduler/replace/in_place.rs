@@ -189,7 +189,7 @@ impl<'a> Steps<'_, 'a> {
         match replica.preparation.as_ref().filter(|p| p.container == planned.container) {
             None => NextStep::Now(InPlaceStep::PrefetchImage),
             Some(preparation) => {
-                let unmet = || depend::unmet(pass.state, self.service.revision, &replica.id);
+                let unmet = || depend::list_unmet(pass.state, self.service.revision, &replica.id);
                 if preparation.result.is_none() || !unmet().is_empty() {
                     self.waiting = true;
                     return NextStep::Wait;
@@ -204,7 +204,9 @@ impl<'a> Steps<'_, 'a> {
     fn next_with_sidecars(&mut self, pass: &Pass<'_>, replica: &Replica) -> NextStep {
         for sidecar in pass.state.sidecars_of(&replica.id) {
             let id = &sidecar.id;
-            let Some(planned) = pass.state.service(&id.deployment, &id.service) else { continue };
+            let Some(planned) = pass.state.active_service(&id.deployment, &id.service) else {
+                continue;
+            };
             if !sidecar.is_running() || pass.state.is_current(&sidecar) {
                 continue;
             }

@@ -122,7 +122,7 @@ impl<'a> Steps<'_, 'a> {
         let state = pass.state;
         let deployment = self.service.deployment;
         let Some(main) = state.main_replica_of(replica) else { return false };
-        let planned = state.service(&deployment.name, &main.id.service);
+        let planned = state.active_service(&deployment.name, &main.id.service);
         let schedule = &planned.unwrap_or(self.service.planned).schedule;
         !state.is_current(main) && may_replace_outdated(deployment, schedule)
     }

@@ -1,12 +1,12 @@
-use jaco_model::model::{EndpointMode, Placement, ServiceSchedule, Subnet, UpdateConfig};
+use jaco_model::model::{EndpointMode, Placement, ServiceDefinition, Subnet, UpdateConfig};
 
 use crate::{
     command::{Command, Outcome, ReleaseSubnets, SetSetting},
     testing::world::{World, name, service, sidecar_of},
 };
 
-fn on(networks: &[&str], replicas: u32) -> ServiceSchedule {
-    ServiceSchedule { networks: networks.iter().map(|n| name(n)).collect(), ..service(replicas) }
+fn on(networks: &[&str], replicas: u32) -> ServiceDefinition {
+    ServiceDefinition { networks: networks.iter().map(|n| name(n)).collect(), ..service(replicas) }
 }
 
 fn set(world: &mut World, key: &str, value: &str) {
@@ -96,7 +96,7 @@ fn a_block_that_comes_free_is_used_by_itself() {
 fn a_global_service_says_which_nodes_it_misses() {
     let mut world = World::new(&["a", "b", "c"]);
     pools(&mut world, "10.8.0.0/28:29");
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..on(&["default"], 0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..on(&["default"], 0) };
     world.deploy("agent", &[("agent", global, "agent:1")]);
     world.settle(&[]);
     assert_eq!(nodes_of(&world, "agent").len(), 2);
@@ -111,7 +111,7 @@ fn a_global_service_says_which_nodes_it_misses() {
 fn a_replacement_in_place_waits_for_the_block_of_a_new_network() {
     let mut world = World::new(&["a"]);
     pools(&mut world, "10.8.0.0/28:29");
-    let in_place = |networks: &[&str]| ServiceSchedule {
+    let in_place = |networks: &[&str]| ServiceDefinition {
         update: UpdateConfig::default_for(true),
         ..on(networks, 1)
     };
@@ -136,9 +136,9 @@ fn a_service_without_its_addresses_waits_until_the_pool_is_larger() {
     world.deploy("shop", &[("web", on(&["a", "b", "c", "d", "e"], 2), "web:1")]);
     world.settle(&[]);
     assert_eq!(addresses_of(&world, "shop").len(), 5);
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..on(&["a", "b"], 0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..on(&["a", "b"], 0) };
     let in_place =
-        ServiceSchedule { update: UpdateConfig::default_for(true), ..on(&["a", "b"], 1) };
+        ServiceDefinition { update: UpdateConfig::default_for(true), ..on(&["a", "b"], 1) };
     world.deploy("blog", &[("web", on(&["default", "back"], 2), "web:1")]);
     world.deploy("wiki", &[("web", global, "web:1")]);
     world.deploy("mail", &[("web", in_place, "web:1")]);
@@ -186,7 +186,7 @@ fn an_address_that_comes_free_is_used_by_itself() {
     world.settle(&[]);
     assert!(unplaced(&world, "late").is_some());
     let before = world.state().clone();
-    let plain = ServiceSchedule { endpoint: EndpointMode::Dnsrr, ..on(&many, 1) };
+    let plain = ServiceDefinition { endpoint: EndpointMode::Dnsrr, ..on(&many, 1) };
     world.deploy("shop", &[("web", plain, "web:1")]);
     assert!(crate::scheduler::touched(&before, world.state()).contains("late"));
     world.settle(&[]);
@@ -198,7 +198,7 @@ fn an_address_that_comes_free_is_used_by_itself() {
 fn what_runs_goes_on_without_an_address_and_is_given_it_when_there_is_one() {
     let mut world = World::new(&["a", "b"]);
     set(&mut world, "service_pool", "10.7.0.0/29");
-    let plain = ServiceSchedule { endpoint: EndpointMode::Dnsrr, ..on(&["default"], 2) };
+    let plain = ServiceDefinition { endpoint: EndpointMode::Dnsrr, ..on(&["default"], 2) };
     world.deploy("blog", &[("web", plain, "web:1")]);
     world.settle(&[]);
     assert!(addresses_of(&world, "blog").is_empty());
@@ -228,11 +228,11 @@ fn a_service_waits_with_its_sidecars() {
     set(&mut world, "service_pool", "10.7.0.0/29");
     world.deploy("shop", &[("web", on(&["a", "b", "c", "d", "e"], 1), "web:1")]);
     world.settle(&[]);
-    let main = |networks: &[&str]| ServiceSchedule {
+    let main = |networks: &[&str]| ServiceDefinition {
         networks_beside: [name("back")].into(),
         ..on(networks, 2)
     };
-    let sidecar = ServiceSchedule { networks: [name("back")].into(), ..sidecar_of("lead") };
+    let sidecar = ServiceDefinition { networks: [name("back")].into(), ..sidecar_of("lead") };
     let both = [("lead", main(&["back", "front"]), "lead:1"), ("logs", sidecar.clone(), "logs:1")];
     world.deploy("pair", &both);
     world.settle(&[]);

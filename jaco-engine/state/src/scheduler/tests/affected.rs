@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use jaco_model::model::{Availability, Placement, ServiceSchedule};
+use jaco_model::model::{Availability, Placement, ServiceDefinition};
 
 use crate::{
     scheduler::touched,
@@ -17,11 +17,11 @@ fn names(world: &World, change: impl FnOnce(&mut World)) -> Vec<String> {
 #[test]
 fn a_change_touches_only_what_it_concerns() {
     let mut world = World::new(&["a", "b"]);
-    let on = |node: &str| ServiceSchedule {
+    let on = |node: &str| ServiceDefinition {
         placement: Some(Placement::Hosts(vec![name(node)])),
         ..service(1)
     };
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     world.deploy("on-a", &[("x", on("a"), "x")]);
     world.deploy("on-b", &[("x", on("b"), "x")]);
     world.deploy("everywhere", &[("x", global, "x")]);
@@ -36,7 +36,7 @@ fn a_change_touches_only_what_it_concerns() {
     );
     assert_eq!(names(&world, |w| w.set_node("a", |n| n.facts.version = "2".into())), [""; 0]);
     let shrink = |w: &mut World| {
-        w.deploy("on-a", &[("x", ServiceSchedule { replicas: 0, ..on("a") }, "x")]);
+        w.deploy("on-a", &[("x", ServiceDefinition { replicas: 0, ..on("a") }, "x")]);
         w.step();
     };
     assert_eq!(names(&world, shrink), ["nowhere", "on-a"], "room for others");

@@ -1,6 +1,6 @@
 use jaco_model::model::{
     Availability, FailureAction, Intent, Mode, NodeCondition, Placement, ReplicaState,
-    ServiceSchedule, Span, UpdateConfig, UpdateOrder,
+    ServiceDefinition, Span, UpdateConfig, UpdateOrder,
 };
 
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
     testing::world::{World, name, service, stateful},
 };
 
-fn running(nodes: &[&str], services: &[(&str, ServiceSchedule)]) -> World {
+fn running(nodes: &[&str], services: &[(&str, ServiceDefinition)]) -> World {
     let mut world = World::new(nodes);
     let services: Vec<_> = services.iter().map(|(n, s)| (*n, s.clone(), "x:1")).collect();
     world.deploy("shop", &services);
@@ -41,7 +41,7 @@ fn left_on(world: &World, node: &str) -> usize {
 #[test]
 fn replacements_are_healthy_before_the_old_ones_stop() {
     let two = UpdateConfig { parallelism: 2, ..UpdateConfig::default_for(false) };
-    let web = ServiceSchedule { update: two, ..service(6) };
+    let web = ServiceDefinition { update: two, ..service(6) };
     let mut world = running(&["a", "b", "c"], &[("web", web), ("api", service(2))]);
     assert_eq!(obstacles_of(&world, "b"), [""; 0]);
     drain(&mut world, "b", false);
@@ -71,12 +71,12 @@ fn a_drain_that_is_cancelled_keeps_what_serves() {
 
 #[test]
 fn what_cannot_move_stays_and_says_why() {
-    let tight = ServiceSchedule { max_replicas_per_node: 1, ..service(2) };
+    let tight = ServiceDefinition { max_replicas_per_node: 1, ..service(2) };
     let pinned =
-        ServiceSchedule { placement: Some(Placement::Hosts(vec![name("a")])), ..service(1) };
-    let bound = ServiceSchedule { stateful: true, constraints: on_a(), ..service(1) };
-    let job = ServiceSchedule { mode: Mode::Job, constraints: on_a(), ..service(1) };
-    let data = ServiceSchedule { constraints: on_a(), ..stateful(1, "shop_data") };
+        ServiceDefinition { placement: Some(Placement::Hosts(vec![name("a")])), ..service(1) };
+    let bound = ServiceDefinition { stateful: true, constraints: on_a(), ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, constraints: on_a(), ..service(1) };
+    let data = ServiceDefinition { constraints: on_a(), ..stateful(1, "shop_data") };
     let mut world = running(
         &["a", "b"],
         &[
@@ -85,7 +85,7 @@ fn what_cannot_move_stays_and_says_why() {
             ("bound", bound),
             ("data", data),
             ("job", job),
-            ("free", ServiceSchedule { max_replicas_per_node: 2, ..service(2) }),
+            ("free", ServiceDefinition { max_replicas_per_node: 2, ..service(2) }),
         ],
     );
     let before = obstacles_of(&world, "a");
@@ -104,15 +104,15 @@ fn on_a() -> Vec<String> {
 
 #[test]
 fn by_force_what_cannot_move_is_given_up() {
-    let tight = ServiceSchedule { max_replicas_per_node: 1, ..service(2) };
-    let in_place = ServiceSchedule {
+    let tight = ServiceDefinition { max_replicas_per_node: 1, ..service(2) };
+    let in_place = ServiceDefinition {
         max_replicas_per_node: 1,
         update: UpdateConfig { order: UpdateOrder::StopFirst, ..UpdateConfig::default_for(false) },
         ..service(2)
     };
-    let data = ServiceSchedule { constraints: on_a(), ..stateful(1, "shop_data") };
-    let job = ServiceSchedule { mode: Mode::Job, ..service(2) };
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let data = ServiceDefinition { constraints: on_a(), ..stateful(1, "shop_data") };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(2) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = running(
         &["a", "b"],
         &[
@@ -137,7 +137,7 @@ fn by_force_what_cannot_move_is_given_up() {
 
 #[test]
 fn by_force_a_job_leaves_while_the_successor_of_another_one_waits_for_an_engine() {
-    let job = |nodes: &[&str]| ServiceSchedule {
+    let job = |nodes: &[&str]| ServiceDefinition {
         mode: Mode::Job,
         placement: Some(Placement::Hosts(nodes.iter().map(|node| name(node)).collect())),
         max_replicas_per_node: 1,
@@ -165,7 +165,7 @@ fn force_beats_the_floor_of_a_rollout() {
     let home = world.state().replicas().next().unwrap().node;
     let home = world.state().node(home).unwrap().name.to_string();
     let slow = UpdateConfig { parallelism: 1, ..UpdateConfig::default_for(true) };
-    let many = ServiceSchedule { update: slow, ..stateful(2, "shop_data") };
+    let many = ServiceDefinition { update: slow, ..stateful(2, "shop_data") };
     world.deploy("shop", &[("data", many.clone(), "x:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("data", many, "x:2")]);
@@ -197,7 +197,7 @@ fn what_a_given_up_rollout_left_keeps_a_node_from_being_emptied() {
     let mut world = running(&["a", "b"], &[("web", service(2))]);
     let update =
         UpdateConfig { failure_action: FailureAction::Pause, ..UpdateConfig::default_for(false) };
-    world.deploy("shop", &[("web", ServiceSchedule { update, ..service(2) }, "x:2")]);
+    world.deploy("shop", &[("web", ServiceDefinition { update, ..service(2) }, "x:2")]);
     world.step();
     world.enter("shop.web.3", ReplicaState::Failed, "exited with code 1");
     world.settle(&["x:2"]);
@@ -210,8 +210,11 @@ fn what_a_given_up_rollout_left_keeps_a_node_from_being_emptied() {
 
 #[test]
 fn a_node_that_is_lost_while_it_is_emptied_is_left_without_it() {
-    let one =
-        ServiceSchedule { singleton: true, update: UpdateConfig::default_for(true), ..service(1) };
+    let one = ServiceDefinition {
+        singleton: true,
+        update: UpdateConfig::default_for(true),
+        ..service(1)
+    };
     let mut world = running(&["a"], &[("one", one), ("web", service(1))]);
     world.add_node("b");
     world.node_availability("a", Availability::Leaving, false);
@@ -249,7 +252,7 @@ fn what_force_takes_away_is_missing_to_a_service_that_stops_first() {
     let in_place =
         UpdateConfig { order: UpdateOrder::StopFirst, ..UpdateConfig::default_for(false) };
     let two = UpdateConfig { parallelism: 2, ..in_place };
-    let web = ServiceSchedule { update: two, ..service(3) };
+    let web = ServiceDefinition { update: two, ..service(3) };
     let mut world = running(&["a", "b", "c", "d"], &[("web", web)]);
     for node in ["a", "b", "c", "d"] {
         let held = world.state().replicas_on(world.node_id(node)).count() > 0;
@@ -269,7 +272,7 @@ fn old_content_that_is_given_up_after_a_paused_rollout_is_recreated_by_the_same_
     let mut world = running(&["a", "b", "c"], &[("web", service(3))]);
     let failure_action = FailureAction::Pause;
     let update = UpdateConfig { failure_action, ..UpdateConfig::default_for(false) };
-    world.deploy("shop", &[("web", ServiceSchedule { update, ..service(3) }, "x:2")]);
+    world.deploy("shop", &[("web", ServiceDefinition { update, ..service(3) }, "x:2")]);
     world.step();
     world.enter("shop.web.4", ReplicaState::Failed, "exited with code 1");
     world.settle(&["x:2"]);

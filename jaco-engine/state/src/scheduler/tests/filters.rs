@@ -1,9 +1,9 @@
-use jaco_model::model::{Availability, Node, NodeStatus, Placement, ServiceSchedule};
+use jaco_model::model::{Availability, Node, NodeStatus, Placement, ServiceDefinition};
 
 use crate::{
     scheduler::{
         constraint::{Constraint, runs_on},
-        filter::{NodeRequirements, Refusal, expels, explain, refuses},
+        filter::{PlacementRequirements, Refusal, explain, find_expulsion, find_refusal},
     },
     testing::world::{World, name, service},
 };
@@ -55,11 +55,11 @@ fn platforms_compare_by_what_both_sides_say() {
 #[test]
 fn a_replica_needs_a_node_for_which_its_image_exists() {
     let mut schedule = service(1);
-    schedule.set_image_platforms(&["linux/arm64".into(), "linux/s390x".into()].into());
+    schedule.image_platforms = ["linux/arm64".into(), "linux/s390x".into()].into();
     let requirements =
-        NodeRequirements { schedule: &schedule, placement: &Placement::Spread, pins: &[] };
+        PlacementRequirements { schedule: &schedule, placement: &Placement::Spread, pins: &[] };
     let refusal =
-        |platform: &str| refuses(&requirements, &node(|n| n.facts.platform = platform.into()));
+        |platform: &str| find_refusal(&requirements, &node(|n| n.facts.platform = platform.into()));
     assert_eq!(refusal("linux/aarch64"), None);
     assert_eq!(
         refusal("linux/amd64"),
@@ -84,25 +84,28 @@ fn every_refusal_explains_itself() {
 
 #[test]
 fn a_cordoned_node_keeps_its_work_and_takes_no_more() {
-    let schedule = ServiceSchedule { constraints: vec!["node.labels.x == y".into()], ..service(1) };
+    let schedule =
+        ServiceDefinition { constraints: vec!["node.labels.x == y".into()], ..service(1) };
     let plain = service(1);
     let placement = Placement::Spread;
-    let requirements = |schedule| NodeRequirements { schedule, placement: &placement, pins: &[] };
+    let requirements =
+        |schedule| PlacementRequirements { schedule, placement: &placement, pins: &[] };
     let cordoned = node(|n| n.availability = Availability::Cordoned);
-    assert!(refuses(&requirements(&plain), &cordoned).is_some());
-    assert_eq!(expels(&requirements(&plain), &cordoned), None);
+    assert!(find_refusal(&requirements(&plain), &cordoned).is_some());
+    assert_eq!(find_expulsion(&requirements(&plain), &cordoned), None);
     assert!(
-        expels(&requirements(&schedule), &cordoned).is_some(),
+        find_expulsion(&requirements(&schedule), &cordoned).is_some(),
         "a constraint moves what is placed"
     );
     let draining = node(|n| n.availability = Availability::Draining);
-    assert!(expels(&requirements(&plain), &draining).is_some());
+    assert!(find_expulsion(&requirements(&plain), &draining).is_some());
 }
 
 #[test]
 fn a_constraint_that_cannot_be_read_is_satisfied_by_no_node() {
-    let schedule = ServiceSchedule { constraints: vec!["engine ~ fast".into()], ..service(1) };
+    let schedule = ServiceDefinition { constraints: vec!["engine ~ fast".into()], ..service(1) };
     let placement = Placement::Spread;
-    let requirements = NodeRequirements { schedule: &schedule, placement: &placement, pins: &[] };
-    assert!(matches!(refuses(&requirements, &node(|_| {})), Some(Refusal::Constraint(_))));
+    let requirements =
+        PlacementRequirements { schedule: &schedule, placement: &placement, pins: &[] };
+    assert!(matches!(find_refusal(&requirements, &node(|_| {})), Some(Refusal::Constraint(_))));
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
     Availability, FailureAction, Intent, Mode, NodeCondition, NodeId, NodeStatus, Placement,
-    ReplicaId, ReplicaState, RolloutPhase, ServiceName, ServiceSchedule, Span, UpdateConfig,
+    ReplicaId, ReplicaState, RolloutPhase, ServiceDefinition, ServiceName, Span, UpdateConfig,
     UpdateOrder,
 };
 use proptest::prelude::*;
@@ -20,7 +20,7 @@ const NODES: [&str; 5] = ["a", "b", "c", "d", "e"];
 
 #[derive(Debug, Clone)]
 enum Event {
-    Apply(u8, Box<ServiceSchedule>),
+    Apply(u8, Box<ServiceDefinition>),
     /// Changes the content of the singleton, or removes it.
     Singleton(u8, bool),
     Data(u8),
@@ -33,7 +33,7 @@ enum Event {
     Wait(u64),
 }
 
-fn schedule() -> impl Strategy<Value = ServiceSchedule> {
+fn schedule() -> impl Strategy<Value = ServiceDefinition> {
     let placement = prop_oneof![
         5 => Just(None),
         1 => Just(Some(Placement::Pack)),
@@ -45,7 +45,7 @@ fn schedule() -> impl Strategy<Value = ServiceSchedule> {
     (0u32..6, placement, update, more).prop_map(|(replicas, placement, update, more)| {
         let (parallelism, stop_first, monitor, action) = update;
         let (most, zones, constrained, reschedule, job) = more;
-        ServiceSchedule {
+        ServiceDefinition {
             placement,
             mode: if job == 0 { Mode::Job } else { Mode::Service },
             max_replicas_per_node: most,
@@ -104,14 +104,14 @@ fn event() -> impl Strategy<Value = Event> {
 /// A cluster and the containers that really run on its machines.
 struct Machines {
     world: World,
-    services: BTreeMap<&'static str, (ServiceSchedule, u8)>,
+    services: BTreeMap<&'static str, (ServiceDefinition, u8)>,
     /// Containers by node. The state only knows what is reported to it.
     containers: BTreeMap<NodeId, BTreeSet<ReplicaId>>,
 }
 
 impl Machines {
     fn new() -> Self {
-        let one = ServiceSchedule {
+        let one = ServiceDefinition {
             singleton: true,
             update: UpdateConfig::default_for(true),
             ..service(1)
@@ -157,7 +157,7 @@ impl Machines {
         });
         match event {
             Event::Apply(content, schedule) => {
-                self.services.insert("web", (ServiceSchedule::clone(schedule), *content));
+                self.services.insert("web", (ServiceDefinition::clone(schedule), *content));
                 self.apply();
             }
             Event::Singleton(content, there) => {

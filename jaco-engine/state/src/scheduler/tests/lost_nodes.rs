@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use jaco_model::model::{
     Availability, Intent, Mode, NetworkName, NodeCondition, Observation, Placement, ReplicaState,
-    RolloutPhase, ServiceSchedule, Span, UpdateConfig, UpdateOrder,
+    RolloutPhase, ServiceDefinition, Span, UpdateConfig, UpdateOrder,
 };
 
 use crate::{
@@ -10,12 +10,12 @@ use crate::{
     testing::world::{World, name, seen, service, stateful},
 };
 
-fn singleton() -> ServiceSchedule {
-    ServiceSchedule { singleton: true, update: UpdateConfig::default_for(true), ..service(1) }
+fn singleton() -> ServiceDefinition {
+    ServiceDefinition { singleton: true, update: UpdateConfig::default_for(true), ..service(1) }
 }
 
 /// Builds the nodes `a`, `b` and `c`, on which `services` run.
-fn running(services: &[(&str, ServiceSchedule, &str)]) -> World {
+fn running(services: &[(&str, ServiceDefinition, &str)]) -> World {
     let mut world = World::new(&["a", "b", "c"]);
     world.deploy("shop", services);
     world.settle(&[]);
@@ -146,9 +146,13 @@ fn data_hosts_and_global_services_wait_for_their_node() {
         "shop",
         &[
             ("db", stateful(1, "data"), "db:1"),
-            ("bound", ServiceSchedule { stateful: true, ..service(1) }, "bound:1"),
-            ("pinned", ServiceSchedule { placement: hosts, ..service(1) }, "pinned:1"),
-            ("agent", ServiceSchedule { placement: Some(Placement::Global), ..service(0) }, "x:1"),
+            ("bound", ServiceDefinition { stateful: true, ..service(1) }, "bound:1"),
+            ("pinned", ServiceDefinition { placement: hosts, ..service(1) }, "pinned:1"),
+            (
+                "agent",
+                ServiceDefinition { placement: Some(Placement::Global), ..service(0) },
+                "x:1",
+            ),
             ("web", service(1), "web:1"),
         ],
     );
@@ -165,8 +169,8 @@ fn data_hosts_and_global_services_wait_for_their_node() {
 
 #[test]
 fn a_service_says_how_long_it_bears_a_lost_node() {
-    let patient = ServiceSchedule { reschedule_after: Some(Span::secs(60)), ..service(3) };
-    let eager = ServiceSchedule { reschedule_after: Some(Span(0)), ..service(3) };
+    let patient = ServiceDefinition { reschedule_after: Some(Span::secs(60)), ..service(3) };
+    let eager = ServiceDefinition { reschedule_after: Some(Span(0)), ..service(3) };
     let mut world = running(&[("patient", patient, "p:1"), ("eager", eager, "e:1")]);
     world.node_condition("b", NodeCondition::Down);
     world.settle(&[]);
@@ -274,7 +278,7 @@ fn the_clocks_of_two_leaders_do_not_shorten_the_wait_of_a_singleton() {
 
 #[test]
 fn a_job_that_has_completed_is_not_run_again_and_one_that_ran_is() {
-    let job = |content| (content, ServiceSchedule { mode: Mode::Job, ..service(1) });
+    let job = |content| (content, ServiceDefinition { mode: Mode::Job, ..service(1) });
     let mut world = World::new(&["a", "b"]);
     world.set_node("b", |n| n.availability = Availability::Cordoned);
     let jobs = [job("done"), job("busy")];
@@ -305,7 +309,7 @@ fn a_job_that_has_completed_is_not_run_again_and_one_that_ran_is() {
 
 #[test]
 fn a_job_waits_for_an_engine_that_does_not_answer_unless_it_has_ended() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     for has_ended in [false, true] {
         let mut world = running(&[("job", job.clone(), "job:1")]);
         if has_ended {
@@ -324,7 +328,7 @@ fn a_job_waits_for_an_engine_that_does_not_answer_unless_it_has_ended() {
 fn a_lost_node_is_no_failure_of_a_rollout() {
     for order in [UpdateOrder::StartFirst, UpdateOrder::StopFirst] {
         let update = UpdateConfig { order, ..UpdateConfig::default_for(false) };
-        let web = ServiceSchedule { update, ..service(4) };
+        let web = ServiceDefinition { update, ..service(4) };
         let mut world = running(&[("web", web.clone(), "web:1")]);
         world.deploy("shop", &[("web", web, "web:2")]);
         for _ in 0..3 {
@@ -365,7 +369,7 @@ fn a_rollout_of_data_waits_for_the_node_that_has_it() {
 
 #[test]
 fn a_global_service_is_rolled_out_without_the_nodes_that_are_lost() {
-    let agent = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let agent = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = running(&[("agent", agent.clone(), "agent:1")]);
     world.node_condition("b", NodeCondition::Down);
     world.deploy("shop", &[("agent", agent, "agent:2")]);
@@ -386,7 +390,7 @@ fn after_a_rollout_that_was_given_up_a_lost_replica_of_old_content_waits() {
         failure_action: jaco_model::model::FailureAction::Pause,
         ..UpdateConfig::default_for(false)
     };
-    world.deploy("shop", &[("web", ServiceSchedule { update: pause, ..service(3) }, "web:2")]);
+    world.deploy("shop", &[("web", ServiceDefinition { update: pause, ..service(3) }, "web:2")]);
     world.step();
     world.enter("shop.web.4", ReplicaState::Failed, "exited with code 1");
     world.settle(&["web:2"]);
@@ -403,7 +407,7 @@ fn after_a_rollout_that_was_given_up_a_lost_replica_of_old_content_waits() {
 #[test]
 fn a_job_whose_node_is_lost_is_replaced_by_one_plan() {
     let update = UpdateConfig { order: UpdateOrder::StopFirst, ..UpdateConfig::default_for(false) };
-    let job = |placement, replicas| ServiceSchedule {
+    let job = |placement, replicas| ServiceDefinition {
         mode: Mode::Job,
         update: update.clone(),
         placement,
@@ -430,10 +434,10 @@ fn a_service_that_was_global_keeps_its_floor_while_a_node_is_lost() {
         parallelism: 1,
         ..UpdateConfig::default_for(false)
     };
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = running(&[("web", global, "web:1")]);
     world.node_condition("b", NodeCondition::Down);
-    world.deploy("shop", &[("web", ServiceSchedule { update, ..service(3) }, "web:1")]);
+    world.deploy("shop", &[("web", ServiceDefinition { update, ..service(3) }, "web:1")]);
     for _ in 0..20 {
         let running = world.state().replicas().filter(|r| r.is_running()).count();
         assert!(running >= 2, "{}", world.transcript());

@@ -1,19 +1,19 @@
-use jaco_model::model::{Availability, Mode, Placement, ServiceSchedule, UpdateConfig};
+use jaco_model::model::{Availability, Mode, Placement, ServiceDefinition, UpdateConfig};
 
 use crate::{
     scheduler::touched,
     testing::world::{World, name, service, stateful},
 };
 
-fn hosts(replicas: u32, hosts: &[&str]) -> ServiceSchedule {
+fn hosts(replicas: u32, hosts: &[&str]) -> ServiceDefinition {
     let hosts = hosts.iter().map(|h| name(h)).collect();
-    ServiceSchedule { placement: Some(Placement::Hosts(hosts)), ..service(replicas) }
+    ServiceDefinition { placement: Some(Placement::Hosts(hosts)), ..service(replicas) }
 }
-fn global() -> ServiceSchedule {
-    ServiceSchedule { placement: Some(Placement::Global), ..service(0) }
+fn global() -> ServiceDefinition {
+    ServiceDefinition { placement: Some(Placement::Global), ..service(0) }
 }
-fn constrained(replicas: u32, constraint: &str) -> ServiceSchedule {
-    ServiceSchedule { constraints: vec![constraint.to_owned()], ..service(replicas) }
+fn constrained(replicas: u32, constraint: &str) -> ServiceDefinition {
+    ServiceDefinition { constraints: vec![constraint.to_owned()], ..service(replicas) }
 }
 
 /// Returns the number of replicas on each of these nodes.
@@ -71,7 +71,7 @@ fn scaling_up_and_down_restarts_nothing() {
 #[test]
 fn pack_fills_a_node_until_requests_no_longer_fit() {
     let mut world = World::new(&["a", "b", "c"]);
-    let pack = ServiceSchedule {
+    let pack = ServiceDefinition {
         placement: Some(Placement::Pack),
         reserved_memory_bytes: 3 << 30,
         ..service(5)
@@ -88,8 +88,8 @@ fn pack_fills_a_node_until_requests_no_longer_fit() {
 #[test]
 fn requests_that_fit_nowhere_say_so() {
     let mut world = World::new(&["a", "b"]);
-    let greedy = ServiceSchedule { reserved_memory_bytes: 5 << 30, ..service(3) };
-    let thirsty = ServiceSchedule { reserved_cpu_millis: 5_000, ..service(1) };
+    let greedy = ServiceDefinition { reserved_memory_bytes: 5 << 30, ..service(3) };
+    let thirsty = ServiceDefinition { reserved_cpu_millis: 5_000, ..service(1) };
     world.deploy("shop", &[("greedy", greedy, "g:1"), ("thirsty", thirsty, "t:1")]);
     world.settle(&[]);
     insta::assert_snapshot!(world.transcript());
@@ -186,11 +186,11 @@ fn a_nearly_full_engine_disk_is_the_last_choice() {
 #[test]
 fn max_replicas_per_node_holds() {
     let mut world = World::new(&["a", "b"]);
-    let schedule = ServiceSchedule { max_replicas_per_node: 1, ..service(3) };
+    let schedule = ServiceDefinition { max_replicas_per_node: 1, ..service(3) };
     world.deploy("shop", &[("web", schedule.clone(), "web:1")]);
     world.settle(&[]);
     world.say("a new image");
-    world.deploy("shop", &[("web", ServiceSchedule { replicas: 2, ..schedule }, "web:2")]);
+    world.deploy("shop", &[("web", ServiceDefinition { replicas: 2, ..schedule }, "web:2")]);
     world.settle(&[]);
     world.show();
     insta::assert_snapshot!(world.transcript());
@@ -207,7 +207,7 @@ fn data_stays_where_it_is() {
     world.say("stopped, then started while its node is cordoned");
     world.deploy(
         "shop",
-        &[("db", ServiceSchedule { replicas: 0, ..stateful(1, "shop_data") }, "db:1")],
+        &[("db", ServiceDefinition { replicas: 0, ..stateful(1, "shop_data") }, "db:1")],
     );
     world.settle(&[]);
     world.set_node(on.as_str(), |n| n.availability = Availability::Cordoned);
@@ -258,7 +258,7 @@ fn a_stopped_or_deleted_deployment_removes_everything() {
 
 #[test]
 fn a_job_runs_on_until_a_node_has_room_for_its_next_version() {
-    let job = |nodes: &[&str]| ServiceSchedule {
+    let job = |nodes: &[&str]| ServiceDefinition {
         mode: Mode::Job,
         max_replicas_per_node: 1,
         update: UpdateConfig { parallelism: 0, ..UpdateConfig::default_for(false) },

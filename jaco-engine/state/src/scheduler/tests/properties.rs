@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     Availability, DeploymentName, EndpointMode, FailureAction, Health, Intent, Mode, NodeCondition,
-    NodeStatus, Observation, Placement, ReplicaId, ReplicaState, RolloutPhase, ServiceSchedule,
+    NodeStatus, Observation, Placement, ReplicaId, ReplicaState, RolloutPhase, ServiceDefinition,
     Span, UpdateConfig, UpdateOrder,
 };
 use proptest::prelude::*;
@@ -23,7 +23,7 @@ const MAX_PLANS: usize = 10;
 /// An event between two plans.
 #[derive(Debug, Clone)]
 pub(super) enum Event {
-    Deploy(Vec<(u8, ServiceSchedule)>),
+    Deploy(Vec<(u8, ServiceDefinition)>),
     Node(usize, NodeStatus),
     Agents,
     /// The n-th replica enters a state.
@@ -36,7 +36,7 @@ pub(super) enum Event {
     Room(bool),
 }
 
-fn schedule() -> impl Strategy<Value = ServiceSchedule> {
+fn schedule() -> impl Strategy<Value = ServiceDefinition> {
     let placement = prop_oneof![
         4 => Just(None),
         1 => Just(Some(Placement::Pack)),
@@ -51,7 +51,7 @@ fn schedule() -> impl Strategy<Value = ServiceSchedule> {
             let (parallelism, stop_first, monitor, action, tolerated) = update;
             let (most, reserves, job, volume) = more;
             let (networks, dnsrr) = endpoint;
-            ServiceSchedule {
+            ServiceDefinition {
                 placement,
                 mode: if job { Mode::Job } else { Mode::Service },
                 max_replicas_per_node: most,
@@ -113,7 +113,7 @@ pub(super) fn event() -> impl Strategy<Value = Event> {
 }
 
 /// Adapts a random schedule: `web` may become global and back, `db` may have data. Both at once take several plans.
-pub(super) fn as_service(name: &str, schedule: &ServiceSchedule) -> ServiceSchedule {
+pub(super) fn as_service(name: &str, schedule: &ServiceDefinition) -> ServiceDefinition {
     let mut schedule = schedule.clone();
     if name == "web" {
         schedule.volumes.clear();
@@ -202,7 +202,7 @@ pub(super) fn happen(world: &mut World, event: &Event) {
 pub(super) fn all_have_addresses(world: &World) -> bool {
     let state = world.state();
     let shop = name::<DeploymentName>("shop");
-    let services = state.revision_in_force(&shop).into_iter().flat_map(|r| &r.services);
+    let services = state.active_revision(&shop).into_iter().flat_map(|r| &r.services);
     services.filter(|(service, _)| state.replicas_of_service(&shop, service).next().is_some()).all(
         |(service, planned)| {
             state.lacking_addresses(&shop, service, &planned.schedule).next().is_none()

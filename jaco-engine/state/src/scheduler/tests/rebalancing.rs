@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Availability, Intent, Mode, NodeCondition, Placement, ReplicaState, ServiceSchedule,
+    Availability, Intent, Mode, NodeCondition, Placement, ReplicaState, ServiceDefinition,
     UpdateConfig, UpdateOrder,
 };
 
@@ -16,7 +16,7 @@ fn cpu(cpu: u32) -> Load {
 }
 
 /// Builds the nodes `hot` and `cold`. All deployed replicas start on `hot`.
-fn world(services: &[(&str, ServiceSchedule)]) -> World {
+fn world(services: &[(&str, ServiceDefinition)]) -> World {
     let mut world = World::new(&["hot", "cold"]);
     world.set_node("cold", |n| n.availability = Availability::Cordoned);
     let services: Vec<_> = services.iter().map(|(n, s)| (*n, s.clone(), "x:1")).collect();
@@ -130,11 +130,11 @@ fn only_what_may_start_elsewhere_first_is_moved() {
     let hosts = Placement::Hosts(vec![name("hot"), name("cold")]);
     for (what, schedule) in [
         ("data", stateful(1, "data")),
-        ("pinned", ServiceSchedule { placement: Some(hosts), ..service(2) }),
-        ("global", ServiceSchedule { placement: Some(Placement::Global), ..service(0) }),
-        ("job", ServiceSchedule { mode: Mode::Job, ..service(2) }),
-        ("singleton", ServiceSchedule { singleton: true, ..service(1) }),
-        ("in place", ServiceSchedule { update: in_place, ..service(2) }),
+        ("pinned", ServiceDefinition { placement: Some(hosts), ..service(2) }),
+        ("global", ServiceDefinition { placement: Some(Placement::Global), ..service(0) }),
+        ("job", ServiceDefinition { mode: Mode::Job, ..service(2) }),
+        ("singleton", ServiceDefinition { singleton: true, ..service(1) }),
+        ("in place", ServiceDefinition { update: in_place, ..service(2) }),
     ] {
         let mut world = world(&[("x", schedule)]);
         world.settle(&[]);
@@ -171,14 +171,14 @@ fn a_rollout_or_a_replica_that_does_not_run_is_left_alone() {
 fn a_move_keeps_to_the_filters_and_makes_nothing_less_even() {
     let refused = "no colder node can take a replica that would relieve it";
     let tied = vec!["node.hostname == hot".to_owned()];
-    let tied = world(&[("web", ServiceSchedule { constraints: tied, ..service(2) })]);
+    let tied = world(&[("web", ServiceDefinition { constraints: tied, ..service(2) })]);
     assert_eq!(skipped(&tied, &samples(&tied, 950, 100, 300)), refused, "constraints");
 
-    let large = ServiceSchedule { reserved_memory_bytes: 3 << 30, ..service(2) };
+    let large = ServiceDefinition { reserved_memory_bytes: 3 << 30, ..service(2) };
     let mut full = world(&[("web", large)]);
     let there = |world: &World| decided(world, &samples(world, 950, 100, 300)).relocation;
     assert!(there(&full).is_some());
-    let other = ServiceSchedule {
+    let other = ServiceDefinition {
         placement: Some(Placement::Hosts(vec![name("cold")])),
         reserved_memory_bytes: 6 << 30,
         ..service(1)
@@ -195,7 +195,7 @@ fn a_move_keeps_to_the_filters_and_makes_nothing_less_even() {
 
 #[test]
 fn a_move_keeps_to_the_labels_that_replicas_are_spread_over() {
-    let zoned = ServiceSchedule { spread_over: vec!["zone".to_owned()], ..service(3) };
+    let zoned = ServiceDefinition { spread_over: vec!["zone".to_owned()], ..service(3) };
     let mut world = World::new(&["hot", "other", "cold"]);
     let zone = |world: &mut World, node: &str, zone: &str, availability| {
         world.set_node(node, |n| {
@@ -206,7 +206,7 @@ fn a_move_keeps_to_the_labels_that_replicas_are_spread_over() {
     zone(&mut world, "hot", "east", Availability::Active);
     zone(&mut world, "other", "west", Availability::Active);
     zone(&mut world, "cold", "west", Availability::Cordoned);
-    world.deploy("shop", &[("web", ServiceSchedule { replicas: 2, ..zoned.clone() }, "x:1")]);
+    world.deploy("shop", &[("web", ServiceDefinition { replicas: 2, ..zoned.clone() }, "x:1")]);
     world.settle(&[]);
     zone(&mut world, "cold", "west", Availability::Active);
     let refused = "no colder node can take a replica that would relieve it";

@@ -1,6 +1,6 @@
 //! Tests plans of a cluster that was restored from a backup, while hosts of the former cluster are away.
 
-use jaco_model::model::{Availability, Intent, Mode, ServiceSchedule, Span, UpdateConfig};
+use jaco_model::model::{Availability, Intent, Mode, ServiceDefinition, Span, UpdateConfig};
 
 use crate::{
     scheduler::drain::remaining_replicas,
@@ -8,7 +8,7 @@ use crate::{
 };
 
 /// Returns a cluster whose replicas all run on `b`, after it was restored on `a`.
-fn restored(services: &[(&str, ServiceSchedule, &str)]) -> World {
+fn restored(services: &[(&str, ServiceDefinition, &str)]) -> World {
     let mut world = World::new(&["a", "b"]);
     world.set_node("a", |node| node.availability = Availability::Cordoned);
     world.deploy("shop", services);
@@ -41,10 +41,13 @@ fn on(node: &str) -> Vec<String> {
 
 #[test]
 fn replicas_wait_while_their_host_may_join_again() {
-    let eager = ServiceSchedule { reschedule_after: Some(Span(0)), ..service(1) };
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
-    let singleton =
-        ServiceSchedule { singleton: true, update: UpdateConfig::default_for(true), ..service(1) };
+    let eager = ServiceDefinition { reschedule_after: Some(Span(0)), ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
+    let singleton = ServiceDefinition {
+        singleton: true,
+        update: UpdateConfig::default_for(true),
+        ..service(1)
+    };
     let services = [
         ("db", stateful(1, "data"), "db:1"),
         ("eager", eager, "eager:1"),
@@ -77,7 +80,7 @@ fn replicas_wait_while_their_host_may_join_again() {
 fn a_host_of_the_former_cluster_is_given_up_by_force_at_once() {
     let elsewhere = vec!["node.hostname == b".to_owned()];
     let services = [
-        ("bound", ServiceSchedule { constraints: elsewhere, ..service(1) }, "bound:1"),
+        ("bound", ServiceDefinition { constraints: elsewhere, ..service(1) }, "bound:1"),
         ("db", stateful(1, "data"), "db:1"),
         ("web", service(1), "web:1"),
     ];

@@ -2,7 +2,7 @@
 
 use jaco_model::model::{
     DependencyCondition, Intent, Mode, NodeCondition, Placement, ReplicaState, RolloutPhase,
-    ServiceSchedule, Span, UpdateConfig,
+    ServiceDefinition, Span, UpdateConfig,
 };
 
 use crate::testing::world::{World, name, service, sidecar_of};
@@ -17,7 +17,7 @@ fn upgraded(nodes: &[&str]) -> World {
 }
 
 /// Runs `web:1`, replaces its first replica with `web:2`, and fails to fetch this image for `second`.
-fn fail_update(world: &mut World, schedule: &ServiceSchedule, second: &str) {
+fn fail_update(world: &mut World, schedule: &ServiceDefinition, second: &str) {
     world.deploy("shop", &[("web", schedule.clone(), "web:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("web", schedule.clone(), "web:2")]);
@@ -31,9 +31,9 @@ fn fail_update(world: &mut World, schedule: &ServiceSchedule, second: &str) {
 }
 
 /// Returns a service with one replica on each of two nodes.
-fn one_on_each_node() -> ServiceSchedule {
+fn one_on_each_node() -> ServiceDefinition {
     let update = UpdateConfig::default_for(true);
-    ServiceSchedule { max_replicas_per_node: 1, update, ..service(2) }
+    ServiceDefinition { max_replicas_per_node: 1, update, ..service(2) }
 }
 
 /// Makes the node of a replica unavailable for longer than services tolerate. Returns its name.
@@ -69,7 +69,7 @@ fn a_lost_replica_of_the_failed_revision_is_replaced_when_another_node_has_room(
 
 #[test]
 fn a_node_that_returns_after_the_rollback_gets_the_restored_revision() {
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = upgraded(&["a", "b", "c"]);
     fail_update(&mut world, &global, "shop.web.b");
     let node = lose_node_of(&mut world, "shop.web.a");
@@ -85,7 +85,7 @@ fn a_node_that_returns_after_the_rollback_gets_the_restored_revision() {
 #[test]
 fn a_sidecar_that_is_a_job_does_not_keep_the_failed_revision() {
     let vpn = one_on_each_node();
-    let job = ServiceSchedule { mode: Mode::Job, replicas: 2, ..sidecar_of("vpn") };
+    let job = ServiceDefinition { mode: Mode::Job, replicas: 2, ..sidecar_of("vpn") };
     let mut world = upgraded(&["a", "b"]);
     world.deploy("shop", &[("job", job.clone(), "job:1"), ("vpn", vpn.clone(), "vpn:1")]);
     world.settle(&[]);
@@ -145,7 +145,7 @@ fn the_failed_revision_never_returns_when_the_restored_one_is_applied_again() {
 #[test]
 fn a_job_of_the_failed_revision_is_not_replaced_after_the_rollback() {
     let constraints = vec!["node.hostname == a".to_owned()];
-    let job = ServiceSchedule { mode: Mode::Job, constraints, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, constraints, ..service(1) };
     let mut world = upgraded(&["a", "b"]);
     world.deploy("shop", &[("job", job.clone(), "job:1"), ("web", service(1), "web:1")]);
     world.step();
@@ -168,9 +168,9 @@ fn a_job_of_the_failed_revision_is_not_replaced_after_the_rollback() {
 #[test]
 fn nothing_waits_for_a_job_that_the_rollback_has_left_on_a_lost_node() {
     let constraints = vec!["node.hostname == a".to_owned()];
-    let job = ServiceSchedule { mode: Mode::Job, constraints, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, constraints, ..service(1) };
     let depends_on = [(name("job"), DependencyCondition::Completed)].into();
-    let web = ServiceSchedule { depends_on, ..service(1) };
+    let web = ServiceDefinition { depends_on, ..service(1) };
     let mut world = upgraded(&["a", "b"]);
     for [job_image, web_image] in [["job:1", "web:1"], ["job:2", "web:2"]] {
         world.deploy("shop", &[("job", job.clone(), job_image), ("web", web.clone(), web_image)]);

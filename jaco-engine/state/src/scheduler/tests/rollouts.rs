@@ -1,6 +1,6 @@
 use jaco_model::model::{
     DeploymentPhase, FailureAction, Health, Mode, NodeCondition, Observation, Placement,
-    ReplicaState, RevisionOrigin, RolloutPhase, ServiceSchedule, Span, UpdateConfig, UpdateOrder,
+    ReplicaState, RevisionOrigin, RolloutPhase, ServiceDefinition, Span, UpdateConfig, UpdateOrder,
 };
 
 use crate::{
@@ -8,14 +8,17 @@ use crate::{
     testing::world::{World, name, seen, service, stateful},
 };
 
-fn updated(schedule: ServiceSchedule, change: impl FnOnce(&mut UpdateConfig)) -> ServiceSchedule {
+fn updated(
+    schedule: ServiceDefinition,
+    change: impl FnOnce(&mut UpdateConfig),
+) -> ServiceDefinition {
     let mut update = schedule.update.clone();
     change(&mut update);
-    ServiceSchedule { update, ..schedule }
+    ServiceDefinition { update, ..schedule }
 }
 
 /// Builds a cluster in which `services` run with content `:1`.
-fn running(nodes: &[&str], services: &[(&str, ServiceSchedule)]) -> World {
+fn running(nodes: &[&str], services: &[(&str, ServiceDefinition)]) -> World {
     let mut world = World::new(nodes);
     deploy(&mut world, services, 1);
     world.settle(&[]);
@@ -23,7 +26,7 @@ fn running(nodes: &[&str], services: &[(&str, ServiceSchedule)]) -> World {
     world
 }
 
-fn deploy(world: &mut World, services: &[(&str, ServiceSchedule)], version: u32) {
+fn deploy(world: &mut World, services: &[(&str, ServiceDefinition)], version: u32) {
     let contents: Vec<_> = services.iter().map(|(n, _)| format!("{n}:{version}")).collect();
     let services: Vec<_> =
         services.iter().zip(&contents).map(|((n, s), c)| (*n, s.clone(), c.as_str())).collect();
@@ -81,7 +84,7 @@ fn monitor_and_delay_are_waited_for() {
 
 #[test]
 fn a_replica_that_only_moves_does_not_wait_for_the_delay_of_a_rollout() {
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = running(&["a", "b"], &[("web", global)]);
     let restart = RestartDeployment { deployment: name("shop"), services: Default::default() };
     world.command(Command::RestartDeployment(restart));
@@ -271,7 +274,7 @@ fn the_way_back_is_gone_as_its_own_part_of_the_manifest_says() {
     // rest at once.
     for (apart, least_running) in [(None, 2), (Some(0), 1)] {
         let mut schedule =
-            ServiceSchedule { update: UpdateConfig::default_for(true), ..service(3) };
+            ServiceDefinition { update: UpdateConfig::default_for(true), ..service(3) };
         schedule.rollback =
             apart.map(|parallelism| UpdateConfig { parallelism, ..schedule.update.clone() });
         let services = [("web", schedule)];
@@ -367,7 +370,7 @@ fn pause_stops_where_it_is_and_continue_keeps_what_serves() {
 
 #[test]
 fn global_replaces_in_place_node_by_node() {
-    let schedule = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let schedule = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let services = [("agent", schedule)];
     let mut world = running(&["a", "b", "c"], &services);
     deploy(&mut world, &services, 2);
@@ -383,7 +386,7 @@ fn global_replaces_in_place_node_by_node() {
 
 #[test]
 fn a_completed_job_is_done_until_its_content_changes() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     let mut world = World::new(&["a"]);
     world.deploy("shop", &[("migrate", job.clone(), "m:1")]);
     world.step();
@@ -399,7 +402,7 @@ fn a_completed_job_is_done_until_its_content_changes() {
 
 #[test]
 fn two_versions_of_a_job_never_run_at_once() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     assert!(!job.replaces_in_place(), "its schedule would start the new version first");
     let mut world = running(&["a", "b"], &[("migrate", job.clone())]);
     deploy(&mut world, &[("migrate", job)], 2);
@@ -413,7 +416,7 @@ fn two_versions_of_a_job_never_run_at_once() {
 
 #[test]
 fn the_next_version_of_a_job_does_not_wait_for_the_lost_node_of_the_last_one() {
-    let job = ServiceSchedule { mode: Mode::Job, ..service(1) };
+    let job = ServiceDefinition { mode: Mode::Job, ..service(1) };
     let mut world = World::new(&["a", "b"]);
     world.deploy("shop", &[("migrate", job.clone(), "m:1")]);
     world.step();

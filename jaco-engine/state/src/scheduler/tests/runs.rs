@@ -2,7 +2,7 @@
 
 use jaco_model::model::{
     Availability, Concurrency, CronSchedule, Intent, Mode, NodeCondition, Observation,
-    ReplicaState, RestartCondition, RestartPolicy, RolloutPhase, RunFate, ServiceSchedule, Span,
+    ReplicaState, RestartCondition, RestartPolicy, RolloutPhase, RunFate, ServiceDefinition, Span,
     Timestamp,
 };
 use proptest::prelude::*;
@@ -14,14 +14,14 @@ use crate::{
     testing::world::{World, name, seen, service, stateful},
 };
 
-fn every_minute() -> ServiceSchedule {
+fn every_minute() -> ServiceDefinition {
     let cron = CronSchedule { keep_succeeded: 2, keep_failed: 1, ..CronSchedule::new("* * * * *") };
     let restart =
         RestartPolicy { condition: RestartCondition::OnFailure, ..RestartPolicy::default() };
-    ServiceSchedule { cron: Some(cron), mode: Mode::Job, restart, ..service(1) }
+    ServiceDefinition { cron: Some(cron), mode: Mode::Job, restart, ..service(1) }
 }
 
-fn with(concurrency: Concurrency) -> ServiceSchedule {
+fn with(concurrency: Concurrency) -> ServiceDefinition {
     let mut schedule = every_minute();
     if let Some(cron) = &mut schedule.cron {
         cron.concurrency = concurrency;
@@ -29,7 +29,7 @@ fn with(concurrency: Concurrency) -> ServiceSchedule {
     schedule
 }
 
-fn once() -> ServiceSchedule {
+fn once() -> ServiceDefinition {
     let mut schedule = every_minute();
     schedule.restart.condition = RestartCondition::None;
     schedule
@@ -55,7 +55,7 @@ fn at(world: &mut World, minute: u64, second: u64) {
 }
 
 /// Builds the nodes `a`, `b` and `c` with these services. The time is 00:16:40.
-fn deployed(services: &[(&str, ServiceSchedule, &str)]) -> World {
+fn deployed(services: &[(&str, ServiceDefinition, &str)]) -> World {
     let mut world = World::new(&["a", "b", "c"]);
     world.deploy("shop", services);
     world.settle(&[]);
@@ -287,7 +287,7 @@ fn a_run_that_finds_no_node_says_so_and_waits() {
 
 #[test]
 fn a_run_follows_its_data() {
-    let schedule = ServiceSchedule {
+    let schedule = ServiceDefinition {
         volumes: vec!["jaco_shop_db".to_owned()],
         stateful: true,
         ..every_minute()
@@ -412,7 +412,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     proptest::collection::vec(event, 1..80)
 }
 
-fn schedule_of(n: u8) -> ServiceSchedule {
+fn schedule_of(n: u8) -> ServiceDefinition {
     let kinds = [Concurrency::Forbid, Concurrency::Replace, Concurrency::Allow];
     let mut schedule = with(kinds[usize::from(n % 3)]);
     if n.is_multiple_of(2) {
@@ -474,7 +474,7 @@ proptest! {
     }
 }
 
-fn check(world: &World, schedule: &ServiceSchedule) {
+fn check(world: &World, schedule: &ServiceDefinition) {
     let state = world.state();
     let row = state.deployment(&name("shop")).unwrap();
     let history = &row.ticks["backup"];

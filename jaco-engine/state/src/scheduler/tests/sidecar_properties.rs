@@ -1,7 +1,8 @@
 //! Checks the invariants of sidecars after random events of nodes, replicas and manifests.
 
 use jaco_model::model::{
-    Availability, DeploymentPhase, Intent, Mode, NodeCondition, RolloutPhase, ServiceSchedule, Span,
+    Availability, DeploymentPhase, Intent, Mode, NodeCondition, RolloutPhase, ServiceDefinition,
+    Span,
 };
 use proptest::prelude::*;
 
@@ -12,13 +13,13 @@ use crate::testing::world::{World, name, service, sidecar_of};
 
 /// Deploys the first service as the main service, with its random schedule. The second one, if there is one,
 /// becomes its sidecar or, for some contents, an independent service of the same name.
-fn deploy(world: &mut World, services: &[(u8, ServiceSchedule)]) {
+fn deploy(world: &mut World, services: &[(u8, ServiceDefinition)]) {
     let Some((content, schedule)) = services.first() else { return };
-    let mut main = ServiceSchedule { mode: Mode::Service, ..as_service("web", schedule) };
+    let mut main = ServiceDefinition { mode: Mode::Service, ..as_service("web", schedule) };
     let main_content = format!("web:{content}");
     let side = services.get(1).map(|(c, s)| {
         let alone = c % 2 == 1 && s.replicas % 3 == 0;
-        let schedule = ServiceSchedule { replicas: main.replicas, ..sidecar_of("web") };
+        let schedule = ServiceDefinition { replicas: main.replicas, ..sidecar_of("web") };
         let mut schedule = if alone { service(s.replicas % 3) } else { schedule };
         schedule.networks = [name("side")].into();
         (schedule, format!("side:{c}:{alone}"))
@@ -47,7 +48,7 @@ fn check_attachments(world: &World) -> Result<(), TestCaseError> {
         return Ok(());
     }
     for replica in state.replicas().filter(|r| r.intent == Intent::Run) {
-        let planned = state.service(&replica.id.deployment, &replica.id.service);
+        let planned = state.active_service(&replica.id.deployment, &replica.id.service);
         let main = planned.and_then(|p| p.schedule.beside.as_ref());
         let Some(attached_to) =
             replica.beside.as_ref().filter(|b| Some(&b.replica.service) == main)
@@ -88,7 +89,7 @@ proptest! {
         happen(&mut world, &Event::Room(true));
         happen(&mut world, &Event::SetStopped(false));
         let again = world.planned("shop", "web").map(|p| p.schedule.clone()).unwrap_or(service(1));
-        let side = ServiceSchedule { replicas: again.replicas, ..sidecar_of("web") };
+        let side = ServiceDefinition { replicas: again.replicas, ..sidecar_of("web") };
         world.deploy("shop", &[("web", again.clone(), "web:7"), ("side", side, "side:7")]);
         for _ in 0..80 {
             world.step();

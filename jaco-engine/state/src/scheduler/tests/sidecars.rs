@@ -1,5 +1,5 @@
 use jaco_model::model::{
-    Availability, Intent, NodeCondition, Placement, ReplicaState, RolloutPhase, ServiceSchedule,
+    Availability, Intent, NodeCondition, Placement, ReplicaState, RolloutPhase, ServiceDefinition,
     Slot,
 };
 
@@ -10,19 +10,19 @@ use crate::{
 
 /// Returns the main service `vpn` and its sidecar `app`.
 fn pair(
-    vpn: &ServiceSchedule,
+    vpn: &ServiceDefinition,
     version: (u32, u32),
-) -> [(&'static str, ServiceSchedule, String); 2] {
-    let app = ServiceSchedule { replicas: vpn.replicas, ..sidecar_of("vpn") };
+) -> [(&'static str, ServiceDefinition, String); 2] {
+    let app = ServiceDefinition { replicas: vpn.replicas, ..sidecar_of("vpn") };
     [("app", app, format!("app:{}", version.0)), ("vpn", vpn.clone(), format!("vpn:{}", version.1))]
 }
 
-fn deploy(world: &mut World, services: &[(&str, ServiceSchedule, String)]) {
+fn deploy(world: &mut World, services: &[(&str, ServiceDefinition, String)]) {
     let services: Vec<_> = services.iter().map(|(n, s, c)| (*n, s.clone(), c.as_str())).collect();
     world.deploy("shop", &services);
 }
 
-fn running(nodes: &[&str], vpn: &ServiceSchedule) -> World {
+fn running(nodes: &[&str], vpn: &ServiceDefinition) -> World {
     let mut world = World::new(nodes);
     deploy(&mut world, &pair(vpn, (1, 1)));
     world.settle(&[]);
@@ -202,7 +202,7 @@ fn a_restart_of_the_main_service_recreates_the_sidecar_but_not_the_other_way_rou
 
 #[test]
 fn sidecars_of_a_global_service_follow_the_nodes() {
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(1) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(1) };
     let mut world = running(&["a", "b"], &global);
     assert_eq!(serving(&world, "app"), 2);
     world.add_node("c");

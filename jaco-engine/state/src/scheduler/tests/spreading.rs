@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    Availability, Intent, Node, NodeCondition, NodeStatus, Placement, ReplicaId, ServiceSchedule,
+    Availability, Intent, Node, NodeCondition, NodeStatus, Placement, ReplicaId, ServiceDefinition,
     Span,
 };
 use proptest::prelude::*;
@@ -34,9 +34,9 @@ fn zoned(nodes: &[(&str, &str, &str)]) -> World {
     world
 }
 
-fn over(labels: &[&str], replicas: u32) -> ServiceSchedule {
+fn over(labels: &[&str], replicas: u32) -> ServiceDefinition {
     let spread_over = labels.iter().map(|l| (*l).to_owned()).collect();
-    ServiceSchedule { spread_over, ..service(replicas) }
+    ServiceDefinition { spread_over, ..service(replicas) }
 }
 
 /// Counts replicas by the values of these labels.
@@ -128,7 +128,7 @@ fn nodes_that_come_back_attract_nothing_that_runs() {
 #[test]
 fn pack_fills_the_fullest_node_of_a_zone() {
     let mut world = zoned(&NODES[..5]);
-    let packed = ServiceSchedule { placement: Some(Placement::Pack), ..over(&["zone"], 6) };
+    let packed = ServiceDefinition { placement: Some(Placement::Pack), ..over(&["zone"], 6) };
     world.deploy("shop", &[("web", packed, "x:1")]);
     world.settle(&[]);
     let mut counts: Vec<_> = NODES[..5].iter().map(|(n, ..)| on(&world, n)).collect();

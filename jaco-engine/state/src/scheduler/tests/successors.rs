@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Mode, NodeCondition, Placement, ReplicaId, ReplicaReport, ServiceSchedule,
+    Mode, NodeCondition, Placement, ReplicaId, ReplicaReport, ServiceDefinition,
 };
 
 use crate::{
@@ -13,16 +13,16 @@ use crate::{
 };
 
 /// Returns a service whose replicas need most of the memory of a node.
-fn large(replicas: u32) -> ServiceSchedule {
-    ServiceSchedule { reserved_memory_bytes: 6 << 30, ..service(replicas) }
+fn large(replicas: u32) -> ServiceDefinition {
+    ServiceDefinition { reserved_memory_bytes: 6 << 30, ..service(replicas) }
 }
 
-fn on_host(host: &str, schedule: ServiceSchedule) -> ServiceSchedule {
-    ServiceSchedule { placement: Some(Placement::Hosts(vec![name(host)])), ..schedule }
+fn on_host(host: &str, schedule: ServiceDefinition) -> ServiceDefinition {
+    ServiceDefinition { placement: Some(Placement::Hosts(vec![name(host)])), ..schedule }
 }
 
-fn job(schedule: ServiceSchedule) -> ServiceSchedule {
-    ServiceSchedule { mode: Mode::Job, ..schedule }
+fn job(schedule: ServiceDefinition) -> ServiceDefinition {
+    ServiceDefinition { mode: Mode::Job, ..schedule }
 }
 
 fn set_stopped(world: &mut World, stopped: bool) {
@@ -75,7 +75,7 @@ fn a_successor_that_waits_makes_way_for_one_that_can_start() {
         for (deployment, gibibytes) in [("large", 6), ("small", 3)] {
             let placement = Some(Placement::Hosts(hosts.iter().map(|host| name(host)).collect()));
             let reserved_memory_bytes = gibibytes << 30;
-            let schedule = ServiceSchedule { placement, reserved_memory_bytes, ..service(1) };
+            let schedule = ServiceDefinition { placement, reserved_memory_bytes, ..service(1) };
             world.deploy(deployment, &[("job", job(schedule), version)]);
         }
     }

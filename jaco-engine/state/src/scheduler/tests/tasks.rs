@@ -1,7 +1,7 @@
 //! Tests that one-off tasks outlast updates, and never start twice.
 
 use jaco_model::model::{
-    Availability, Intent, Mode, NodeCondition, Placement, ReplicaState, ServiceSchedule, Span,
+    Availability, Intent, Mode, NodeCondition, Placement, ReplicaState, ServiceDefinition, Span,
 };
 
 use crate::{
@@ -23,7 +23,7 @@ fn running() -> World {
 }
 
 /// The task's exclusive data is the volume `data`.
-fn running_with(schedule: ServiceSchedule, is_manual_run: bool) -> World {
+fn running_with(schedule: ServiceDefinition, is_manual_run: bool) -> World {
     let mut world = World::with_current_version(&["a", "b"]);
     world.deploy("shop", &[("web", schedule, "app:1")]);
     world.settle(&[]);
@@ -94,9 +94,9 @@ fn a_stopped_run_on_a_lost_node_blocks_no_other_run() {
 }
 
 /// Returns a service on one node that writes to the network volume `data`.
-fn writer_on(node: &str, replicas: u32) -> ServiceSchedule {
+fn writer_on(node: &str, replicas: u32) -> ServiceDefinition {
     let placement = Some(Placement::Hosts([name(node)].into()));
-    let mut schedule = ServiceSchedule { placement, ..stateful(replicas, "data") };
+    let mut schedule = ServiceDefinition { placement, ..stateful(replicas, "data") };
     schedule.describe_mount("data", true);
     schedule.describe_network_volume("data", "nas:/data");
     schedule

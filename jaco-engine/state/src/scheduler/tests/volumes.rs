@@ -1,7 +1,7 @@
 //! Tests the volumes of replicas, and the replicas that follow them.
 
 use jaco_model::model::{
-    Availability, NodeCondition, NodeId, Placement, ReplicaState, Report, ServiceSchedule,
+    Availability, NodeCondition, NodeId, Placement, ReplicaState, Report, ServiceDefinition,
     UpdateConfig, UpdateOrder,
 };
 
@@ -72,7 +72,7 @@ fn what_is_started_again_finds_the_data_that_was_left() {
 
     // A new replica starts with an empty volume and takes none of another replica.
     let scaled =
-        ServiceSchedule { replicas: 2, ..world.planned("shop", "db").unwrap().schedule.clone() };
+        ServiceDefinition { replicas: 2, ..world.planned("shop", "db").unwrap().schedule.clone() };
     world.deploy("shop", &[("db", scaled, "db:1")]);
     world.settle(&[]);
     assert!(found(&world)[1].ends_with(": "), "{:?}", found(&world));
@@ -117,7 +117,7 @@ fn a_service_waits_until_its_former_volume_is_removed() {
     for placement in [None, Some(Placement::Global)] {
         let mut world = World::new(&["a"]);
         let web = ("web", service(1), "web:1");
-        let db = ("db", ServiceSchedule { placement, ..stateful(1, "shop_data") }, "db:1");
+        let db = ("db", ServiceDefinition { placement, ..stateful(1, "shop_data") }, "db:1");
         world.deploy("shop", &[web.clone(), db.clone()]);
         world.settle(&[]);
         world.deploy("shop", std::slice::from_ref(&web));
@@ -260,7 +260,7 @@ fn a_service_runs_on_until_the_node_with_its_volume_can_take_it() {
 fn a_replica_does_not_exchange_its_data_for_a_directory_of_a_removed_node() {
     let mut world = upgraded();
     let constraints = vec!["node.hostname == gone".to_owned()];
-    let pinned = ServiceSchedule { constraints, ..stateful(1, "gone:/srv/shop/data") };
+    let pinned = ServiceDefinition { constraints, ..stateful(1, "gone:/srv/shop/data") };
     world.deploy("shop", &[("db", pinned, "db:1")]);
     world.deploy("shop", &[("db", stateful(1, "shop_data"), "db:2")]);
     world.settle(&[]);
@@ -291,7 +291,7 @@ fn all_replicas_follow_the_first_one_that_gets_a_new_volume() {
         world.deploy("shop", &[("db", service(3), "db:1")]);
         world.settle(&[]);
         let update = UpdateConfig { parallelism: 0, order, ..UpdateConfig::default_for(true) };
-        let all_at_once = ServiceSchedule { update, ..stateful(3, "shop_data") };
+        let all_at_once = ServiceDefinition { update, ..stateful(3, "shop_data") };
         world.deploy("shop", &[("db", all_at_once, "db:2")]);
         world.step();
         assert!(world.plan().batches.is_empty(), "{order:?}\n{}", world.transcript());
@@ -323,7 +323,7 @@ fn a_new_replica_gets_the_anonymous_volume_that_was_used_last() {
     world.settle(&[]);
     note(&mut world, "shop.db.1", "first");
     note(&mut world, "shop.db.2", "second");
-    world.deploy("shop", &[("db", ServiceSchedule { stateful: true, ..service(1) }, "db:1")]);
+    world.deploy("shop", &[("db", ServiceDefinition { stateful: true, ..service(1) }, "db:1")]);
     world.settle(&[]);
     let read_volume = |world: &World| found(world)[0].split_once(" on ").unwrap().1.to_owned();
     let used = read_volume(&world);

@@ -4,7 +4,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         Health, Intent, Mode, Observation, Placement, Reason, ReplicaState, RolloutPhase,
-        ServiceSchedule, Span,
+        ServiceDefinition, Span,
     },
 };
 
@@ -13,7 +13,7 @@ use crate::{
     testing::world::{World, name, seen, service},
 };
 
-type Services<'a> = &'a [(&'a str, ServiceSchedule, &'a str)];
+type Services<'a> = &'a [(&'a str, ServiceDefinition, &'a str)];
 
 /// Builds a cluster that runs some services and has begun to update them.
 fn updating(old: Services<'_>, new: Services<'_>) -> World {
@@ -85,7 +85,7 @@ fn a_crash_during_the_watch_rolls_back_an_update_or_a_rename() {
 #[test]
 fn a_renamed_service_stays_until_its_successor_has_a_node_and_has_settled() {
     let placement = Some(Placement::Hosts([name("c")].into()));
-    let front = ServiceSchedule { placement, ..service(1) };
+    let front = ServiceDefinition { placement, ..service(1) };
     let mut world = updating(&[("web", service(1), "app:1")], &[("front", front, "app:1")]);
     assert_eq!(phase_after(&mut world, 600), Some(RolloutPhase::Rolling));
     world.add_node("c");
@@ -98,7 +98,7 @@ fn a_renamed_service_stays_until_its_successor_has_a_node_and_has_settled() {
 
 #[test]
 fn the_next_version_of_a_job_waits_for_the_running_one() {
-    let job = |image| [("migrate", ServiceSchedule { mode: Mode::Job, ..service(1) }, image)];
+    let job = |image| [("migrate", ServiceDefinition { mode: Mode::Job, ..service(1) }, image)];
     let mut world = updating(&job("app:1"), &job("app:2"));
     let generation =
         |world: &World| world.state().replica(&name("shop.migrate.1")).unwrap().generation;
@@ -113,7 +113,7 @@ fn the_next_version_of_a_job_waits_for_the_running_one() {
 
 #[test]
 fn a_removed_job_runs_to_its_end() {
-    let job = ("migrate", ServiceSchedule { mode: Mode::Job, ..service(1) }, "app:1");
+    let job = ("migrate", ServiceDefinition { mode: Mode::Job, ..service(1) }, "app:1");
     let web = ("web", service(1), "app:1");
     let mut world = updating(&[job, web.clone()], &[web]);
     phase_after(&mut world, 600);
@@ -125,7 +125,7 @@ fn a_removed_job_runs_to_its_end() {
 
 #[test]
 fn a_renamed_job_waits_for_its_predecessor() {
-    let job = |name| [(name, ServiceSchedule { mode: Mode::Job, ..service(1) }, "app:1")];
+    let job = |name| [(name, ServiceDefinition { mode: Mode::Job, ..service(1) }, "app:1")];
     let mut world = updating(&job("migrate"), &job("schema"));
     let awaited = |world: &World| {
         waiting_on(world.state(), world.state().replica(&name("shop.schema.1")).unwrap())
@@ -138,7 +138,7 @@ fn a_renamed_job_waits_for_its_predecessor() {
 #[test]
 fn an_old_network_is_served_until_its_old_clients_are_gone() {
     for client_network in ["default", "other"] {
-        let on = |network: &str, replicas| ServiceSchedule {
+        let on = |network: &str, replicas| ServiceDefinition {
             networks: [name(network)].into(),
             ..service(replicas)
         };

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        Deployment, DeploymentName, DeploymentPhase, PlannedService, Revision, RevisionOrigin,
-        Rollout, RolloutPhase, ServiceSchedule, Timestamp,
+        Deployment, DeploymentName, DeploymentPhase, RevisionOrigin, Rollout, RolloutPhase,
+        ServiceDefinition, Timestamp,
     },
     pb,
 };
 
 use super::{Row, digest, enumeration, from_json, json, named_keys, optional, required, text_keys};
-use crate::state::RevisionContent;
+use crate::state::{RevisionContent, StoredRevision, StoredService};
 
 impl Row for DeploymentPhase {
     type Message = i32;
@@ -96,7 +96,7 @@ impl Row for Rollout {
     }
 }
 
-impl Row for PlannedService {
+impl Row for StoredService {
     type Message = pb::content::Service;
     fn write(&self) -> pb::content::Service {
         pb::content::Service {
@@ -106,11 +106,9 @@ impl Row for PlannedService {
         }
     }
     fn read(m: pb::content::Service) -> Result<Self, InvalidMessage> {
-        Ok(Self {
-            schedule: from_json::<ServiceSchedule>("schedule", &m.schedule)?,
-            container: digest("container", &m.container)?,
-            epoch: m.epoch,
-        })
+        let schedule = from_json::<ServiceDefinition>("schedule", &m.schedule)?;
+        let container = digest("container", &m.container)?;
+        Ok(Self::new(schedule, container).with_epoch(m.epoch))
     }
 }
 
@@ -136,7 +134,7 @@ impl Row for RevisionContent {
     }
 }
 
-impl Row for (DeploymentName, Arc<Revision>) {
+impl Row for (DeploymentName, Arc<StoredRevision>) {
     type Message = pb::RevisionRow;
     fn write(&self) -> pb::RevisionRow {
         let (origin, restored) = match self.1.origin {
@@ -166,17 +164,8 @@ impl Row for (DeploymentName, Arc<Revision>) {
             }
         };
         let content = RevisionContent::read(required("content", m.content)?)?;
-        let revision = Revision {
-            number: m.number,
-            origin,
-            actor: required("actor", m.actor)?.try_into()?,
-            at: Timestamp(m.at),
-            services: content.services,
-            networks: content.networks,
-            volumes: content.volumes,
-            routes: content.routes,
-            acme_email: content.acme_email,
-        };
+        let actor = required("actor", m.actor)?.try_into()?;
+        let revision = StoredRevision::new(m.number, origin, actor, Timestamp(m.at), content);
         Ok((parse("deployment", &m.deployment)?, Arc::new(revision)))
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{Deployment, DeploymentName, Revision};
+use jaco_model::model::{Deployment, DeploymentName};
 
 use super::Transaction;
-use crate::state::{DeploymentMode, InactiveServices, index::Claims};
+use crate::state::{DeploymentMode, InactiveServices, StoredRevision, index::Claims};
 
 impl Transaction<'_> {
     /// Adds or replaces a deployment. The revision that it names must be added before.
@@ -31,7 +31,7 @@ impl Transaction<'_> {
         self.recheck_addresses(name);
         self.state.deployments.remove(name);
         self.update_claims(name, &before);
-        let numbers: Vec<_> = self.state.revisions(name).map(|r| r.number).collect();
+        let numbers: Vec<_> = self.state.stored_revisions(name).map(|r| r.number).collect();
         for number in numbers {
             self.remove_revision(name, number);
         }
@@ -91,7 +91,7 @@ impl Transaction<'_> {
     }
 
     /// Adds a revision, or replaces one whose epochs have increased.
-    pub(crate) fn put_revision(&mut self, name: &DeploymentName, row: Revision) {
+    pub(crate) fn put_revision(&mut self, name: &DeploymentName, row: StoredRevision) {
         for service in row.services.values() {
             self.retain_document(&service.container);
         }

@@ -8,12 +8,13 @@ pub(super) mod transfers;
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, NodeId, NodeName, PlannedService,
-    Replica, ResourceName, Revision, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
-    directory_of_key, transferred_volume_name, volume_location,
+    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, NodeId, NodeName, Replica,
+    ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName, directory_of_key,
+    transferred_volume_name, volume_location,
 };
 
 use super::State;
+use crate::state::{StoredRevision, StoredService};
 
 /// The row of a volume on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,7 +91,7 @@ pub struct DataLoss {
 }
 
 /// A service of an active revision.
-pub type ServiceInForce<'a> = (&'a DeploymentName, &'a ServiceName, &'a PlannedService);
+pub type ServiceInForce<'a> = (&'a DeploymentName, &'a ServiceName, &'a StoredService);
 
 /// Returns the name under which a path of a node is recorded.
 pub fn host_path_name(node: &NodeName, path: &str) -> String {
@@ -103,7 +104,7 @@ pub fn is_host_path(name: &str) -> bool {
 }
 
 /// Returns the name by which the manifest of a revision knows a volume: its relative path, or its key.
-pub fn key_in_revision(revision: &Revision, name: &str) -> Option<String> {
+pub fn key_in_revision(revision: &StoredRevision, name: &str) -> Option<String> {
     let mut paths = revision.services.values().flat_map(|s| s.schedule.relative_paths());
     if let Some((_, path)) = paths.find(|(volume, _)| *volume == name) {
         return Some(path.to_owned());
@@ -165,7 +166,7 @@ impl State {
         if !record.key.is_empty() {
             return record.key.clone();
         }
-        let in_force = self.revision_in_force(deployment);
+        let in_force = self.active_revision(deployment);
         let is_free = |key: &&str| {
             let is_used = |key: VolumeName| in_force.is_some_and(|r| r.volumes.contains_key(&key));
             !VolumeName::new(key).is_ok_and(is_used)
@@ -221,7 +222,7 @@ impl State {
             self.deployments().filter(|d| !matches!(d.phase, DeploymentPhase::Deleting { .. }));
         stay.flat_map(|deployment| {
             let services =
-                self.revision(&deployment.name, deployment.revision).map(|r| &r.services);
+                self.stored_revision(&deployment.name, deployment.revision).map(|r| &r.services);
             services.into_iter().flatten().map(|(name, service)| (&deployment.name, name, service))
         })
     }
@@ -272,8 +273,9 @@ impl State {
         &'a self,
         record: &'a VolumeRecord,
     ) -> impl Iterator<Item = ServiceInForce<'a>> {
-        self.volume_users(record).filter(|(deployment, _, PlannedService { schedule, .. })| {
-            let main = schedule.beside.as_ref().and_then(|main| self.service(deployment, main));
+        self.volume_users(record).filter(|(deployment, _, StoredService { schedule, .. })| {
+            let main =
+                schedule.beside.as_ref().and_then(|main| self.active_service(deployment, main));
             let is_global = main.map_or(schedule, |main| &main.schedule).is_global();
             !is_global && schedule.network_address(&record.volume.name).is_none()
         })

@@ -24,7 +24,7 @@ impl State {
     /// Returns whether a replica mounts a volume of its node, with or without a name in the compose file.
     #[must_use]
     pub fn mounts_volume(&self, replica: &Replica, volume: &str) -> bool {
-        let named = self.service_of(replica).into_iter().flat_map(|s| &s.schedule.volumes);
+        let named = self.service_of_replica(replica).into_iter().flat_map(|s| &s.schedule.volumes);
         let anonymous = self.volumes_of_replica(&replica.id).map(|mounted| &mounted.name);
         named.chain(anonymous).any(|name| name == volume)
     }
@@ -37,7 +37,7 @@ impl State {
         planned: &BTreeMap<String, NodeId>,
     ) -> bool {
         let ReplicaId { deployment, service, .. } = &replica.id;
-        let Some(next) = self.service(deployment, service).map(|s| &s.schedule) else {
+        let Some(next) = self.active_service(deployment, service).map(|s| &s.schedule) else {
             return false;
         };
         // Global services have a volume on each node, and sidecars follow their main replica.
@@ -52,7 +52,8 @@ impl State {
         };
         // The revision that created the container may be gone, but later ones have the same content.
         let uses = |volume: &String| {
-            let services = self.revisions(deployment).filter_map(|r| r.services.get(service));
+            let services =
+                self.stored_revisions(deployment).filter_map(|r| r.services.get(service));
             let mut same = services.filter(|s| s.container == replica.container);
             same.any(|s| s.schedule.volumes.contains(volume))
         };
@@ -97,7 +98,7 @@ impl State {
         service: &'a ServiceName,
         node: NodeId,
     ) -> Option<&'a ReplicaVolume> {
-        let schedule = &self.service(deployment, service)?.schedule;
+        let schedule = &self.active_service(deployment, service)?.schedule;
         let rows = || self.replica_volumes_of(deployment, service);
         let needed = rows().find(|row| schedule.leaves_uncovered(&row.path));
         needed.filter(|_| rows().all(|row| row.node != node))

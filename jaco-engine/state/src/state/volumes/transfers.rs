@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    CopyPolicy, CopyRole, Intent, Mode, NodeId, NodeName, Replica, ServiceSchedule, TransferKind,
+    CopyPolicy, CopyRole, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
     TransferPhase, VolumeCopy, VolumeKind, VolumeRef, VolumeTransfer,
 };
 
@@ -114,8 +114,9 @@ impl State {
             let replicas = self
                 .replicas_on(node)
                 .filter(|r| r.tick.is_none() && self.mounts_volume(r, &record.volume.name));
-            let of_replicas = replicas
-                .filter_map(|r| Some((&r.id.deployment, &r.id.service, self.service_of(r)?)));
+            let of_replicas = replicas.filter_map(|r| {
+                Some((&r.id.deployment, &r.id.service, self.service_of_replica(r)?))
+            });
             self.volume_users(record).chain(of_replicas).map(find_main).collect()
         };
         let mut others: Vec<_> = self
@@ -152,12 +153,10 @@ impl State {
 
     /// Returns the policy of a volume. Only its owner decides.
     pub(super) fn own_policy(&self, volume: &VolumeRef) -> CopyPolicy {
-        let services = self
-            .revision_in_force(&volume.deployment)
-            .into_iter()
-            .flat_map(|r| r.services.values());
-        let mut policies = services.flat_map(|service| service.schedule.copy_policies());
-        policies.find(|(name, _)| *name == volume.name).unwrap_or_default().1
+        let mut services =
+            self.active_revision(&volume.deployment).into_iter().flat_map(|r| r.services.values());
+        let policy = services.find_map(|service| service.schedule.copy_policies.get(&volume.name));
+        policy.cloned().unwrap_or_default()
     }
 
     /// Returns the strictest policy of these volumes.
@@ -205,9 +204,9 @@ impl State {
 
     /// Returns whether a replica has completed, or is a job that has failed for good. A transfer does not run it again.
     pub fn stays_ended(&self, replica: &Replica) -> bool {
-        let is_ended_job = |s: &ServiceSchedule| s.mode == Mode::Job && s.has_ended(replica);
+        let is_ended_job = |s: &ServiceDefinition| s.mode == Mode::Job && s.has_ended(replica);
         replica.is_completed()
-            || self.service_of(replica).is_some_and(|s| is_ended_job(&s.schedule))
+            || self.service_of_replica(replica).is_some_and(|s| is_ended_job(&s.schedule))
     }
 
     /// Returns the transfer that keeps a replica from starting.
@@ -224,7 +223,9 @@ impl State {
         self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
             |replica| {
                 let is_job = replica.tick.is_some()
-                    || self.service_of(replica).is_some_and(|s| s.schedule.mode == Mode::Job);
+                    || self
+                        .service_of_replica(replica)
+                        .is_some_and(|s| s.schedule.mode == Mode::Job);
                 let is_running_job =
                     is_job && replica.is_running() && !is_cut_off(self, replica.node);
                 if transfer.kind.is_recovery() && !is_running_job {
@@ -266,7 +267,10 @@ impl State {
 }
 
 /// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.
-pub(crate) fn unbind_from_paths(schedule: &mut ServiceSchedule, are_moved: impl Fn(&str) -> bool) {
+pub(crate) fn unbind_from_paths(
+    schedule: &mut ServiceDefinition,
+    are_moved: impl Fn(&str) -> bool,
+) {
     let volumes = &schedule.volumes;
     schedule.constraints.retain(|constraint| {
         let node = constraint.strip_prefix("node.hostname == ");

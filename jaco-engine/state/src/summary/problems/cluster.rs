@@ -70,7 +70,7 @@ pub(super) fn check_nodes(state: &State) -> Vec<Symptom> {
 
 pub(super) fn check_certificates(state: &State, now: Timestamp) -> impl Iterator<Item = Symptom> {
     summary::certificates(state).into_iter().filter_map(move |(domain, row)| {
-        let applied_at = state.revision_in_force(row.deployments.first()?)?.at;
+        let applied_at = state.active_revision(row.deployments.first()?)?.at;
         let (title, since) = match &row.certificate {
             Some(served) => {
                 let margin = EXPIRY_WARNING.min(served.not_after.since(served.not_before) / 6);

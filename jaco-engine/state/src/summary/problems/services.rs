@@ -62,7 +62,7 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
                 state,
                 row,
                 crashes: &crashes,
-                applied_at: state.revision_in_force(&row.name).map_or(row.created_at, |r| r.at),
+                applied_at: state.active_revision(&row.name).map_or(row.created_at, |r| r.at),
                 now,
             }
             .run()
@@ -127,7 +127,7 @@ impl DeploymentCheck<'_> {
     ) -> String {
         for _ in all {
             let schedule =
-                self.state.service(&self.row.name, name).map(|service| &service.schedule);
+                self.state.active_service(&self.row.name, name).map(|service| &service.schedule);
             let mut needed = schedule
                 .into_iter()
                 .flat_map(|schedule| schedule.depends_on.keys().chain(&schedule.beside));
@@ -155,7 +155,7 @@ impl DeploymentCheck<'_> {
         let rollout =
             self.row.rollout.as_ref().filter(|rollout| rollout.to == self.row.revision)?;
         let (revision, verdict, command) =
-            match (self.state.revision_in_force(name)?.origin, &rollout.phase) {
+            match (self.state.active_revision(name)?.origin, &rollout.phase) {
                 (_, RolloutPhase::Paused | RolloutPhase::Failed) => {
                     (rollout.to, "has failed", format!("jaco rollback {name}"))
                 }
@@ -288,7 +288,9 @@ impl DeploymentCheck<'_> {
             (ReplicaState::Lost, _) => {
                 (ProblemKind::ServiceBlocked, "waits for its node", node.condition_since, cause)
             }
-            (ReplicaState::Failed, _) if state.service_of(replica)?.schedule.mode == Mode::Job => {
+            (ReplicaState::Failed, _)
+                if state.service_of_replica(replica)?.schedule.mode == Mode::Job =>
+            {
                 (ProblemKind::RunFailed, "has failed", since, cause)
             }
             (ReplicaState::Failed, None) => (ProblemKind::CrashLoop, "has failed", since, cause),

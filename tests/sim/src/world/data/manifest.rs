@@ -14,7 +14,7 @@ use jaco_runtime::container::Container;
 
 use crate::{
     scenario::{ClientMachine, DataService, DataSource, Deployment, Layout, SERVICES},
-    world::{name, observer::service_of},
+    world::{name, observer::service_of_replica},
 };
 
 /// The label with the sources and the version of a service.
@@ -26,7 +26,7 @@ pub const IMAGE_WITH_VOLUME: &str = "database:2";
 #[must_use]
 pub fn definition_of(container: &Container) -> Option<(Deployment, DataService)> {
     let (sources, version) = container.labels.get(DEFINITION_LABEL)?.split_once('-')?;
-    let (deployment, service) = service_of(container)?;
+    let (deployment, service) = service_of_replica(container)?;
     let deployment = Deployment::WITH_DATA.into_iter().find(|d| d.name() == deployment)?;
     let index = SERVICES.iter().position(|name| *name == service)?;
     let sources = sources.parse().ok()?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jaco_client::Apply;
-use jaco_engine::assignment::frontends;
+use jaco_engine::assignment::served_frontends;
 use tokio::time::Instant;
 
 use crate::cluster::support::Sim;
@@ -35,7 +35,7 @@ async fn serving_cluster() -> Sim {
 /// Returns true if a node sends new requests to a container that runs.
 fn serves(sim: &Sim, at: usize) -> bool {
     let node = sim.host(at).member().expect("it is a member");
-    let served = frontends(&sim.state(at), node).expect("it is in the state");
+    let served = served_frontends(&sim.state(at), node).expect("it is in the state").frontends;
     let mut backends = served.routes.iter().flat_map(|route| &route.backends);
     backends.any(|backend| {
         let mut hosts = sim.hosts().iter().filter(|host| *host.name() == backend.node);

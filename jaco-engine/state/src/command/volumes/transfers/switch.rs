@@ -7,15 +7,18 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica, Revision,
-    TransferKind, Volume, VolumeRef, VolumeTransfer,
+    Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica, TransferKind,
+    Volume, VolumeRef, VolumeTransfer,
 };
 
 use super::{copies, reject};
 use crate::{
     command::{cron, placing, rejection::Rejection, subnet, volumes::data_loss},
     scheduler::transfers::refuse_target,
-    state::{ReplicaVolume, State, Transaction, VolumeRecord, is_host_path, unbind_from_paths},
+    state::{
+        ReplicaVolume, State, StoredRevision, Transaction, VolumeRecord, is_host_path,
+        unbind_from_paths,
+    },
 };
 
 pub(super) fn find_node(state: &State, name: &NodeName) -> Result<NodeId, Rejection> {
@@ -143,7 +146,7 @@ pub(super) fn move_group(
     }
 
     for replica in replicas.iter().filter(|replica| replica.intent == Intent::Run) {
-        if let Some(planned) = tx.view().service_of(replica).cloned() {
+        if let Some(planned) = tx.view().service_of_replica(replica).cloned() {
             subnet::provide(tx, &replica.id.deployment, &planned.schedule, to)
                 .map_err(|refusal| reject(refusal.error.message))?;
             placing::bind_added_volumes(tx, &replica.id.deployment, &planned, to);
@@ -279,8 +282,8 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 
     let state = tx.view().clone();
     for deployment in state.deployments() {
-        for old in state.revisions(&deployment.name) {
-            let mut new = Revision::clone(old);
+        for old in state.stored_revisions(&deployment.name) {
+            let mut new = StoredRevision::clone(old);
             for service in new.services.values_mut() {
                 unbind_from_paths(&mut service.schedule, |name| state.is_replaced_path(name));
             }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    DeploymentName, Intent, NodeId, Replica, ReplicaId, ServiceName, ServiceSchedule, Slot,
+    DeploymentName, Intent, NodeId, Replica, ReplicaId, ServiceDefinition, ServiceName, Slot,
     Timestamp,
 };
 
@@ -38,7 +38,7 @@ impl PlanPair<'_> {
             first,
             action,
             deployment: &batch.deployment,
-            service: service_of(batch, action)?,
+            service: service_of_replica(batch, action)?,
         };
         let checks = [
             (EnablingChange::RolloutEnded, step.was_needed_by_rollout()),
@@ -93,8 +93,8 @@ struct SecondStep<'a> {
 
 impl<'a> SecondStep<'a> {
     /// Returns the schedule of a service of the deployment.
-    fn schedule_of(&self, service: &ServiceName) -> Option<&'a ServiceSchedule> {
-        self.between.service(self.deployment, service).map(|planned| &planned.schedule)
+    fn schedule_of(&self, service: &ServiceName) -> Option<&'a ServiceDefinition> {
+        self.between.active_service(self.deployment, service).map(|planned| &planned.schedule)
     }
 
     /// Returns whether the service had no node in the first plan.
@@ -107,7 +107,7 @@ impl<'a> SecondStep<'a> {
     fn was_needed_by_rollout(&self) -> bool {
         let Some(replica) = removed(self.action) else { return false };
         let has_ended = matches!(self.first.last(), Some(Action::EndRollout(_)));
-        let is_global = self.schedule_of(self.service).is_some_and(ServiceSchedule::is_global);
+        let is_global = self.schedule_of(self.service).is_some_and(ServiceDefinition::is_global);
         let runs = self.between.replica(replica).is_some_and(|row| row.is_running());
         let floor = rollout_floor(self.between, self.deployment, self.service);
         let is_needed = floor.is_some_and(|RolloutFloor { running, floor }| match replica.slot {
@@ -191,7 +191,7 @@ impl<'a> SecondStep<'a> {
             // New replicas may have taken some of it again.
             let new =
                 self.between.replicas_on(node).filter(|r| self.before.replica(&r.id).is_none());
-            let taken = new.filter_map(|replica| self.between.service_of(replica));
+            let taken = new.filter_map(|replica| self.between.service_of_replica(replica));
             let taken: u64 = taken.map(|service| service.schedule.reserved_memory_bytes).sum();
             reserved_memory(self.between, node) < reserved_memory(self.before, node) + taken
         };
@@ -258,7 +258,7 @@ fn removed(action: &Action) -> Option<&ReplicaId> {
 }
 
 /// Returns the service that a step concerns. A rollout is given up because of the failure that is counted last.
-fn service_of<'a>(batch: &'a Reconcile, action: &'a Action) -> Option<&'a ServiceName> {
+fn service_of_replica<'a>(batch: &'a Reconcile, action: &'a Action) -> Option<&'a ServiceName> {
     match action {
         Action::Create { service, .. }
         | Action::Address { service }
@@ -285,7 +285,7 @@ fn is_rolled(state: &State, deployment: &DeploymentName, service: &ServiceName) 
     let readings = Readings::default();
     let pass = Pass::new(state, Timestamp(0), &readings);
     let Some(row) = state.deployment(deployment) else { return false };
-    let Some(revision) = state.revision_in_force(deployment) else { return false };
+    let Some(revision) = state.active_revision(deployment) else { return false };
     let Some((name, planned)) = revision.services.get_key_value(service) else { return false };
     ServiceInput::new(&pass, row, revision, name, planned).rolled
 }
@@ -294,7 +294,7 @@ fn is_rolled(state: &State, deployment: &DeploymentName, service: &ServiceName) 
 fn lacks_addresses(state: &State, deployment: &DeploymentName, service: &ServiceName) -> bool {
     let sidecars = state.sidecar_services(deployment, service);
     std::iter::once(service).chain(&sidecars).any(|name| {
-        let planned = state.service(deployment, name);
+        let planned = state.active_service(deployment, name);
         planned.is_some_and(|planned| {
             state.lacking_addresses(deployment, name, &planned.schedule).next().is_some()
         })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     Availability, Health, Mode, NodeCondition, Observation, Placement, ReplicaState,
-    ServiceSchedule, Span, UpdateConfig, UpdateOrder,
+    ServiceDefinition, Span, UpdateConfig, UpdateOrder,
 };
 
 use super::{EnablingChange, PlanPair};
@@ -26,12 +26,12 @@ fn assert_enabled_by(world: &mut World, change: EnablingChange) {
     assert_eq!(found, [Some(change)], "{second:?}\n{}", world.transcript());
 }
 
-fn in_place(replicas: u32) -> ServiceSchedule {
-    ServiceSchedule { update: UpdateConfig::default_for(true), ..service(replicas) }
+fn in_place(replicas: u32) -> ServiceDefinition {
+    ServiceDefinition { update: UpdateConfig::default_for(true), ..service(replicas) }
 }
 
-fn on_host(host: &str, replicas: u32) -> ServiceSchedule {
-    ServiceSchedule { placement: Some(Placement::Hosts(vec![name(host)])), ..service(replicas) }
+fn on_host(host: &str, replicas: u32) -> ServiceDefinition {
+    ServiceDefinition { placement: Some(Placement::Hosts(vec![name(host)])), ..service(replicas) }
 }
 
 /// Makes the node of a replica unavailable for longer than services tolerate.
@@ -55,7 +55,7 @@ fn nothing_else_is_planned_with_a_rollback() {
 
 #[test]
 fn a_global_service_leaves_a_node_when_the_rollout_has_ended() {
-    let global = ServiceSchedule { placement: Some(Placement::Global), ..service(0) };
+    let global = ServiceDefinition { placement: Some(Placement::Global), ..service(0) };
     let mut world = World::new(&["a", "b", "c"]);
     let db = ("db", on_host("b", 1), "db:1");
     world.deploy("shop", &[db, ("web", global.clone(), "web:1")]);
@@ -72,7 +72,7 @@ fn a_global_service_leaves_a_node_when_the_rollout_has_ended() {
 
 #[test]
 fn after_a_rollback_old_content_on_a_lost_node_needs_no_other_node() {
-    let tight = ServiceSchedule { max_replicas_per_node: 1, ..in_place(2) };
+    let tight = ServiceDefinition { max_replicas_per_node: 1, ..in_place(2) };
     // The nodes run 0.1.0, which keeps the failures of a rollout after its rollback.
     let mut world = World::new(&["a", "b"]);
     world.deploy("shop", &[("web", tight.clone(), "web:1")]);
@@ -117,7 +117,7 @@ fn a_service_gets_the_addresses_that_an_update_of_another_one_releases() {
     let key = "service_pool".to_owned();
     let value = "10.7.0.0/29".to_owned();
     assert_eq!(world.command(Command::SetSetting(SetSetting { key, value })), Outcome::Done);
-    let on = |networks: &[&str], schedule: ServiceSchedule| ServiceSchedule {
+    let on = |networks: &[&str], schedule: ServiceDefinition| ServiceDefinition {
         networks: networks.iter().map(|network| name(network)).collect(),
         ..schedule
     };
@@ -140,14 +140,14 @@ fn a_new_volume_frees_the_service_from_a_replica_that_never_had_it() {
     world.settle(&[]);
     let order = UpdateOrder::StartFirst;
     let update = UpdateConfig { parallelism: 0, order, ..UpdateConfig::default_for(true) };
-    let with_volume = ServiceSchedule { update, ..stateful(2, "data") };
+    let with_volume = ServiceDefinition { update, ..stateful(2, "data") };
     world.deploy("shop", &[("db", with_volume, "db:2")]);
     assert_enabled_by(&mut world, EnablingChange::VolumeCreated);
 }
 
 /// Returns the schedule with this memory reserved for each replica. A node has 8 GiB.
-fn reserve(gibibytes: u64, schedule: ServiceSchedule) -> ServiceSchedule {
-    ServiceSchedule { reserved_memory_bytes: gibibytes << 30, ..schedule }
+fn reserve(gibibytes: u64, schedule: ServiceDefinition) -> ServiceDefinition {
+    ServiceDefinition { reserved_memory_bytes: gibibytes << 30, ..schedule }
 }
 
 #[test]
@@ -167,7 +167,7 @@ fn the_memory_for_a_successor_that_waits_is_kept_where_the_load_is_lowest() {
     let job = |hosts: &[&str]| {
         let hosts = hosts.iter().map(|host| name(host)).collect();
         let placement = Some(Placement::Hosts(hosts));
-        ServiceSchedule { mode: Mode::Job, placement, ..reserve(3, service(1)) }
+        ServiceDefinition { mode: Mode::Job, placement, ..reserve(3, service(1)) }
     };
     let small = ("small", on_host("c", 1), "small:1");
     let mut world = World::new(&["a", "b", "c"]);
@@ -184,7 +184,7 @@ fn the_memory_for_a_successor_that_waits_is_kept_where_the_load_is_lowest() {
 fn the_reason_for_a_missing_node_counts_replicas_that_were_just_replaced() {
     let tight = |replicas| {
         let update = UpdateConfig { parallelism: 0, ..UpdateConfig::default_for(true) };
-        let limited = ServiceSchedule { update, max_replicas_per_node: 3, ..service(replicas) };
+        let limited = ServiceDefinition { update, max_replicas_per_node: 3, ..service(replicas) };
         reserve(3, limited)
     };
     let mut world = World::new(&["a"]);
@@ -199,7 +199,7 @@ fn the_reason_for_a_missing_node_counts_replicas_that_were_just_replaced() {
 #[test]
 fn a_client_without_a_node_does_not_keep_an_old_server() {
     let mut world = World::new(&["a", "b"]);
-    let old = ServiceSchedule { networks: [name("old")].into(), ..service(1) };
+    let old = ServiceDefinition { networks: [name("old")].into(), ..service(1) };
     world.deploy("shop", &[("proxy", service(1), "proxy:1"), ("web", old, "web:1")]);
     world.settle(&[]);
     world.deploy("shop", &[("proxy", on_host("c", 1), "proxy:2"), ("web", service(0), "web:2")]);

@@ -10,7 +10,7 @@
 mod changes;
 mod examples;
 
-use jaco_model::model::{Intent, ServiceSchedule, UpdateConfig};
+use jaco_model::model::{Intent, ServiceDefinition, UpdateConfig};
 
 use crate::{
     command::{Action, Reconcile},
@@ -104,7 +104,7 @@ fn describe(state: &State) -> Vec<String> {
     for deployment in state.deployments() {
         let rollout = deployment.rollout.as_ref().map(|r| (&r.phase, r.from, r.to));
         lines.push(format!("  {} {:?}, rollout {rollout:?}", deployment.name, deployment.phase));
-        let revision = state.revision_in_force(&deployment.name);
+        let revision = state.active_revision(&deployment.name);
         for (name, planned) in revision.into_iter().flat_map(|revision| &revision.services) {
             let unplaced = deployment.unplaced.get(name);
             lines.push(format!("  {name} {}, unplaced {unplaced:?}", summarize(&planned.schedule)));
@@ -123,8 +123,8 @@ fn describe(state: &State) -> Vec<String> {
 }
 
 /// Describes the part of a schedule that the random histories vary.
-fn summarize(schedule: &ServiceSchedule) -> String {
-    let ServiceSchedule { replicas, mode, volumes, update, max_replicas_per_node, .. } = schedule;
+fn summarize(schedule: &ServiceDefinition) -> String {
+    let ServiceDefinition { replicas, mode, volumes, update, max_replicas_per_node, .. } = schedule;
     let placement = schedule.placement.as_ref().map(ToString::to_string).unwrap_or_default();
     let UpdateConfig { order, parallelism, delay, .. } = update;
     let memory = schedule.reserved_memory_bytes >> 30;
