@@ -10,7 +10,7 @@ use bollard::models::{
     ContainerCreateBody, EndpointSettings, HealthConfig, HostConfig, NetworkingConfig,
     ResourcesUlimits, RestartPolicy, RestartPolicyNameEnum,
 };
-use jaco_model::model::{ContainerSpec, Healthcheck, Span};
+use jaco_model::model::{ContainerLabels, ContainerSpec, Healthcheck, Span};
 
 pub(super) use self::mounts::is_short;
 use super::{
@@ -63,7 +63,7 @@ pub(super) fn container(
         tty: Some(spec.tty),
         open_stdin: Some(spec.stdin_open),
         // Without this, the engine does not pass on the end of the input.
-        stdin_once: set(spec.labels.contains_key(ContainerSpec::ATTACHED_LABEL)),
+        stdin_once: set(ContainerLabels(&spec.labels).is_attached()),
         env: Some(environment.collect::<Vec<_>>()).filter(|e| !e.is_empty()),
         cmd: spec.command.clone(),
         entrypoint: spec.entrypoint.clone(),

@@ -16,7 +16,10 @@ use std::{
 use jaco_model::{
     delay::backoff,
     error::ErrorCode,
-    model::{AssignedReplica, DependencyStatus, Health, Mode, Reason, RestartCondition, Timestamp},
+    model::{
+        AssignedReplica, ContainerLabels, DependencyStatus, Health, Mode, Reason, RestartCondition,
+        Timestamp,
+    },
 };
 
 use super::{
@@ -37,8 +40,6 @@ const MIN_REPORTED_FAILURES: u32 = 3;
 const MAX_RESTART_DELAY: Duration = Duration::from_secs(60);
 /// Exit code of a process that was ended by SIGKILL.
 pub(super) const SIGKILL_EXIT_CODE: i64 = 137;
-/// Label of a service whose containers are restarted when their health check fails.
-const RESTART_UNHEALTHY_LABEL: &str = "jaco.io/restart-unhealthy";
 
 /// The present time on two clocks.
 #[derive(Debug, Clone, Copy, Default)]
@@ -60,9 +61,8 @@ impl Now {
 
 /// Returns true when a container is restarted because its health check fails. Compose does not restart it.
 fn restarts_when_unhealthy(replica: &AssignedReplica) -> bool {
-    let labels = replica.spec.as_deref().map(|spec| &spec.labels);
-    let label = labels.and_then(|labels| labels.get(RESTART_UNHEALTHY_LABEL));
-    label.is_some_and(|value| value == "true")
+    let spec = replica.spec.as_deref();
+    spec.is_some_and(|spec| ContainerLabels(&spec.labels).restarts_when_unhealthy())
 }
 
 /// One run of a container, from a start to its end: the container's id and the time of the start.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{AssignedReplica, ContainerSpec, Intent};
+use jaco_model::model::{AssignedReplica, ContainerLabels, ContainerSpec, Intent};
 
 use super::{
     images::{ImageStep, NodeImage},
@@ -176,8 +176,7 @@ fn step_with_container(
     }
     if current.status.is_alive() {
         // The connection to the client of this task has ended with the daemon that started it.
-        let is_attached =
-            replica.tick.is_some() && current.labels.contains_key(ContainerSpec::ATTACHED_LABEL);
+        let is_attached = replica.tick.is_some() && ContainerLabels(&current.labels).is_attached();
         if is_attached && !memory.made.contains(&current.id) {
             return WorkerStep::Stop(id());
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::StreamExt as _;
-use jaco_model::model::ContainerSpec;
+
 use tokio::io::AsyncWriteExt as _;
 
 use super::engine_test::{BrokenRule, EngineTest, check};
@@ -134,7 +134,7 @@ pub(super) async fn attach(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
     let mut request = test.request("c", "echo first; cat; echo err >&2; exit 3");
     let spec = Arc::make_mut(&mut request.spec);
     spec.stdin_open = true;
-    spec.labels.insert(ContainerSpec::ATTACHED_LABEL.to_owned(), "true".to_owned());
+    spec.mark_attached();
     let id = test.create(&request).await?;
     let mut process = test.ask("attach to a created container", test.engine.attach(&id)).await?;
     test.start(&id).await?;
