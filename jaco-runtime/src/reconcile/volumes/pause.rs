@@ -13,7 +13,7 @@ use std::{
 
 use futures::future::join_all;
 use jaco_model::{
-    model::{CopyHookPoint, shares_data},
+    model::{ContainerLabels, CopyHookPoint, shares_data},
     sync::LockExt as _,
 };
 use tokio::{
@@ -257,13 +257,11 @@ impl SharedEngine {
         point: CopyHookPoint,
         container: &Container,
     ) -> Result<(), PauseError> {
-        let outcome = hooks::run_in_order(
-            &*self.runtime,
-            &container.id,
-            &point.read(&container.labels),
-            HOOK_TIMEOUT,
-        )
-        .await?;
+        let commands = ContainerLabels(&container.labels)
+            .copy_hooks(point)
+            .map_err(|error| PauseError::Hook(format!("{}: {error}", container.name)))?;
+        let outcome =
+            hooks::run_in_order(&*self.runtime, &container.id, &commands, HOOK_TIMEOUT).await?;
         outcome.map_err(|failed| {
             PauseError::Hook(failed.reason(format!("{}: `{point}`", container.name)).message)
         })
