@@ -1,16 +1,13 @@
 //! Formats the options of a route for one column of a table.
 
-use jaco_api::model::{
-    Hidden, NO_ROUTE_TIMEOUT, RouteExtras, RouteOptions, RouteProtocol, Stickiness,
-};
+use jaco_api::model::{Hidden, NO_ROUTE_TIMEOUT, RouteProtocol, RouteSettings, Stickiness};
 
 /// Formats the options by their keys in the manifest. Returns an empty text without options. Of
 /// `basic_auth`, shows only the user names.
 #[must_use]
-pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
+pub(crate) fn format_options(options: &RouteSettings<Hidden>) -> String {
     let mut parts = Vec::new();
-    let mut options = options.clone();
-    let extras = options.replace_extras(&RouteExtras::default());
+
     let mut add = |given: bool, text: &dyn Fn() -> String| {
         if given {
             parts.push(text());
@@ -57,16 +54,17 @@ pub(crate) fn format_options(options: &RouteOptions<Hidden>) -> String {
         add(!blocks.is_empty(), &|| format!("{key} {}", join_names(&blocks)));
     }
     add(options.compress, &|| "compress".to_owned());
-    add(extras.exact_path, &|| "exact_path".to_owned());
-    add(extras.allow_preflight, &|| "allow_preflight".to_owned());
-    parts.extend(extras.auth.map(|auth| {
-        format!(
-            "auth {}{}",
-            auth.deployment.map(|name| format!("{name}/")).unwrap_or_default(),
-            auth.service
-        )
-    }));
-    parts.extend(extras.passthrough.map(|to| format!("TLS to {}:{}", to.service, to.port)));
+    add(options.exact_path, &|| "exact_path".to_owned());
+    add(options.allow_preflight, &|| "allow_preflight".to_owned());
+    if let Some(auth) = &options.auth {
+        parts.push(match &auth.deployment {
+            Some(deployment) => format!("auth {deployment}/{}", auth.service),
+            None => format!("auth {}", auth.service),
+        });
+    }
+    if let Some(to) = &options.passthrough {
+        parts.push(format!("TLS to {}:{}", to.service, to.port));
+    }
     parts.join("; ")
 }
 
@@ -99,23 +97,21 @@ mod tests {
 
     #[test]
     fn options_are_told_by_their_keys() {
-        assert_eq!(format_options(&RouteOptions::default()), "");
+        assert_eq!(format_options(&RouteSettings::default()), "");
         let users = ["ann", "bob", "cy", "dee"];
-        let options = RouteOptions {
-            strip_path: true,
-            redirect_to: Some(RedirectSpec {
-                url: "https://b.example".to_owned(),
-                permanent: true,
-                keep_path: true,
-            }),
-            timeout: Some(Span::secs(30)),
-            max_body: Some(10 << 20),
-            sticky: Some(Stickiness::Cookie),
-            basic_auth: users.map(|user| (user.to_owned(), Hidden)).into(),
-            rate_limit: Some(RequestRate { requests: 10, per: Span::secs(1), burst: 20 }),
-            deny: vec!["10.0.0.0/8".parse().unwrap()],
-            ..RouteOptions::default()
-        };
+        let mut options = RouteSettings::default();
+        options.strip_path = true;
+        options.redirect_to = Some(RedirectSpec {
+            url: "https://b.example".to_owned(),
+            permanent: true,
+            keep_path: true,
+        });
+        options.timeout = Some(Span::secs(30));
+        options.max_body = Some(10 << 20);
+        options.sticky = Some(Stickiness::Cookie);
+        options.basic_auth = users.map(|user| (user.to_owned(), Hidden)).into();
+        options.rate_limit = Some(RequestRate { requests: 10, per: Span::secs(1), burst: 20 });
+        options.deny = vec!["10.0.0.0/8".parse().unwrap()];
         assert_eq!(
             format_options(&options),
             "strip_path; redirect_to https://b.example/… permanent; timeout 30s; max_body 10m; \

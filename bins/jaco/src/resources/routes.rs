@@ -1,8 +1,8 @@
 //! Implements `jaco get routes` and `jaco get route`, which asks each node for the routes it serves.
 
 use jaco_api::model::{
-    CertificatePhase, DeploymentName, Hidden, NodeRoutes, RouteDetail, RouteMatch, RouteSpec,
-    ServedDomain, TlsMode,
+    CertificatePhase, DeploymentName, Hidden, NodeRoutes, RouteDefinition, RouteDetail, RouteMatch,
+    RouteSpec, ServedDomain, TlsMode,
 };
 use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
@@ -72,7 +72,7 @@ pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
             tls(route).into(),
             format!("{}/{}", row.healthy, row.backends).into(),
             Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
-            route_options::format_options(&route.options).into(),
+            describe_options(route).into(),
         ]);
     }
     table
@@ -81,6 +81,13 @@ pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
 /// Returns the domain as people write it.
 fn format_domain(domain: &str) -> &str {
     if domain.is_empty() { "*" } else { domain }
+}
+
+fn describe_options(route: &RouteSpec<Hidden>) -> String {
+    match RouteDefinition::try_from(route.clone()) {
+        Ok(route) => route_options::format_options(&route.options),
+        Err(error) => error.to_string(),
+    }
 }
 
 fn leads_to(deployment: &DeploymentName, route: &RouteSpec<Hidden>) -> String {
@@ -162,7 +169,7 @@ fn stored_table(detail: &RouteDetail) -> Table {
             stored.route.path.as_str().into(),
             leads_to(&stored.deployment, &stored.route).into(),
             tls(&stored.route).into(),
-            route_options::format_options(&stored.route.options).into(),
+            describe_options(&stored.route).into(),
         ]);
     }
     table
