@@ -11,7 +11,7 @@ use std::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jaco_api::{
     error::ApiError,
-    model::{BackupPolicy, Hook, VolumeBackup, VolumeTransfer},
+    model::{ContainerLabels, Hook, VolumeBackup, VolumeTransfer},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
@@ -95,16 +95,21 @@ impl NodeTransfers {
     ) -> Result<DumpCommand, TransferError> {
         let writers = self.list_writers(&transfer.volumes).await?;
         let state = self.state();
+        let Some(volume) = transfer.volumes.first() else {
+            return Err(TransferError::fail("the dump has no volume"));
+        };
 
         for writer in writers {
             // A task has the labels of its service, but not its server.
             let is_service = state.replicas_on(self.membership.id).any(|replica| {
                 replica.tick.is_none() && replica.observed.container.as_ref() == Some(&writer.id)
             });
-            if is_service
-                && let Some(volume) = transfer.volumes.first()
-                && let Some(hook) = BackupPolicy::find_dump(&volume.name, &writer.labels)
-            {
+            if !is_service {
+                continue;
+            }
+
+            let command = ContainerLabels(&writer.labels).dump_command(&volume.name);
+            if let Some(hook) = command.map_err(|error| TransferError::fail(error.to_string()))? {
                 return Ok(DumpCommand { container: writer.id, hook });
             }
         }
