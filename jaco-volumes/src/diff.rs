@@ -1,4 +1,5 @@
-//! Compares a walk with the previous index. Out: the next index, and the records that turn the previous tree into this one.
+//! Compares a walk with the previous index. Out: the next index, and the records that turn the
+//! previous tree into this one.
 
 use std::{
     fs::File,
@@ -14,23 +15,43 @@ use rustix::{
 
 use crate::{
     error::{CopyError, Result},
-    format::{BLOCK_BYTES, BlockHash, CHUNK_BYTES, CopyRecord, TreeDigest, TreeEntry, append},
+    format::{
+        BLOCK_BYTES, BlockHash, CHUNK_BYTES, CopyRecord, EntryPath, TreeDigest, TreeEntry, append,
+    },
     index::{IndexReader, IndexRecord, IndexWriter},
     walk::WalkedEntry,
 };
 
+/// Returns whether a block, or a part of one, contains only zeros.
 pub(crate) fn is_zero(block: &[u8]) -> bool {
     *block == [0; BLOCK_BYTES as usize][..block.len()]
+}
+
+/// Hashes a block, unless it contains only zeros.
+fn hash_block(offset: u64, bytes: &[u8]) -> Option<BlockHash> {
+    if is_zero(bytes) {
+        return None;
+    }
+    let hash = *blake3::hash(bytes).as_bytes().first_chunk()?;
+    Some(BlockHash { offset, hash })
+}
+
+/// A file whose blocks are being compared with the previous index.
+struct ComparedFile {
+    entry: TreeEntry,
+    file: File,
+    /// The offset of its next chunk.
+    offset: u64,
 }
 
 pub(crate) struct TreeDiff {
     walk: Peekable<Box<dyn Iterator<Item = Result<WalkedEntry>> + Send>>,
     old: IndexReader,
     new: IndexWriter,
-    /// The current entry and its directories. Unchanged ones are sent only when something inside them has changed.
+    /// The current entry and its directories. Unchanged ones are sent only when something inside
+    /// them has changed.
     unsent: Vec<Option<TreeEntry>>,
-    /// The file that is being read, with the offset of its next chunk.
-    reading: Option<(TreeEntry, File, u64)>,
+    reading: Option<ComparedFile>,
     chunk: Vec<u8>,
     /// The records so far. Absent if only the index is wanted.
     pub(crate) records: Option<Vec<u8>>,
@@ -53,18 +74,26 @@ impl TreeDiff {
         })
     }
 
-    /// Handles one entry or one chunk. Returns the digest of the tree when it has replaced the index.
+    /// Handles one entry or one chunk. Returns the digest of the tree when it has replaced the
+    /// index.
     pub(crate) fn step(&mut self) -> Result<Option<TreeDigest>> {
-        if let Some((entry, file, offset)) = self.reading.take() {
-            let next = self
+        if let Some(ComparedFile { entry, file, offset }) = self.reading.take() {
+            let offset = self
                 .compare_chunk(&file, offset, entry.size)
                 .map_err(CopyError::at(&entry.path))?;
-            self.reading = (next < entry.size).then_some((entry, file, next));
+            if offset < entry.size {
+                self.reading = Some(ComparedFile { entry, file, offset });
+            }
             return Ok(None);
         }
+
+        // The walk and the index are in the same order, so an indexed path that the walk has passed
+        // no longer exists.
         let next = self.walk.peek();
-        let is_gone = |path: &_| {
-            next.is_none_or(|next| next.as_ref().is_ok_and(|next| next.entry.path > *path))
+        let is_gone = |path: &EntryPath| match next {
+            Some(Ok(next)) => next.entry.path > *path,
+            Some(Err(_)) => false,
+            None => true,
         };
         if let Some((gone, _)) = self.old.take_entry(is_gone)? {
             self.old.skip_while(|path| path.is_below(&gone.path))?;
@@ -72,11 +101,16 @@ impl TreeDiff {
             self.emit(&CopyRecord::Remove(gone.path));
             return Ok(None);
         }
-        let Some(next) = self.walk.next() else { return Ok(Some(self.new.finish()?)) };
+
+        let Some(next) = self.walk.next() else {
+            let digest = self.new.finish()?;
+            return Ok(Some(digest));
+        };
         self.compare_entry(next?)?;
         Ok(None)
     }
 
+    /// Adds a record, after the entries that lead to it and have not been sent.
     fn emit(&mut self, record: &CopyRecord<'_>) {
         let Some(records) = &mut self.records else { return };
         for entry in self.unsent.iter_mut().filter_map(Option::take) {
@@ -93,20 +127,24 @@ impl TreeDiff {
         let is_new =
             old.as_ref().is_none_or(|old| (&old.kind, &old.link) != (&entry.kind, &entry.link));
         if is_new {
+            // A new inode replaces everything that was below the previous one.
             self.old.skip_while(|path| path.is_below(&entry.path))?;
         }
+
         self.unsent.truncate(entry.path.depth());
         let unchanged = old.filter(|old| *old == entry);
         if unchanged.is_none() {
             self.emit(&CopyRecord::Put { entry: entry.clone(), is_new });
         }
         self.unsent.push(unchanged);
-        self.reading = content.map(|file| (entry.clone(), file, 0));
+
+        self.reading = content.map(|file| ComparedFile { entry: entry.clone(), file, offset: 0 });
         self.new.write(&IndexRecord::Entry(entry, stamp))?;
-        while self.reading.is_none()
-            && let Some(block) = self.old.take_block(u64::MAX)?
-        {
-            self.new.write(&IndexRecord::Block(block))?;
+        if self.reading.is_none() {
+            // The walk has not opened the file because it is unchanged, so its hashes still apply.
+            while let Some(block) = self.old.take_block(u64::MAX)? {
+                self.new.write(&IndexRecord::Block(block))?;
+            }
         }
         Ok(())
     }
@@ -114,33 +152,40 @@ impl TreeDiff {
     /// Compares the next chunk that is not a hole, and returns its end.
     fn compare_chunk(&mut self, file: &File, from: u64, size: u64) -> io::Result<u64> {
         let start = match seek(file, SeekFrom::Data(from)) {
+            // The rest of the file is a hole.
             Err(Errno::NXIO) => size,
             data => (data? / BLOCK_BYTES * BLOCK_BYTES).min(size),
         };
+
+        // A block that had content now lies in the hole that was skipped.
         if let Some(BlockHash { offset, .. }) = self.old.take_block(start)? {
             self.emit(&CopyRecord::Zero { offset });
             return Ok(from);
         }
+
         let length = (size - start).min(CHUNK_BYTES as u64);
         let mut chunk = std::mem::take(&mut self.chunk);
         seek(file, SeekFrom::Start(start))?;
         chunk.resize(length as usize, 0);
         // The file may have shrunk since its entry was sent.
         file.chain(io::repeat(0)).read_exact(&mut chunk)?;
+
+        // Adjacent changed blocks are sent as one record. This is their range within the chunk.
         let mut changed = 0..0;
-        for (offset, bytes) in
-            (start..).step_by(BLOCK_BYTES as usize).zip(chunk.chunks(BLOCK_BYTES as usize))
-        {
-            let hash = (!is_zero(bytes)).then(|| blake3::hash(bytes));
-            let block = hash
-                .and_then(|hash| Some(BlockHash { offset, hash: *hash.as_bytes().first_chunk()? }));
-            block.map(|block| self.new.write(&IndexRecord::Block(block))).transpose()?;
+        let offsets = (start..).step_by(BLOCK_BYTES as usize);
+        for (offset, bytes) in offsets.zip(chunk.chunks(BLOCK_BYTES as usize)) {
+            let block = hash_block(offset, bytes);
+            if let Some(block) = block {
+                self.new.write(&IndexRecord::Block(block))?;
+            }
+
             let differs = block != self.old.take_block(offset + 1)?;
             let end = changed.end + bytes.len();
             if differs && block.is_some() {
                 changed.end = end;
                 continue;
             }
+
             self.emit_data(start + changed.start as u64, &chunk[changed]);
             changed = end..end;
             if differs {
@@ -148,6 +193,7 @@ impl TreeDiff {
             }
         }
         self.emit_data(start + changed.start as u64, &chunk[changed]);
+
         self.chunk = chunk;
         Ok(start + length)
     }

@@ -61,6 +61,7 @@ impl CopyError {
         matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
     }
 
+    /// Returns a function that adds a file's path to an error.
     pub(crate) fn at(path: &EntryPath) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::File { path: path.within_root().display().to_string(), source }
     }

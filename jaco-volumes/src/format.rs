@@ -1,4 +1,5 @@
-//! The records of messages, journals and indexes. `docs/design/volume-transfers.md` describes the format.
+//! The records of messages, journals and indexes. `docs/design/volume-transfers.md` describes the
+//! format.
 
 use std::{
     collections::BTreeMap,
@@ -6,6 +7,7 @@ use std::{
     io::{self, Read, Write},
     os::unix::ffi::OsStrExt as _,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use serde::{Deserialize, Serialize};
@@ -25,7 +27,8 @@ pub(crate) const MAX_DEPTH: usize = 256;
 /// The digest of all entries and blocks of a tree.
 pub(crate) type TreeDigest = [u8; 32];
 
-/// The name of a root and the names below it, separated by NUL. Sorted paths are in depth-first order.
+/// The name of a root and the names below it, separated by NUL. Sorted paths are in depth-first
+/// order.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct EntryPath(pub(crate) Vec<u8>);
 
@@ -42,6 +45,7 @@ impl EntryPath {
         self.names().next_back().unwrap_or_default()
     }
 
+    /// Returns the number of names below the root.
     pub(crate) fn depth(&self) -> usize {
         self.names().count() - 1
     }
@@ -50,6 +54,7 @@ impl EntryPath {
         self.0.strip_prefix(&other.0[..]).is_some_and(|rest| rest.first() == Some(&0))
     }
 
+    /// Returns the path without the name of its root, such as `./base/1`.
     pub(crate) fn within_root(&self) -> PathBuf {
         Path::new(".").iter().chain(self.names().skip(1)).collect()
     }
@@ -81,6 +86,35 @@ pub(crate) enum EntryKind {
     },
 }
 
+/// The numeric owner of a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FileOwner {
+    pub(crate) user: u32,
+    pub(crate) group: u32,
+}
+
+/// A time of a file, since the Unix epoch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct FileTime {
+    pub(crate) seconds: i64,
+    pub(crate) nanoseconds: i64,
+}
+
+impl FileTime {
+    pub(crate) fn from_seconds(seconds: i64) -> Self {
+        Self { seconds, nanoseconds: 0 }
+    }
+}
+
+impl From<Duration> for FileTime {
+    fn from(since_epoch: Duration) -> Self {
+        Self {
+            seconds: since_epoch.as_secs().cast_signed(),
+            nanoseconds: since_epoch.subsec_nanos().into(),
+        }
+    }
+}
+
 /// A file of any kind, without its content.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TreeEntry {
@@ -90,8 +124,8 @@ pub(crate) struct TreeEntry {
     pub(crate) link: Option<EntryPath>,
     pub(crate) size: u64,
     pub(crate) mode: u32,
-    pub(crate) owner: (u32, u32),
-    pub(crate) modified: (i64, i64),
+    pub(crate) owner: FileOwner,
+    pub(crate) modified: FileTime,
     pub(crate) attributes: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
@@ -100,7 +134,7 @@ pub(crate) struct TreeEntry {
 pub(crate) struct ChangeStamp {
     pub(crate) is_of_mirror: bool,
     pub(crate) inode: u64,
-    pub(crate) changed: (i64, i64),
+    pub(crate) changed: FileTime,
 }
 
 /// A block that contains more than zeros.
@@ -142,6 +176,7 @@ fn write_bytes<S: serde::Serializer>(bytes: &[u8], to: S) -> Result<S::Ok, S::Er
     to.serialize_bytes(bytes)
 }
 
+/// Appends the encoded form of a record.
 pub(crate) fn append(buffer: &mut Vec<u8>, value: &impl Serialize) {
     postcard::to_io(value, buffer).expect("records contain only plain data");
 }
@@ -159,6 +194,7 @@ pub(crate) fn decode(message: &[u8]) -> Result<Vec<CopyRecord<'_>>> {
     if *version != VERSION {
         return Err(CopyError::Version(*version));
     }
+
     let mut records = Vec::new();
     while !rest.is_empty() {
         let (record, after) = postcard::take_from_bytes(rest)
@@ -170,12 +206,16 @@ pub(crate) fn decode(message: &[u8]) -> Result<Vec<CopyRecord<'_>>> {
 }
 
 fn check_length(length: usize) -> io::Result<usize> {
-    let error = || io::Error::new(io::ErrorKind::InvalidData, "a record is too large");
-    (length <= MAX_FRAME_BYTES).then_some(length).ok_or_else(error)
+    if length > MAX_FRAME_BYTES {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a record is too large"));
+    }
+    Ok(length)
 }
 
+/// Writes bytes after their length.
 pub(crate) fn write_frame(to: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
-    to.write_all(&(check_length(bytes.len())? as u32).to_le_bytes())?;
+    let length = check_length(bytes.len())? as u32;
+    to.write_all(&length.to_le_bytes())?;
     to.write_all(bytes)
 }
 
@@ -186,7 +226,9 @@ pub(crate) fn read_frame(from: &mut impl Read) -> io::Result<Option<Vec<u8>>> {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         read => read?,
     }
-    let mut bytes = vec![0; check_length(u32::from_le_bytes(length) as usize)?];
+    let length = check_length(u32::from_le_bytes(length) as usize)?;
+
+    let mut bytes = vec![0; length];
     from.read_exact(&mut bytes)?;
     Ok(Some(bytes))
 }

@@ -1,6 +1,8 @@
-//! The index: a file that lists the entries of a tree in order, each followed by the hashes of its blocks.
+//! The index: a file that lists the entries of a tree in order, each followed by the hashes of its
+//! blocks.
 //!
-//! It is a cache, and is never synced. It ends with its digest, and [`verify`] discards a damaged one.
+//! It is a cache, and is never synced. It ends with its digest, and [`verify`] discards a damaged
+//! one.
 
 use std::{
     fs::{self, File},
@@ -25,6 +27,8 @@ impl IndexRecord {
     fn add_to(&self, digest: &mut blake3::Hasher, buffer: &mut Vec<u8>) {
         buffer.clear();
         match self {
+            // Stamps differ between a source and its mirror, whose digests must be equal. The zero
+            // is the number of the variant.
             Self::Entry(entry, _) => append(buffer, &(0_u8, entry)),
             other => append(buffer, other),
         }
@@ -34,18 +38,24 @@ impl IndexRecord {
 
 /// Returns the digest of an index. Replaces a missing or damaged index with an empty one.
 pub(crate) fn verify(path: &Path) -> io::Result<TreeDigest> {
-    let read = || {
-        let mut reader = IndexReader::open(path).ok()?;
-        let mut digest = blake3::Hasher::new();
-        let mut buffer = Vec::new();
-        loop {
-            if let IndexRecord::End(stored) = reader.next {
-                return (digest.finalize() == stored).then_some(stored);
-            }
-            reader.advance().ok()?.add_to(&mut digest, &mut buffer);
+    match read_digest(path) {
+        Some(digest) => Ok(digest),
+        None => IndexWriter::create(path)?.finish(),
+    }
+}
+
+/// Returns the digest at the end of an index, if the index is readable and matches it.
+fn read_digest(path: &Path) -> Option<TreeDigest> {
+    let mut reader = IndexReader::open(path).ok()?;
+    let mut digest = blake3::Hasher::new();
+    let mut buffer = Vec::new();
+    loop {
+        if let IndexRecord::End(stored) = reader.next {
+            return (digest.finalize() == stored).then_some(stored);
         }
-    };
-    read().map_or_else(|| IndexWriter::create(path)?.finish(), Ok)
+        let record = reader.advance().ok()?;
+        record.add_to(&mut digest, &mut buffer);
+    }
 }
 
 #[derive(Debug)]
@@ -56,24 +66,27 @@ pub(crate) struct IndexReader {
 
 impl IndexReader {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        let mut reader =
-            Self { file: BufReader::new(File::open(path)?), next: IndexRecord::End([0; 32]) };
+        let file = BufReader::new(File::open(path)?);
+        // The first record replaces this placeholder.
+        let mut reader = Self { file, next: IndexRecord::End([0; 32]) };
         reader.advance()?;
         Ok(reader)
     }
 
+    /// Returns the next record, and reads the one after it.
     fn advance(&mut self) -> io::Result<IndexRecord> {
         let frame = read_frame(&mut self.file)?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        Ok(std::mem::replace(
-            &mut self.next,
-            postcard::from_bytes(&frame).map_err(io::Error::other)?,
-        ))
+        let following = postcard::from_bytes(&frame).map_err(io::Error::other)?;
+        Ok(std::mem::replace(&mut self.next, following))
     }
 
     /// Takes the next block of the current file, if it begins before `end`.
     pub(crate) fn take_block(&mut self, end: u64) -> io::Result<Option<BlockHash>> {
         match self.next {
-            IndexRecord::Block(block) if block.offset < end => self.advance().map(|_| Some(block)),
+            IndexRecord::Block(block) if block.offset < end => {
+                self.advance()?;
+                Ok(Some(block))
+            }
             _ => Ok(None),
         }
     }
@@ -83,7 +96,9 @@ impl IndexReader {
         &mut self,
         is_wanted: impl Fn(&EntryPath) -> bool,
     ) -> io::Result<Option<(TreeEntry, Option<ChangeStamp>)>> {
+        // Skips the remaining blocks of the current file.
         while self.take_block(u64::MAX)?.is_some() {}
+
         if matches!(&self.next, IndexRecord::Entry(entry, _) if is_wanted(&entry.path))
             && let IndexRecord::Entry(entry, stamp) = self.advance()?
         {
@@ -124,6 +139,7 @@ impl IndexWriter {
         let digest = self.digest.finalize().into();
         self.write(&IndexRecord::End(digest))?;
         self.file.flush()?;
-        fs::rename(self.path.with_extension("new"), &self.path).map(|()| digest)
+        fs::rename(self.path.with_extension("new"), &self.path)?;
+        Ok(digest)
     }
 }

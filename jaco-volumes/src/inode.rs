@@ -1,6 +1,8 @@
-//! Reads and changes files through handles, so that nobody can redirect an operation by replacing a name with a link.
+//! Reads and changes files through handles, so that nobody can redirect an operation by replacing a
+//! name with a link.
 
 use std::{
+    collections::BTreeMap,
     ffi::OsStr,
     fs::{self, File, Metadata, Permissions},
     io,
@@ -16,9 +18,10 @@ use rustix::{
     io::Errno,
 };
 
-use crate::format::{EntryKind, EntryPath, TreeEntry};
+use crate::format::{EntryKind, EntryPath, FileOwner, FileTime, TreeEntry};
 
-/// Returns whether an extended attribute belongs to the data. The others, such as SELinux labels, belong to the host.
+/// Returns whether an extended attribute belongs to the data. The others, such as SELinux labels,
+/// belong to the host.
 pub(crate) fn is_copied_attribute(name: &[u8]) -> bool {
     ["user.", "trusted.", "system.posix_acl_", "security.capability"]
         .iter()
@@ -42,22 +45,16 @@ pub(crate) struct Inode(pub(crate) File);
 impl Inode {
     /// Opens a directory whose path is trusted.
     pub(crate) fn open_root(path: &Path) -> io::Result<Self> {
-        Ok(Self(
-            sys::open(path, OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())?
-                .into(),
-        ))
+        let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
+        let handle = sys::open(path, flags, Mode::empty())?;
+        Ok(Self(handle.into()))
     }
 
+    /// Opens an entry of this directory. A symbolic link is not followed.
     pub(crate) fn open_child(&self, name: &OsStr) -> io::Result<Self> {
-        Ok(Self(
-            sys::openat(
-                &self.0,
-                name,
-                OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC,
-                Mode::empty(),
-            )?
-            .into(),
-        ))
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let handle = sys::openat(&self.0, name, flags, Mode::empty())?;
+        Ok(Self(handle.into()))
     }
 
     /// Returns a path that leads to this very inode, even if it is a symbolic link.
@@ -83,69 +80,83 @@ impl Inode {
         })
     }
 
+    fn read_attributes(&self) -> io::Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+        let mut attributes = BTreeMap::new();
+        for name in self.list_attributes()? {
+            let value = read_sized(|buffer| sys::getxattr(self.path(), &name[..], buffer))?;
+            attributes.insert(name, value);
+        }
+        Ok(attributes)
+    }
+
     pub(crate) fn describe(&self, path: EntryPath, status: &Metadata) -> io::Result<TreeEntry> {
-        let read = |name: Vec<u8>| {
-            read_sized(|buffer| sys::getxattr(self.path(), &name[..], buffer))
-                .map(|value| (name, value))
-        };
         Ok(TreeEntry {
             path,
             kind: self.read_kind(status)?,
             link: None,
             size: if status.is_file() { status.len() } else { 0 },
             mode: if status.is_symlink() { 0o777 } else { status.mode() & 0o7777 },
-            owner: (status.uid(), status.gid()),
-            modified: (status.mtime(), status.mtime_nsec()),
-            attributes: self.list_attributes()?.into_iter().map(read).collect::<Result<_, _>>()?,
+            owner: FileOwner { user: status.uid(), group: status.gid() },
+            modified: FileTime { seconds: status.mtime(), nanoseconds: status.mtime_nsec() },
+            attributes: self.read_attributes()?,
         })
     }
 
-    /// Sets the metadata. The owner comes first, because changing it clears capabilities and the setuid bit.
+    /// Sets the metadata. The owner comes first, because changing it clears capabilities and the
+    /// setuid bit.
     pub(crate) fn restore(&self, entry: &TreeEntry) -> io::Result<()> {
         let path = self.path();
-        chown(&path, Some(entry.owner.0), Some(entry.owner.1))?;
-        for name in
-            self.list_attributes()?.iter().filter(|name| !entry.attributes.contains_key(*name))
-        {
-            sys::removexattr(&path, &name[..])?;
+        chown(&path, Some(entry.owner.user), Some(entry.owner.group))?;
+
+        for name in self.list_attributes()? {
+            if !entry.attributes.contains_key(&name) {
+                sys::removexattr(&path, &name[..])?;
+            }
         }
-        for (name, value) in entry.attributes.iter().filter(|(name, _)| is_copied_attribute(name)) {
-            sys::setxattr(&path, &name[..], value, XattrFlags::empty())?;
+        for (name, value) in &entry.attributes {
+            if is_copied_attribute(name) {
+                sys::setxattr(&path, &name[..], value, XattrFlags::empty())?;
+            }
         }
+
+        // Linux has no modes for symbolic links.
         if !matches!(entry.kind, EntryKind::Symlink(_)) {
             fs::set_permissions(&path, Permissions::from_mode(entry.mode))?;
         }
-        let time = Timespec { tv_sec: entry.modified.0, tv_nsec: entry.modified.1 };
-        Ok(sys::utimensat(
-            CWD,
-            &path,
-            &Timestamps { last_access: time, last_modification: time },
-            AtFlags::empty(),
-        )?)
+
+        let time = Timespec { tv_sec: entry.modified.seconds, tv_nsec: entry.modified.nanoseconds };
+        let times = Timestamps { last_access: time, last_modification: time };
+        sys::utimensat(CWD, &path, &times, AtFlags::empty())?;
+        Ok(())
     }
 
-    /// Creates an entry of this directory in place of whatever has its name. Hard links are resolved from `top`.
+    /// Creates an entry of this directory in place of whatever has its name. Hard links are
+    /// resolved from `top`.
     pub(crate) fn create(&self, entry: &TreeEntry, top: &Self) -> io::Result<()> {
         let name = entry.path.name();
-        let mode = Mode::RWXU;
         self.remove(name)?;
+
         if let Some(link) = &entry.link {
             link.check()?;
-            let top = Self(top.0.try_clone()?);
-            let parent = link
-                .names()
-                .take(link.depth())
-                .try_fold(top, |parent, name| parent.open_child(name))?;
-            return Ok(sys::linkat(&parent.0, link.name(), &self.0, name, AtFlags::empty())?);
-        }
-        Ok(match &entry.kind {
-            EntryKind::Directory => sys::mkdirat(&self.0, name, mode),
-            EntryKind::File => sys::mknodat(&self.0, name, FileType::RegularFile, mode, 0),
-            EntryKind::Symlink(target) => sys::symlinkat(&target[..], &self.0, name),
-            EntryKind::Special { format, device } => {
-                sys::mknodat(&self.0, name, FileType::from_raw_mode(*format), mode, *device)
+            let mut parent = Self(top.0.try_clone()?);
+            for directory in link.names().take(link.depth()) {
+                parent = parent.open_child(directory)?;
             }
-        }?)
+            sys::linkat(&parent.0, link.name(), &self.0, name, AtFlags::empty())?;
+            return Ok(());
+        }
+
+        // The entry stays private until `restore` sets its mode.
+        let mode = Mode::RWXU;
+        match &entry.kind {
+            EntryKind::Directory => sys::mkdirat(&self.0, name, mode)?,
+            EntryKind::File => sys::mknodat(&self.0, name, FileType::RegularFile, mode, 0)?,
+            EntryKind::Symlink(target) => sys::symlinkat(&target[..], &self.0, name)?,
+            EntryKind::Special { format, device } => {
+                sys::mknodat(&self.0, name, FileType::from_raw_mode(*format), mode, *device)?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes an entry of this directory with everything below it, if it exists.

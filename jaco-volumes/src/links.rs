@@ -1,4 +1,5 @@
-//! Remembers the first path of each inode that has several. It is a hash table whose chains are on disk.
+//! Remembers the first path of each inode that has several. It is a hash table whose chains are on
+//! disk.
 
 use std::{
     fs::File,
@@ -6,9 +7,25 @@ use std::{
     path::Path,
 };
 
+use serde::{Deserialize, Serialize};
+
 use crate::format::{EntryKind, EntryPath, TreeEntry, append, read_frame, write_frame};
 
 const BUCKETS: u64 = 65_521;
+
+/// The first path of an inode, as the file stores it.
+#[derive(Serialize, Deserialize)]
+struct LinkRecord {
+    /// The position of the next record of the chain.
+    older: Option<u64>,
+    inode: u64,
+    kind: EntryKind,
+    path: EntryPath,
+}
+
+fn find_bucket(inode: u64) -> usize {
+    (inode % BUCKETS) as usize
+}
 
 #[derive(Debug)]
 pub(crate) struct HardLinks {
@@ -24,17 +41,17 @@ impl HardLinks {
 
     /// Returns the first path of an inode.
     pub(crate) fn find(&mut self, inode: u64, wanted: &EntryKind) -> io::Result<Option<EntryPath>> {
-        let mut next = self.heads[(inode % BUCKETS) as usize];
+        let mut next = self.heads[find_bucket(inode)];
         while let Some(position) = next {
             self.file.seek(SeekFrom::Start(position))?;
             let frame = read_frame(&mut self.file)?.unwrap_or_default();
-            let (older, other, kind, path): (_, u64, EntryKind, _) =
-                postcard::from_bytes(&frame).map_err(io::Error::other)?;
+            let record: LinkRecord = postcard::from_bytes(&frame).map_err(io::Error::other)?;
+
             // The number of a deleted inode may have been reused.
-            if other == inode && kind == *wanted {
-                return Ok(Some(path));
+            if record.inode == inode && record.kind == *wanted {
+                return Ok(Some(record.path));
             }
-            next = older;
+            next = record.older;
         }
         Ok(None)
     }
@@ -45,13 +62,18 @@ impl HardLinks {
         inode: u64,
         entry: &TreeEntry,
     ) -> io::Result<Option<EntryPath>> {
-        if let first @ Some(_) = self.find(inode, &entry.kind)? {
-            return Ok(first);
+        if let Some(first) = self.find(inode, &entry.kind)? {
+            return Ok(Some(first));
         }
-        let head = &mut self.heads[(inode % BUCKETS) as usize];
-        let older = head.replace(self.file.seek(SeekFrom::End(0))?);
+
+        let position = self.file.seek(SeekFrom::End(0))?;
+        let older = self.heads[find_bucket(inode)].replace(position);
+        let record =
+            LinkRecord { older, inode, kind: entry.kind.clone(), path: entry.path.clone() };
+
         let mut frame = Vec::new();
-        append(&mut frame, &(older, inode, &entry.kind, &entry.path));
-        write_frame(&mut self.file, &frame).map(|()| None)
+        append(&mut frame, &record);
+        write_frame(&mut self.file, &frame)?;
+        Ok(None)
     }
 }

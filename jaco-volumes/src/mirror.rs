@@ -61,7 +61,9 @@ impl Mirror {
     pub fn open(path: &Path) -> Result<Self> {
         let directory = lock_directory(path)?;
         fs::create_dir_all(path.join("data"))?;
+        // A journal that was not committed belongs to a copy that has failed.
         directory.remove("received")?;
+
         let writer = TreeWriter::open(&path.join("data"))?;
         let is_complete = path.join("complete").try_exists()?;
         let mut mirror = Self {
@@ -73,6 +75,7 @@ impl Mirror {
             journal_bytes: 0,
             cancellation: Cancellation::default(),
         };
+
         mirror.replay()?;
         Ok(mirror)
     }
@@ -83,8 +86,10 @@ impl Mirror {
     /// [`CopyError::Busy`] while it is open, or an error of the file system.
     pub fn delete(path: &Path) -> Result<()> {
         let directory = lock_directory(path)?;
+        // If the deletion is interrupted, the remains must not pass for a complete copy.
         directory.remove("complete")?;
-        Ok(fs::remove_dir_all(path)?)
+        fs::remove_dir_all(path)?;
+        Ok(())
     }
 
     /// Lets another thread cancel the mirror's work.
@@ -99,10 +104,14 @@ impl Mirror {
     /// # Errors
     /// [`CopyError::Incomplete`] unless a copy was committed.
     pub fn root(&self, name: &str) -> Result<PathBuf> {
-        self.is_complete.then(|| self.path.join("data").join(name)).ok_or(CopyError::Incomplete)
+        if !self.is_complete {
+            return Err(CopyError::Incomplete);
+        }
+        Ok(self.path.join("data").join(name))
     }
 
-    /// Moves a directory of the same file system into the mirror, unless the mirror has this root already.
+    /// Moves a directory of the same file system into the mirror, unless the mirror has this root
+    /// already.
     ///
     /// # Errors
     /// Fails if the directory cannot be renamed.
@@ -112,11 +121,13 @@ impl Mirror {
             fs::rename(directory, root)?;
         }
         jaco_durable::flush_directory(&self.path.join("data"))?;
-        Ok(self.set_complete(true)?)
+        self.set_complete(true)?;
+        Ok(())
     }
 
-    /// Replaces a root with the content of a tar archive, which may be compressed with gzip. Directories that the archive
-    /// does not list get the owner and mode of the directory `template`.
+    /// Replaces a root with the content of a tar archive, which may be compressed with gzip.
+    /// Directories that the archive does not list get the owner and mode of the directory
+    /// `template`.
     ///
     /// # Errors
     /// [`CopyError::Archive`], or an error of the file system. The mirror is then incomplete.
@@ -124,15 +135,21 @@ impl Mirror {
         self.fill(|writer, may_write| archive::unpack(tar, name, template, writer, may_write))
     }
 
-    /// Writes roots without a journal. `write` gets a function that checks for cancellation and free space.
+    /// Writes roots without a journal. `write` gets a function that checks for cancellation and
+    /// free space.
     pub(crate) fn fill<T>(
         &mut self,
         write: impl FnOnce(&mut TreeWriter, &dyn Fn() -> Result<()>) -> Result<T>,
     ) -> Result<T> {
         self.set_complete(false)?;
-        let may_write =
-            || self.cancellation.check().and_then(|()| Ok(require_space(&self.path, 0)?));
+
+        let may_write = || -> Result<()> {
+            self.cancellation.check()?;
+            require_space(&self.path, 0)?;
+            Ok(())
+        };
         let written = write(&mut self.writer, &may_write)?;
+
         self.sync()?;
         self.set_complete(true)?;
         Ok(written)
@@ -152,7 +169,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Returns whether a message ends the last pass, for which a stopped application may be waiting.
+    /// Returns whether a message ends the last pass, for which a stopped application may be
+    /// waiting.
     #[must_use]
     pub fn is_commit(message: &[u8]) -> bool {
         decode(message).is_ok_and(|records| {
@@ -163,11 +181,15 @@ impl Mirror {
     /// Handles a message, and returns its response if it needs one.
     ///
     /// # Errors
-    /// Fails if the message is invalid, the disk is almost full, or a committed copy differs from its source.
+    /// Fails if the message is invalid, the disk is almost full, or a committed copy differs from
+    /// its source.
     pub fn receive(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>> {
         let records = decode(message)?;
         match records[..] {
-            [CopyRecord::Hello] => return Ok(Some(encode(&CopyRecord::Digest(self.scan()?)))),
+            [CopyRecord::Hello] => {
+                let digest = self.scan()?;
+                return Ok(Some(encode(&CopyRecord::Digest(digest))));
+            }
             [CopyRecord::ReadIndex { offset }] => {
                 let mut chunk = vec![0; CHUNK_BYTES];
                 let length = File::open(self.path.join("index"))?.read_at(&mut chunk, offset)?;
@@ -175,68 +197,109 @@ impl Mirror {
             }
             _ => {}
         }
+
         // Replaying the journal may take as much space again.
         require_space(&self.path, self.journal_bytes + message.len() as u64)?;
         if self.is_complete {
-            fs::create_dir_all(self.path.join("received"))?;
-            let pass = self.path.join(format!("received/{:010}", self.passes));
-            write_frame(&mut File::options().create(true).append(true).open(pass)?, message)?;
-            self.journal_bytes += message.len() as u64;
+            self.append_to_journal(message)?;
         } else {
-            records.iter().try_for_each(|record| self.writer.apply(record))?;
+            // An incomplete mirror has no content to protect.
+            self.apply_all(&records)?;
         }
+
         let Some(CopyRecord::End { commit }) = records.last() else { return Ok(None) };
-        self.end_pass(*commit).map(|()| Some(vec![VERSION]))
+        self.end_pass(*commit)?;
+        // A message without records acknowledges the pass.
+        Ok(Some(vec![VERSION]))
     }
 
+    fn append_to_journal(&mut self, message: &[u8]) -> io::Result<()> {
+        fs::create_dir_all(self.path.join("received"))?;
+        // Leading zeros make the names sort in the order of the passes.
+        let pass = self.path.join(format!("received/{:010}", self.passes));
+        let mut journal = File::options().create(true).append(true).open(pass)?;
+        write_frame(&mut journal, message)?;
+        self.journal_bytes += message.len() as u64;
+        Ok(())
+    }
+
+    fn apply_all(&mut self, records: &[CopyRecord<'_>]) -> Result<()> {
+        for record in records {
+            self.writer.apply(record)?;
+        }
+        Ok(())
+    }
+
+    /// Makes a pass durable. With the digest of the source, it also commits and verifies the copy.
     fn end_pass(&mut self, commit: Option<TreeDigest>) -> Result<()> {
         self.passes += 1;
         self.sync()?;
+
         if self.is_complete {
             if commit.is_none() {
                 return Ok(());
             }
+            // This rename is the commit: from here on, `open` finishes the copy after a crash.
             fs::rename(self.path.join("received"), self.path.join("committed"))?;
             self.directory.0.sync_all()?;
             self.replay()?;
         }
+
         // Reading back a preliminary pass leaves less to read after the last one.
-        let (found, Some(expected)) = (self.scan()?, commit) else { return Ok(()) };
-        self.set_complete(found == expected)?;
-        if self.is_complete { Ok(()) } else { Err(CopyError::Mismatch) }
+        let found = self.scan()?;
+        let Some(expected) = commit else { return Ok(()) };
+
+        let is_equal = found == expected;
+        self.set_complete(is_equal)?;
+        if !is_equal {
+            return Err(CopyError::Mismatch);
+        }
+        Ok(())
     }
 
+    /// Applies the committed journal, if there is one.
     fn replay(&mut self) -> Result<()> {
         let committed = self.path.join("committed");
         if !committed.try_exists()? {
             return Ok(());
         }
-        let replayed = list(&committed)?.into_values().try_for_each(|pass| {
-            let mut journal = File::open(&pass)?;
-            while let Some(message) = read_frame(&mut journal)? {
-                decode(&message)?.iter().try_for_each(|record| self.writer.apply(record))?;
-            }
-            // A pass must not be repeated once the next one has begun.
-            self.sync()?;
-            fs::remove_file(pass)?;
-            Ok(jaco_durable::flush_directory(&committed)?)
-        });
+
+        let passes = list(&committed)?;
+        let replayed = passes.values().try_for_each(|pass| self.replay_pass(&committed, pass));
         match &replayed {
-            Err(error) if CopyError::is_disk_full(error) => return replayed,
+            // The journal stays for an attempt with more free space.
+            Err(error) if error.is_disk_full() => return replayed,
             // Another attempt would fail again. The next copy repairs the tree instead.
             Err(_) => self.set_complete(false)?,
             Ok(()) => self.journal_bytes = 0,
         }
+
         self.directory.remove("committed")?;
         replayed
+    }
+
+    /// Applies one file of the journal in the directory `committed`, and deletes the file.
+    fn replay_pass(&mut self, committed: &Path, pass: &Path) -> Result<()> {
+        let mut journal = File::open(pass)?;
+        while let Some(message) = read_frame(&mut journal)? {
+            self.apply_all(&decode(&message)?)?;
+        }
+
+        // A pass must not be repeated once the next one has begun.
+        self.sync()?;
+        fs::remove_file(pass)?;
+        jaco_durable::flush_directory(committed)?;
+        Ok(())
     }
 
     /// Updates the index from the files.
     fn scan(&self) -> Result<TreeDigest> {
         let index = self.path.join("index");
         index::verify(&index)?;
-        let walk = TreeWalk::new(list(&self.path.join("data"))?, &self.path);
-        let mut diff = TreeDiff::new(walk.with_index(&index, StampPolicy::Mirror)?, &index)?;
+
+        let roots = list(&self.path.join("data"))?;
+        let walk = TreeWalk::new(roots, &self.path).with_index(&index, StampPolicy::Mirror)?;
+        let mut diff = TreeDiff::new(walk, &index)?;
         loop {
             self.cancellation.check()?;
             if let Some(digest) = diff.step()? {
@@ -266,8 +329,12 @@ impl Drop for Mirror {
     }
 }
 
+/// Returns the paths of the entries of a directory, by their names.
 fn list(directory: &Path) -> io::Result<Roots> {
-    fs::read_dir(directory)?
-        .map(|entry| entry.map(|entry| (entry.file_name().display().to_string(), entry.path())))
-        .collect()
+    let mut paths = Roots::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        paths.insert(entry.file_name().display().to_string(), entry.path());
+    }
+    Ok(paths)
 }

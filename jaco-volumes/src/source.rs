@@ -23,9 +23,11 @@ use crate::{
 /// The role of a pass over the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PassKind {
-    /// Sends changes in advance, while applications write. A complete mirror does not show them yet.
+    /// Sends changes in advance, while applications write. A complete mirror does not show them
+    /// yet.
     Preliminary,
-    /// Sends the rest, and commits the copy. The copy is of one instant if nothing writes during this pass.
+    /// Sends the rest, and commits the copy. The copy is of one instant if nothing writes during
+    /// this pass.
     Final,
 }
 
@@ -69,8 +71,9 @@ impl fmt::Debug for CopySource {
 }
 
 impl CopySource {
-    /// Prepares a copy. The directory `cache` keeps block hashes between copies; without them, all files are read again. It
-    /// must be outside the roots, and on their file system for reflinks to work.
+    /// Prepares a copy. The directory `cache` keeps block hashes between copies; without them, all
+    /// files are read again. It must be outside the roots, and on their file system for reflinks to
+    /// work.
     ///
     /// # Errors
     /// [`CopyError::Busy`], or an error of the file system.
@@ -98,31 +101,38 @@ impl CopySource {
         self.pass = Some(PassState::Requested(kind));
     }
 
-    /// Begins the final pass, and saves what it needs on the local disk, so that applications may write again before it is
-    /// sent. Changed files are cloned if the file system has reflinks; otherwise they are read, and their changed blocks are saved.
+    /// Begins the final pass, and saves what it needs on the local disk, so that applications may
+    /// write again before it is sent. Changed files are cloned if the file system has reflinks;
+    /// otherwise they are read, and their changed blocks are saved.
     ///
     /// # Errors
-    /// [`CopyError::Cancelled`] at the deadline. [`CopyError::Protocol`] unless a pass was sent before.
+    /// [`CopyError::Cancelled`] at the deadline. [`CopyError::Protocol`] unless a pass was sent
+    /// before.
     pub fn capture(&mut self, deadline: Instant) -> Result<()> {
         if !matches!((&self.handshake, &self.pass), (Handshake::Done, None)) {
             return Err(CopyError::Protocol("a capture must follow a pass"));
         }
+
         if let Ok(diff) = self.clone_changed_files(deadline) {
             self.pass = Some(PassState::Reading(PassKind::Final, Box::new(diff)));
             return Ok(());
         }
+
+        // Cloning fails on a file system without reflinks.
         let mut spool = tempfile::tempfile_in(&self.cache)?;
         self.begin_pass(PassKind::Final);
         while let Some(CopyMessage { bytes, .. }) = self.continue_pass(Some(deadline))? {
             require_space(&self.cache, 0)?;
             write_frame(&mut spool, &bytes)?;
         }
+
         spool.rewind()?;
         self.pass = Some(PassState::Spooled(spool));
         Ok(())
     }
 
-    /// Sends the current pass over a stream that leads to [`Mirror::serve`], and returns the number of bytes sent.
+    /// Sends the current pass over a stream that leads to [`Mirror::serve`], and returns the number
+    /// of bytes sent.
     ///
     /// # Errors
     /// The errors of the stream and of the files.
@@ -133,9 +143,9 @@ impl CopySource {
             sent += bytes.len() as u64;
             if needs_response {
                 stream.flush()?;
-                self.accept(
-                    &read_frame(stream)?.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?,
-                )?;
+                let response =
+                    read_frame(stream)?.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
+                self.accept(&response)?;
             }
         }
         Ok(sent)
@@ -163,20 +173,22 @@ impl CopySource {
     pub fn accept(&mut self, response: &[u8]) -> Result<()> {
         let index = self.index();
         match (&mut self.handshake, &decode(response)?[..]) {
-            (Handshake::Greeting, [CopyRecord::Digest(digest)])
-                if index::verify(&index)? == *digest =>
-            {
-                self.handshake = Handshake::Done
-            }
-            (Handshake::Greeting, [CopyRecord::Digest(_)]) => {
-                self.handshake = Handshake::FetchingIndex(File::create(index)?)
+            (Handshake::Greeting, [CopyRecord::Digest(digest)]) => {
+                // Changes are found against the mirror's index, so a different cache is replaced by
+                // it.
+                self.handshake = if index::verify(&index)? == *digest {
+                    Handshake::Done
+                } else {
+                    Handshake::FetchingIndex(File::create(index)?)
+                };
             }
             (Handshake::FetchingIndex(_), [CopyRecord::Index([])]) => {
-                self.handshake = Handshake::Done
+                self.handshake = Handshake::Done;
             }
             (Handshake::FetchingIndex(file), [CopyRecord::Index(bytes)]) => {
-                file.write_all(bytes)?
+                file.write_all(bytes)?;
             }
+            // The mirror acknowledges a pass.
             (Handshake::Done, []) => {}
             _ => return Err(CopyError::Protocol("the response does not match its request")),
         }
@@ -188,33 +200,40 @@ impl CopySource {
     }
 
     fn walk(&self, kind: PassKind) -> io::Result<TreeWalk> {
-        let policy =
-            if kind == PassKind::Final { StampPolicy::Never } else { StampPolicy::AfterSync };
+        let policy = match kind {
+            PassKind::Preliminary => StampPolicy::AfterSync,
+            PassKind::Final => StampPolicy::Never,
+        };
         TreeWalk::new(self.roots.clone(), &self.cache).with_index(&self.index(), policy)
     }
 
     fn check_time(&self, deadline: Option<Instant>) -> Result<()> {
         if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-            Err(CopyError::Cancelled)
-        } else {
-            self.cancellation.check()
+            return Err(CopyError::Cancelled);
         }
+        self.cancellation.check()
     }
 
     fn continue_pass(&mut self, deadline: Option<Instant>) -> Result<Option<CopyMessage>> {
-        let (kind, mut diff) = match self.pass.take() {
+        let message = match self.pass.take() {
             None => return Ok(None),
             Some(PassState::Requested(kind)) => {
-                (kind, Box::new(TreeDiff::new(self.walk(kind)?, &self.index())?))
+                let diff = TreeDiff::new(self.walk(kind)?, &self.index())?;
+                self.read_changes(kind, Box::new(diff), deadline)?
             }
-            Some(PassState::Reading(kind, diff)) => (kind, diff),
-            Some(PassState::Spooled(mut spool)) => {
-                let bytes = read_frame(&mut spool)?.ok_or(CopyError::Incomplete)?;
-                let needs_response = Mirror::is_commit(&bytes);
-                self.pass = (!needs_response).then_some(PassState::Spooled(spool));
-                return Ok(Some(CopyMessage { bytes, needs_response }));
-            }
+            Some(PassState::Reading(kind, diff)) => self.read_changes(kind, diff, deadline)?,
+            Some(PassState::Spooled(spool)) => self.read_spool(spool)?,
         };
+        Ok(Some(message))
+    }
+
+    /// Compares files until a message is full or the pass ends.
+    fn read_changes(
+        &mut self,
+        kind: PassKind,
+        mut diff: Box<TreeDiff>,
+        deadline: Option<Instant>,
+    ) -> Result<CopyMessage> {
         diff.records = Some(vec![VERSION]);
         let mut digest = None;
         while digest.is_none()
@@ -224,44 +243,58 @@ impl CopySource {
             digest = diff.step()?;
         }
         let mut bytes = diff.records.take().unwrap_or_default();
-        if digest.is_some() {
-            append(
-                &mut bytes,
-                &CopyRecord::End { commit: digest.filter(|_| kind == PassKind::Final) },
-            );
-        } else {
+
+        let Some(digest) = digest else {
             self.pass = Some(PassState::Reading(kind, diff));
-        }
-        Ok(Some(CopyMessage { bytes, needs_response: digest.is_some() }))
+            return Ok(CopyMessage { bytes, needs_response: false });
+        };
+
+        let commit = match kind {
+            PassKind::Preliminary => None,
+            PassKind::Final => Some(digest),
+        };
+        append(&mut bytes, &CopyRecord::End { commit });
+        Ok(CopyMessage { bytes, needs_response: true })
     }
 
-    /// Lists the trees and clones their changed files. Returns a comparison that reads only this snapshot.
+    /// Returns the next message that [`capture`](Self::capture) has saved.
+    fn read_spool(&mut self, mut spool: File) -> Result<CopyMessage> {
+        let bytes = read_frame(&mut spool)?.ok_or(CopyError::Incomplete)?;
+        let is_last = Mirror::is_commit(&bytes);
+        if !is_last {
+            self.pass = Some(PassState::Spooled(spool));
+        }
+        Ok(CopyMessage { bytes, needs_response: is_last })
+    }
+
+    /// Lists the trees and clones their changed files. Returns a comparison that reads only this
+    /// snapshot.
     fn clone_changed_files(&self, deadline: Instant) -> Result<TreeDiff> {
         let clones = self.cache.join("clones");
         self.directory.remove("clones")?;
         fs::create_dir(&clones)?;
+
+        // The listing is on disk, so that memory does not grow with the number of files. A clone is
+        // named after its position in it.
         let mut listing = IndexWriter::create(&clones.join("listing"))?;
         for (number, found) in self.walk(PassKind::Final)?.enumerate() {
             self.check_time(Some(deadline))?;
             let WalkedEntry { entry, stamp, content, .. } = found?;
             if let Some(file) = content {
-                rustix::fs::ioctl_ficlone(File::create(clones.join(number.to_string()))?, file)
-                    .map_err(io::Error::from)?;
+                let clone = File::create(clones.join(number.to_string()))?;
+                rustix::fs::ioctl_ficlone(clone, file).map_err(io::Error::from)?;
             }
             listing.write(&IndexRecord::Entry(entry, stamp))?;
         }
         listing.finish()?;
+
         let mut listing = IndexReader::open(&clones.join("listing"))?;
         let entries = std::iter::from_fn(move || listing.take_entry(|_| true).transpose());
         let snapshot = entries.enumerate().map(move |(number, listed)| {
             let (entry, stamp) = listed?;
             let clone = clones.join(number.to_string());
-            Ok(WalkedEntry {
-                shared_inode: None,
-                entry,
-                stamp,
-                content: clone.try_exists()?.then(|| File::open(clone)).transpose()?,
-            })
+            let content = if clone.try_exists()? { Some(File::open(clone)?) } else { None };
+            Ok(WalkedEntry { entry, stamp, content, shared_inode: None })
         });
         Ok(TreeDiff::new(snapshot, &self.index())?)
     }

@@ -14,6 +14,8 @@ use crate::{
 
 /// Copies leave a twentieth of a disk free, up to this amount.
 const MAX_RESERVED_BYTES: u64 = 1 << 30;
+/// The unit in which `stat` reports allocated space.
+const STAT_BLOCK_BYTES: u64 = 512;
 /// Databases write their tables at least this often.
 const ACTIVITY_WINDOW: Duration = Duration::from_secs(600);
 
@@ -42,13 +44,17 @@ pub fn measure(roots: Roots, scratch: &Path, limit: Duration) -> Result<TreeSize
         if began.elapsed() > limit {
             return Ok(TreeSize { is_partial: true, ..size });
         }
+
         size.files += 1;
-        let Some(status) = found?.content.map(|file| file.metadata()).transpose()? else {
-            continue;
-        };
-        let bytes = status.len().min(status.blocks() * 512);
+        let Some(file) = found?.content else { continue };
+
+        let status = file.metadata()?;
+        let bytes = status.len().min(status.blocks() * STAT_BLOCK_BYTES);
         size.bytes += bytes;
-        if status.modified()?.elapsed().unwrap_or_default() < ACTIVITY_WINDOW {
+
+        // A modification time in the future counts as recent.
+        let age = status.modified()?.elapsed().unwrap_or_default();
+        if age < ACTIVITY_WINDOW {
             size.active_bytes += bytes;
         }
     }
@@ -61,12 +67,16 @@ pub fn measure(roots: Roots, scratch: &Path, limit: Duration) -> Result<TreeSize
 /// Fails if the path does not exist.
 pub fn usable_bytes(path: &Path) -> io::Result<u64> {
     let disk = rustix::fs::statvfs(path)?;
-    let [free, total] =
-        [disk.f_bavail, disk.f_blocks].map(|blocks| blocks.saturating_mul(disk.f_frsize));
-    Ok(free.saturating_sub(MAX_RESERVED_BYTES.min(total / 20)))
+    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let total = disk.f_blocks.saturating_mul(disk.f_frsize);
+    let reserved = MAX_RESERVED_BYTES.min(total / 20);
+    Ok(free.saturating_sub(reserved))
 }
 
+/// Fails unless the disk with this path has more than `bytes` of usable space.
 pub(crate) fn require_space(path: &Path, bytes: u64) -> io::Result<()> {
-    let error = || io::Error::new(io::ErrorKind::StorageFull, "the disk is almost full");
-    (usable_bytes(path)? > bytes).then_some(()).ok_or_else(error)
+    if usable_bytes(path)? <= bytes {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is almost full"));
+    }
+    Ok(())
 }

@@ -1,6 +1,8 @@
-//! Walks trees in sorted order, and opens the files that may have changed since an index was written.
+//! Walks trees in sorted order, and opens the files that may have changed since an index was
+//! written.
 //!
-//! Other processes may change the trees meanwhile. A file that vanishes is left out; any other error ends the walk.
+//! Other processes may change the trees meanwhile. A file that vanishes is left out; any other
+//! error ends the walk.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +15,7 @@ use std::{
 
 use crate::{
     error::{CopyError, Result},
-    format::{ChangeStamp, EntryPath, TreeEntry},
+    format::{ChangeStamp, EntryPath, FileTime, TreeEntry},
     index::IndexReader,
     inode::Inode,
     links::HardLinks,
@@ -23,7 +25,8 @@ use crate::{
 /// The directories that are copied together, by their names in the mirror.
 pub type Roots = BTreeMap<String, PathBuf>;
 
-/// The file systems that update the ctime when a clean page is written through `mmap`: ext4, XFS, btrfs and F2FS.
+/// The file systems that update the ctime when a clean page is written through `mmap`: ext4, XFS,
+/// btrfs and F2FS.
 const RELIABLE_FILE_SYSTEMS: [u32; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010];
 /// A write sets the ctime before its data arrives, and some file systems store whole seconds.
 const WRITE_MARGIN: Duration = Duration::from_secs(2);
@@ -33,7 +36,8 @@ const CLOCK_MARGIN: Duration = Duration::from_millis(20);
 /// Decides which of the files that a walk reads may be skipped by the next walk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StampPolicy {
-    /// None, because their pages may be dirty. Writing to a dirty page through `mmap` leaves no trace.
+    /// None, because their pages may be dirty. Writing to a dirty page through `mmap` leaves no
+    /// trace.
     Never,
     /// Those that have not changed since the walk synced their file system.
     AfterSync,
@@ -47,8 +51,24 @@ pub(crate) struct WalkedEntry {
     pub(crate) stamp: Option<ChangeStamp>,
     /// Present for a regular file whose blocks may differ from the index.
     pub(crate) content: Option<File>,
-    /// The inode number and the link count of a hard link, if the walk repeats them.
-    pub(crate) shared_inode: Option<(u64, u64)>,
+    /// Present for a hard link, if the walk repeats them.
+    pub(crate) shared_inode: Option<SharedInode>,
+}
+
+/// An inode that has several paths.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SharedInode {
+    pub(crate) number: u64,
+    pub(crate) link_count: u64,
+}
+
+/// A directory whose entries are being visited.
+#[derive(Debug)]
+struct WalkedDirectory {
+    path: EntryPath,
+    inode: Inode,
+    /// The entries that have not been visited.
+    names: SortedNames,
 }
 
 #[derive(Debug)]
@@ -59,10 +79,12 @@ pub(crate) struct TreeWalk {
     policy: StampPolicy,
     /// Files that have changed since this Unix time get no stamp.
     clean_at: Duration,
+    /// The file system of the current root.
     device: u64,
     links: Option<HardLinks>,
     repeats_links: bool,
-    open: Vec<(EntryPath, Inode, SortedNames)>,
+    /// The current directory and its parents, the outermost first.
+    open: Vec<WalkedDirectory>,
 }
 
 impl TreeWalk {
@@ -90,41 +112,44 @@ impl TreeWalk {
     }
 
     fn advance(&mut self) -> Result<Option<WalkedEntry>> {
-        while let Some((parent, directory, names)) = self.open.last_mut() {
-            let Some(name) = names.take()? else {
+        while let Some(directory) = self.open.last_mut() {
+            let Some(name) = directory.names.take()? else {
                 self.open.pop();
                 continue;
             };
-            let path = parent.join(&name);
-            let inode = match directory.open_child(path.name()) {
+
+            let path = directory.path.join(&name);
+            let inode = match directory.inode.open_child(path.name()) {
+                Ok(inode) => inode,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                inode => inode,
+                Err(error) => return Err(CopyError::at(&path)(error)),
             };
-            return inode
-                .and_then(|inode| self.visit(&path, inode))
-                .map(Some)
-                .map_err(CopyError::at(&path));
+            let found = self.visit(&path, inode).map_err(CopyError::at(&path))?;
+            return Ok(Some(found));
         }
+
         let Some((name, root)) = self.roots.pop_first() else { return Ok(None) };
-        let visited =
-            self.enter_root(&root).and_then(|inode| self.visit(&EntryPath(name.into()), inode));
-        visited
-            .map(Some)
-            .map_err(|source| CopyError::File { path: root.display().to_string(), source })
+        let at_root = |source| CopyError::File { path: root.display().to_string(), source };
+        let inode = self.enter_root(&root).map_err(at_root)?;
+        let found = self.visit(&EntryPath(name.into()), inode).map_err(at_root)?;
+        Ok(Some(found))
     }
 
     fn enter_root(&mut self, root: &Path) -> io::Result<Inode> {
         let inode = Inode::open_root(root)?;
-        let is_reliable =
-            RELIABLE_FILE_SYSTEMS.contains(&(rustix::fs::fstatfs(&inode.0)?.f_type as u32));
+        let file_system = rustix::fs::fstatfs(&inode.0)?.f_type as u32;
+        let is_reliable = RELIABLE_FILE_SYSTEMS.contains(&file_system);
+
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         self.clean_at = match self.policy {
             StampPolicy::AfterSync if is_reliable => {
-                rustix::fs::syncfs(File::open(inode.path())?).map(|()| now)?
+                rustix::fs::syncfs(File::open(inode.path())?)?;
+                now
             }
             StampPolicy::Mirror => now,
             _ => Duration::ZERO,
         };
+
         self.device = inode.0.metadata()?.dev();
         self.links = None;
         Ok(inode)
@@ -136,29 +161,39 @@ impl TreeWalk {
         if status.is_dir() && status.dev() != self.device {
             return Err(io::Error::other("another file system is mounted there"));
         }
+
         let mut found = self.describe(path, &inode, &status)?;
         if status.is_dir() {
             let names = SortedNames::read(&inode.path(), &self.scratch)?;
-            self.open.push((path.clone(), inode, names));
-        } else if status.nlink() > 1 && self.repeats_links {
-            found.shared_inode = Some((status.ino(), status.nlink()));
-        } else if status.nlink() > 1 {
-            let links = self.links.take().map_or_else(|| HardLinks::new(&self.scratch), Ok)?;
-            if let link @ Some(_) =
-                self.links.insert(links).find_or_add(status.ino(), &found.entry)?
-            {
-                let entry = TreeEntry {
-                    path: path.clone(),
-                    kind: found.entry.kind,
-                    link,
-                    ..TreeEntry::default()
-                };
-                found = WalkedEntry { entry, stamp: None, content: None, shared_inode: None };
-            }
+            self.open.push(WalkedDirectory { path: path.clone(), inode, names });
+            return Ok(found);
         }
-        Ok(found)
+        if status.nlink() <= 1 {
+            return Ok(found);
+        }
+
+        if self.repeats_links {
+            found.shared_inode =
+                Some(SharedInode { number: status.ino(), link_count: status.nlink() });
+            return Ok(found);
+        }
+
+        let links = match &mut self.links {
+            Some(links) => links,
+            None => self.links.insert(HardLinks::new(&self.scratch)?),
+        };
+        let Some(first) = links.find_or_add(status.ino(), &found.entry)? else { return Ok(found) };
+        let entry = TreeEntry {
+            path: path.clone(),
+            kind: found.entry.kind,
+            link: Some(first),
+            ..TreeEntry::default()
+        };
+        Ok(WalkedEntry { entry, stamp: None, content: None, shared_inode: None })
     }
 
+    /// Takes an entry from the index if its stamp is unchanged. Otherwise reads the entry, and
+    /// opens its content.
     fn describe(
         &mut self,
         path: &EntryPath,
@@ -166,28 +201,26 @@ impl TreeWalk {
         status: &Metadata,
     ) -> io::Result<WalkedEntry> {
         let is_of_mirror = self.policy == StampPolicy::Mirror;
-        let changed = (status.ctime(), status.ctime_nsec());
-        let stamp = Some(ChangeStamp { is_of_mirror, inode: status.ino(), changed });
+        let changed = FileTime { seconds: status.ctime(), nanoseconds: status.ctime_nsec() };
+        let stamp = ChangeStamp { is_of_mirror, inode: status.ino(), changed };
+
         if let Some(index) = &mut self.index {
             index.skip_while(|other| other < path)?;
-            if let Some((entry, _)) =
-                index.take_entry(|other| other == path)?.filter(|(_, known)| *known == stamp)
+            if let Some((entry, known)) = index.take_entry(|other| other == path)?
+                && known == Some(stamp)
             {
-                return Ok(WalkedEntry { entry, stamp, content: None, shared_inode: None });
+                return Ok(WalkedEntry { entry, stamp: known, content: None, shared_inode: None });
             }
         }
-        let limit = self.clean_at.saturating_sub(if is_of_mirror && changed.1 != 0 {
-            CLOCK_MARGIN
-        } else {
-            WRITE_MARGIN
-        });
-        Ok(WalkedEntry {
-            entry: inode.describe(path.clone(), status)?,
-            stamp: stamp
-                .filter(|_| changed < (limit.as_secs().cast_signed(), limit.subsec_nanos().into())),
-            content: status.is_file().then(|| File::open(inode.path())).transpose()?,
-            shared_inode: None,
-        })
+
+        // A stamp proves nothing if the file may change again without getting another ctime.
+        let has_precise_times = changed.nanoseconds != 0;
+        let margin = if is_of_mirror && has_precise_times { CLOCK_MARGIN } else { WRITE_MARGIN };
+        let is_settled = changed < FileTime::from(self.clean_at.saturating_sub(margin));
+
+        let entry = inode.describe(path.clone(), status)?;
+        let content = if status.is_file() { Some(File::open(inode.path())?) } else { None };
+        Ok(WalkedEntry { entry, stamp: is_settled.then_some(stamp), content, shared_inode: None })
     }
 }
 

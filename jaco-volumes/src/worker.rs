@@ -31,7 +31,8 @@ impl Cancellation {
     }
 }
 
-/// A thread with low CPU and I/O priority. It ends when its last handle is dropped, or a job panics.
+/// A thread with low CPU and I/O priority. It ends when its last handle is dropped, or a job
+/// panics.
 #[derive(Debug, Clone)]
 pub struct LowPriorityThread(mpsc::SyncSender<Box<dyn FnOnce() + Send>>);
 
@@ -45,12 +46,15 @@ impl LowPriorityThread {
         thread::Builder::new().name("volume-copy".to_owned()).spawn(move || {
             // This fails only if the priority is even lower already.
             let _ = rustix::process::setpriority_process(Some(rustix::thread::gettid()), NICENESS);
-            jobs.into_iter().for_each(|job| job());
+            for job in jobs {
+                job();
+            }
         })?;
         Ok(Self(sender))
     }
 
-    /// Queues a job, and blocks while eight are waiting. If the thread has ended, the job is dropped.
+    /// Queues a job, and blocks while eight are waiting. If the thread has ended, the job is
+    /// dropped.
     pub fn spawn(&self, job: impl FnOnce() + Send + 'static) {
         let _ = self.0.send(Box::new(job));
     }

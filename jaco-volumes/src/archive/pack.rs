@@ -15,24 +15,29 @@ use tar::{Builder, EntryType, Header};
 use super::{ATTRIBUTE, ENCODED_ATTRIBUTE};
 use crate::{
     error::{CopyError, Result},
-    format::{EntryKind, TreeEntry},
-    walk::{TreeWalk, WalkedEntry},
+    format::{EntryKind, FileTime, TreeEntry},
+    walk::{Roots, TreeWalk, WalkedEntry},
 };
 
-/// Writes a directory as a tar archive with numeric owners and extended attributes. Holes are written as zeros, and sockets,
-/// which tar cannot store, are left out. Temporary files go to `scratch`.
+/// Writes a directory as a tar archive with numeric owners and extended attributes. Holes are
+/// written as zeros, and sockets, which tar cannot store, are left out. Temporary files go to
+/// `scratch`.
 ///
 /// # Errors
-/// Fails if a file cannot be read, or the archive cannot be written. The archive then lacks its end marker.
+/// Fails if a file cannot be read, or the archive cannot be written. The archive then lacks its end
+/// marker.
 pub fn write_tar(root: &Path, scratch: &Path, to: &mut impl Write) -> Result<()> {
     // A builder that is dropped writes the end marker.
     let mut archive = ManuallyDrop::new(Builder::new(to));
-    for found in TreeWalk::new([("root".to_owned(), root.to_owned())].into(), scratch) {
+    let roots = Roots::from([("root".to_owned(), root.to_owned())]);
+    for found in TreeWalk::new(roots, scratch) {
         let found = found?;
         append(&mut archive, &found).map_err(CopyError::at(&found.entry.path))?;
     }
+
     archive.finish()?;
-    Ok(archive.get_mut().flush()?)
+    archive.get_mut().flush()?;
+    Ok(())
 }
 
 fn append(
@@ -52,38 +57,51 @@ fn append(
                 FileType::CharacterDevice => EntryType::Char,
                 FileType::BlockDevice => EntryType::Block,
                 FileType::Fifo => EntryType::Fifo,
+                // tar cannot store sockets.
                 _ => return Ok(()),
             }
         }
     };
+
     header.set_entry_type(if entry.link.is_some() { EntryType::Link } else { kind });
     header.set_size(entry.size);
     header.set_mode(entry.mode);
-    header.set_uid(entry.owner.0.into());
-    header.set_gid(entry.owner.1.into());
-    header.set_mtime(entry.modified.0.try_into().unwrap_or_default());
+    header.set_uid(entry.owner.user.into());
+    header.set_gid(entry.owner.group.into());
+    // This field cannot hold a time before 1970. The pax header has the exact time.
+    header.set_mtime(entry.modified.seconds.try_into().unwrap_or_default());
+
     if let Some(link) = &entry.link {
         return archive.append_link(&mut header, path, link.within_root());
     }
     append_extensions(archive, entry)?;
-    match (&entry.kind, content) {
-        // The crate would normalise a short target.
-        (EntryKind::Symlink(target), _) if header.set_link_name_literal(target).is_err() => {
-            archive.append_link(&mut header, path, OsStr::from_bytes(target))
+
+    if let EntryKind::Symlink(target) = &entry.kind {
+        // `append_link` would normalise a short target, so it only gets those that the header
+        // cannot hold.
+        let is_in_header = header.set_link_name_literal(target).is_ok();
+        if !is_in_header {
+            return archive.append_link(&mut header, path, OsStr::from_bytes(target));
         }
-        (_, Some(file)) => {
-            archive.append_data(&mut header, path, file.chain(io::repeat(0)).take(entry.size))
+    }
+
+    match content {
+        Some(file) => {
+            // The content must have the size in the header, even if the file has changed since.
+            let content = file.chain(io::repeat(0)).take(entry.size);
+            archive.append_data(&mut header, path, content)
         }
-        _ => archive.append_data(&mut header, path, io::empty()),
+        None => archive.append_data(&mut header, path, io::empty()),
     }
 }
 
-/// Writes a pax header. The crate's own has no name, which BusyBox takes for the end of the archive.
+/// Writes a pax header. The crate's own has no name, which BusyBox takes for the end of the
+/// archive.
 fn append_extensions(archive: &mut Builder<impl Write>, entry: &TreeEntry) -> io::Result<()> {
+    let extensions = list_extensions(entry)?;
     let mut draft = Builder::new(Vec::new());
-    draft.append_pax_extensions(
-        list_extensions(entry)?.iter().map(|(key, value)| (&key[..], &value[..])),
-    )?;
+    draft.append_pax_extensions(extensions.iter().map(|(key, value)| (&key[..], &value[..])))?;
+
     let (header, records) = draft.get_ref().split_at(size_of::<Header>());
     let mut header = Header::from_byte_slice(header).clone();
     header.set_mode(0o644);
@@ -91,18 +109,21 @@ fn append_extensions(archive: &mut Builder<impl Write>, entry: &TreeEntry) -> io
 }
 
 fn list_extensions(entry: &TreeEntry) -> io::Result<Vec<(String, Vec<u8>)>> {
-    let (seconds, nanoseconds) = entry.modified;
+    let FileTime { seconds, nanoseconds } = entry.modified;
     let mut extensions = vec![("mtime".to_owned(), format!("{seconds}.{nanoseconds:09}").into())];
+
     for (name, value) in &entry.attributes {
         let name = str::from_utf8(name).ok().filter(|name| !name.contains(['=', '\n']));
         let name = name.ok_or_else(|| {
             io::Error::other("tar cannot store the name of an extended attribute")
         })?;
-        extensions.push(if value.contains(&b'\n') {
-            (format!("{ENCODED_ATTRIBUTE}{name}"), BASE64_STANDARD_NO_PAD.encode(value).into())
+
+        if value.contains(&b'\n') {
+            let encoded = BASE64_STANDARD_NO_PAD.encode(value);
+            extensions.push((format!("{ENCODED_ATTRIBUTE}{name}"), encoded.into()));
         } else {
-            (format!("{ATTRIBUTE}{name}"), value.clone())
-        });
+            extensions.push((format!("{ATTRIBUTE}{name}"), value.clone()));
+        }
     }
     Ok(extensions)
 }

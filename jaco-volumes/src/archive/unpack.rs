@@ -15,7 +15,9 @@ use crate::{
     apply::TreeWriter,
     diff::is_zero,
     error::{CopyError, Result},
-    format::{BLOCK_BYTES, CHUNK_BYTES, CopyRecord, EntryKind, EntryPath, TreeEntry},
+    format::{
+        BLOCK_BYTES, CHUNK_BYTES, CopyRecord, EntryKind, EntryPath, FileOwner, FileTime, TreeEntry,
+    },
     inode::Inode,
 };
 
@@ -23,21 +25,25 @@ use crate::{
 const MAX_HEADER_BYTES: usize = 4 << 20;
 const NOT_TAR: &str = "it is truncated, or has another format";
 
-/// Fails at the end of its input, which the parser would take for the end of the archive, and after a number of bytes.
-struct StrictReader<'a>(&'a mut dyn Read, &'a Cell<usize>);
+/// Fails at the end of its input, which the parser would take for the end of the archive, and after
+/// a number of bytes.
+struct StrictReader<'a> {
+    input: &'a mut dyn Read,
+    /// The number of bytes that may still be read.
+    budget: &'a Cell<usize>,
+}
 
 impl Read for StrictReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.0.read(buffer)?;
+        let length = self.input.read(buffer)?;
         if length == 0 && !buffer.is_empty() {
             return Err(io::Error::other("it is truncated"));
         }
-        self.1.set(
-            self.1
-                .get()
-                .checked_sub(length)
-                .ok_or_else(|| io::Error::other("a header is too large"))?,
-        );
+
+        let Some(remaining) = self.budget.get().checked_sub(length) else {
+            return Err(io::Error::other("a header is too large"));
+        };
+        self.budget.set(remaining);
         Ok(length)
     }
 }
@@ -46,10 +52,12 @@ fn refuse(cause: io::Error) -> CopyError {
     CopyError::Archive(cause.to_string())
 }
 
+/// Decompresses gzip, and refuses other compressed formats by name.
 fn decompress<'a>(mut input: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     let mut magic = Vec::new();
     (&mut input).take(4).read_to_end(&mut magic)?;
     let input = BufReader::new(io::Cursor::new(magic.clone()).chain(input));
+
     let format = match magic[..] {
         [0x1f, 0x8b, ..] => return Ok(Box::new(flate2::bufread::MultiGzDecoder::new(input))),
         [0x28, 0xb5, 0x2f, 0xfd] => "zstd",
@@ -61,6 +69,25 @@ fn decompress<'a>(mut input: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     Err(CopyError::Archive(format!("it is compressed with {format}; decompress it first")))
 }
 
+/// Describes the root, and the directories that the archive does not list.
+fn describe_template(root: &EntryPath, template: Option<&Path>) -> io::Result<TreeEntry> {
+    if let Some(template) = template {
+        let inode = Inode::open_root(template)?;
+        return inode.describe(root.clone(), &inode.0.metadata()?);
+    }
+
+    Ok(TreeEntry {
+        path: root.clone(),
+        mode: 0o755,
+        owner: FileOwner {
+            user: rustix::process::geteuid().as_raw(),
+            group: rustix::process::getegid().as_raw(),
+        },
+        modified: FileTime { seconds: 0, nanoseconds: rustix::fs::UTIME_NOW },
+        ..TreeEntry::default()
+    })
+}
+
 pub(crate) fn unpack(
     input: impl Read,
     root: &str,
@@ -69,24 +96,14 @@ pub(crate) fn unpack(
     may_write: &dyn Fn() -> Result<()>,
 ) -> Result<()> {
     let root = EntryPath(root.into());
-    let template = match template.map(Inode::open_root).transpose()? {
-        Some(inode) => inode.describe(root.clone(), &inode.0.metadata()?)?,
-        None => {
-            let owner = (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
-            TreeEntry {
-                path: root.clone(),
-                mode: 0o755,
-                owner,
-                modified: (0, rustix::fs::UTIME_NOW),
-                ..TreeEntry::default()
-            }
-        }
-    };
+    let template = describe_template(&root, template)?;
     writer.apply(&CopyRecord::Put { entry: template.clone(), is_new: true })?;
+
     let mut input = decompress(input)?;
     let budget = Cell::new(MAX_HEADER_BYTES);
     let mut chunk = vec![0; CHUNK_BYTES];
-    let mut archive = tar::Archive::new(StrictReader(&mut input, &budget));
+    let mut archive = tar::Archive::new(StrictReader { input: &mut input, budget: &budget });
+
     for (number, member) in archive.entries().map_err(refuse)?.enumerate() {
         let mut member = member.map_err(|error| {
             if number == 0 { CopyError::Archive(NOT_TAR.to_owned()) } else { refuse(error) }
@@ -95,15 +112,19 @@ pub(crate) fn unpack(
         let size = entry.size;
         may_write()?;
         writer.insert(entry, &template)?;
+
+        // The budget limits headers, not content.
         budget.set(usize::MAX);
         for start in (0..size).step_by(CHUNK_BYTES) {
-            let chunk = &mut chunk[..(size - start).min(CHUNK_BYTES as u64) as usize];
+            let length = (size - start).min(CHUNK_BYTES as u64) as usize;
+            let chunk = &mut chunk[..length];
             member.read_exact(chunk).map_err(refuse)?;
             may_write()?;
             writer.write_sparse(start, chunk)?;
         }
         budget.set(MAX_HEADER_BYTES);
     }
+
     // This also reaches the checksum of gzip.
     while let length @ 1.. = input.read(&mut chunk[..BLOCK_BYTES as usize]).map_err(refuse)? {
         if !is_zero(&chunk[..length]) {
@@ -113,16 +134,27 @@ pub(crate) fn unpack(
     writer.apply(&CopyRecord::End { commit: None })
 }
 
+/// Places a path of the archive below the root. [`EntryPath::check`] refuses `..` later.
 fn parse_path(root: &EntryPath, path: &[u8]) -> EntryPath {
-    let names = path.split(|byte| *byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
-    EntryPath([&root.0[..]].into_iter().chain(names).collect::<Vec<_>>().join(&0))
+    let mut names = vec![&root.0[..]];
+    names.extend(path.split(|byte| *byte == b'/').filter(|name| !matches!(*name, b"" | b".")));
+    EntryPath(names.join(&0))
 }
 
-fn parse_time(text: &str) -> Option<(i64, i64)> {
+/// Parses seconds with an optional decimal fraction.
+fn parse_time(text: &str) -> Option<FileTime> {
     let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
-    Some((seconds.parse().ok()?, format!("{fraction:0<9.9}").parse().ok()?))
+    // The fraction is padded or cut to nine digits.
+    let nanoseconds = format!("{fraction:0<9.9}");
+    Some(FileTime { seconds: seconds.parse().ok()?, nanoseconds: nanoseconds.parse().ok()? })
 }
 
+fn parse_owner_id(field: io::Result<u64>) -> io::Result<u32> {
+    // Some writers leave the owner blank.
+    u32::try_from(field.unwrap_or_default()).map_err(io::Error::other)
+}
+
+/// Returns the entry that a member of the archive stands for, or `None` for a global header.
 fn describe(
     member: &mut tar::Entry<'_, impl Read>,
     root: &EntryPath,
@@ -136,6 +168,7 @@ fn describe(
         );
         Ok(EntryKind::Special { format: kind.as_raw_mode(), device })
     };
+
     let kind = match header.entry_type() {
         EntryType::XGlobalHeader => return Ok(None),
         EntryType::Directory => EntryKind::Directory,
@@ -153,31 +186,43 @@ fn describe(
             )));
         }
     };
+
     let link = header.entry_type().is_hard_link().then(|| parse_path(root, &target));
-    // Some writers leave the owner blank.
-    let [user, group] = [header.uid(), header.gid()]
-        .map(|id| u32::try_from(id.unwrap_or_default()).map_err(io::Error::other));
+
     let mut entry = TreeEntry {
         path: parse_path(root, &member.path_bytes()),
         size: if kind == EntryKind::File && link.is_none() { member.size() } else { 0 },
         kind,
         link,
         mode: header.mode()? & 0o7777,
-        owner: (user?, group?),
-        modified: (header.mtime()?.cast_signed(), 0),
+        owner: FileOwner {
+            user: parse_owner_id(header.uid())?,
+            group: parse_owner_id(header.gid())?,
+        },
+        modified: FileTime::from_seconds(header.mtime()?.cast_signed()),
         ..TreeEntry::default()
     };
-    for extension in member.pax_extensions()?.into_iter().flatten() {
+
+    apply_extensions(member, &mut entry)?;
+    Ok(Some(entry))
+}
+
+/// Adds the extended attributes and the exact time from a member's pax header.
+fn apply_extensions(
+    member: &mut tar::Entry<'_, impl Read>,
+    entry: &mut TreeEntry,
+) -> io::Result<()> {
+    let Some(extensions) = member.pax_extensions()? else { return Ok(()) };
+    for extension in extensions {
         let extension = extension?;
         let key = extension.key().unwrap_or_default();
         let value = extension.value_bytes();
+
         if let Some(name) = key.strip_prefix(ATTRIBUTE) {
             entry.attributes.insert(name.into(), value.into());
         } else if let Some(name) = key.strip_prefix(ENCODED_ATTRIBUTE) {
-            entry.attributes.insert(
-                name.into(),
-                BASE64_STANDARD_NO_PAD.decode(value).map_err(io::Error::other)?,
-            );
+            let value = BASE64_STANDARD_NO_PAD.decode(value).map_err(io::Error::other)?;
+            entry.attributes.insert(name.into(), value);
         } else if key == "mtime" {
             entry.modified = extension.value().ok().and_then(parse_time).unwrap_or(entry.modified);
         } else if key.starts_with("GNU.sparse.") {
@@ -186,5 +231,5 @@ fn describe(
             ));
         }
     }
-    Ok(Some(entry))
+    Ok(())
 }

@@ -1,4 +1,5 @@
-//! Finds blobs by their ids. It is a hash table whose chains are on disk, because a repository may have millions.
+//! Finds blobs by their ids. It is a hash table whose chains are on disk, because a repository may
+//! have millions.
 
 use std::{fs::File, io, ops::Range, os::unix::fs::FileExt as _, path::Path};
 
@@ -8,7 +9,8 @@ use super::{
 };
 
 const BUCKETS: usize = 1 << 20;
-/// A record has the number of the next one in its chain, an offset, and an entry of a pack's header.
+/// A record has the number of the next one in its chain, an offset, and an entry of a pack's
+/// header.
 const RECORD_BYTES: usize = 49;
 
 /// A pack whose blobs are in the table.
@@ -17,11 +19,53 @@ pub(super) struct KnownPack {
     /// Absent while the pack is being uploaded.
     pub(super) id: Option<ContentId>,
     pub(super) size: u64,
+    /// The numbers of the records of its blobs.
     pub(super) records: Range<u32>,
     /// True if an index file lists it.
     pub(super) is_indexed: bool,
     /// True if it is damaged, missing or about to be deleted. Its blobs are no longer found.
     pub(super) is_dropped: bool,
+}
+
+/// A pack that is stored and has not been dropped.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LivePack {
+    /// Its position in [`BlobTable::packs`].
+    pub(super) position: usize,
+    pub(super) id: ContentId,
+}
+
+/// The place of a blob.
+#[derive(Debug)]
+pub(super) struct BlobLocation<'a> {
+    /// The number of its record.
+    pub(super) record: u32,
+    pub(super) blob: PackedBlob,
+    pub(super) pack: &'a KnownPack,
+}
+
+struct BlobRecord {
+    /// The number of the next record in its chain, or zero.
+    older: u32,
+    blob: PackedBlob,
+}
+
+impl BlobRecord {
+    fn append_to(&self, bytes: &mut Vec<u8>) {
+        let end = bytes.len() + RECORD_BYTES;
+        bytes.extend(self.older.to_le_bytes());
+        bytes.extend(self.blob.offset.to_le_bytes());
+        bytes.extend(self.blob.to_entry());
+        // The entry of an uncompressed blob is shorter.
+        bytes.resize(end, 0);
+    }
+
+    fn parse(mut bytes: &[u8]) -> Option<Self> {
+        let older = u32::from_le_bytes(take(&mut bytes)?);
+        let offset = u32::from_le_bytes(take(&mut bytes)?);
+        let blob = PackedBlob::from_entry(&mut bytes, offset)?;
+        Some(Self { older, blob })
+    }
 }
 
 #[derive(Debug)]
@@ -32,8 +76,13 @@ pub(super) struct BlobTable {
     pub(super) packs: Vec<KnownPack>,
 }
 
+/// Ids are hashes, so their first bytes are evenly distributed.
 fn find_bucket(ContentId([a, b, c, d, ..]): ContentId) -> usize {
     u32::from_le_bytes([a, b, c, d]) as usize % BUCKETS
+}
+
+fn record_offset(number: u32) -> u64 {
+    u64::from(number) * RECORD_BYTES as u64
 }
 
 impl BlobTable {
@@ -45,68 +94,71 @@ impl BlobTable {
         })
     }
 
+    /// Returns the number that the next record will get.
     pub(super) fn next_record(&self) -> u32 {
         self.packs.last().map_or(1, |pack| pack.records.end)
     }
 
-    /// Lists the stored packs that have not been dropped, with their positions in `packs`.
-    pub(super) fn list_packs(&self) -> Vec<(usize, ContentId)> {
-        let live = self.packs.iter().enumerate().filter(|(_, pack)| !pack.is_dropped);
-        live.filter_map(|(at, pack)| Some((at, pack.id?))).collect()
+    /// Lists the stored packs that have not been dropped.
+    pub(super) fn list_packs(&self) -> Vec<LivePack> {
+        let mut live = Vec::new();
+        for (position, pack) in self.packs.iter().enumerate() {
+            if let Some(id) = pack.id
+                && !pack.is_dropped
+            {
+                live.push(LivePack { position, id });
+            }
+        }
+        live
     }
 
-    pub(super) fn add(
-        &mut self,
-        id: Option<ContentId>,
-        blobs: &[PackedBlob],
-        is_indexed: bool,
-    ) -> io::Result<()> {
+    /// Adds a pack as not indexed, and returns its position.
+    pub(super) fn add(&mut self, id: Option<ContentId>, blobs: &[PackedBlob]) -> io::Result<usize> {
         let first = self.next_record();
         let mut bytes = Vec::new();
-        for (number, blob) in (first..).zip(blobs) {
-            let older = std::mem::replace(&mut self.heads[find_bucket(blob.id)], number);
-            bytes.extend(
-                [&older.to_le_bytes()[..], &blob.offset.to_le_bytes(), &blob.to_entry()].concat(),
-            );
-            bytes.resize(bytes.len().next_multiple_of(RECORD_BYTES), 0);
+        for (number, &blob) in (first..).zip(blobs) {
+            let head = &mut self.heads[find_bucket(blob.id)];
+            BlobRecord { older: *head, blob }.append_to(&mut bytes);
+            *head = number;
         }
-        let records = first..first + blobs.len() as u32;
+
+        let position = self.packs.len();
         self.packs.push(KnownPack {
             id,
             size: measure_pack(blobs),
-            records,
-            is_indexed,
+            records: first..first + blobs.len() as u32,
+            is_indexed: false,
             is_dropped: false,
         });
-        self.file.write_all_at(&bytes, u64::from(first) * RECORD_BYTES as u64)
+        self.file.write_all_at(&bytes, record_offset(first))?;
+        Ok(position)
     }
 
-    fn read(&self, number: u32) -> io::Result<(u32, PackedBlob)> {
-        let mut record = [0; RECORD_BYTES];
-        self.file.read_exact_at(&mut record, u64::from(number) * RECORD_BYTES as u64)?;
-        let parse = |rest: &mut &[u8]| {
-            let [older, offset] = [take(rest)?, take(rest)?].map(u32::from_le_bytes);
-            Some((older, PackedBlob::from_entry(rest, offset)?))
-        };
-        parse(&mut &record[..]).ok_or_else(|| io::ErrorKind::InvalidData.into())
+    fn read(&self, number: u32) -> io::Result<BlobRecord> {
+        let mut bytes = [0; RECORD_BYTES];
+        self.file.read_exact_at(&mut bytes, record_offset(number))?;
+        BlobRecord::parse(&bytes).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
-    pub(super) fn list_blobs(&self, pack: usize) -> io::Result<Vec<PackedBlob>> {
-        self.packs[pack].records.clone().map(|number| Ok(self.read(number)?.1)).collect()
+    /// Lists the blobs of the pack at a position, in the order of their records.
+    pub(super) fn list_blobs(&self, position: usize) -> io::Result<Vec<PackedBlob>> {
+        let records = self.packs[position].records.clone();
+        records.map(|number| Ok(self.read(number)?.blob)).collect()
     }
 
-    /// Returns the newest record of a blob, with its number and its pack.
+    /// Finds the newest copy of a blob whose pack has not been dropped.
     pub(super) fn find(
         &self,
         kind: BlobKind,
         id: ContentId,
-    ) -> io::Result<Option<(u32, PackedBlob, &KnownPack)>> {
+    ) -> io::Result<Option<BlobLocation<'_>>> {
         let mut number = self.heads[find_bucket(id)];
         while number > 0 {
-            let (older, blob) = self.read(number)?;
-            let pack = &self.packs[self.packs.partition_point(|pack| pack.records.end <= number)];
-            if (blob.kind, blob.id) == (kind, id) && !pack.is_dropped {
-                return Ok(Some((number, blob, pack)));
+            let BlobRecord { older, blob } = self.read(number)?;
+            let position = self.packs.partition_point(|pack| pack.records.end <= number);
+            let pack = &self.packs[position];
+            if blob.kind == kind && blob.id == id && !pack.is_dropped {
+                return Ok(Some(BlobLocation { record: number, blob, pack }));
             }
             number = older;
         }

@@ -1,6 +1,7 @@
-//! restic's cryptography: SHA-256 for names, AES-256-CTR with Poly1305-AES for content, and scrypt for passwords.
+//! restic's cryptography: SHA-256 for names, AES-256-CTR with Poly1305-AES for content, and scrypt
+//! for passwords.
 
-use std::fmt;
+use std::{fmt, ops::Range};
 
 use aws_lc_rs::{
     cipher::{AES_128, AES_256, EncryptingKey, EncryptionContext, UnboundCipherKey},
@@ -17,7 +18,12 @@ use zeroize::Zeroizing;
 const BLOCK: usize = 16;
 /// Passwords are random, so the cost of scrypt is nominal.
 const SCRYPT_LOG_N: u8 = 10;
-const FITS: &str = "keys and blocks have the length of their algorithm";
+const LENGTHS_FIT: &str = "keys and blocks have the length of their algorithm";
+
+// The parts of a key. restic calls the last two `k` and `r`.
+const CIPHER_KEY: Range<usize> = 0..32;
+const MAC_NONCE_KEY: Range<usize> = 32..48;
+const MAC_MULTIPLIER: Range<usize> = 48..64;
 
 /// The SHA-256 of a file of a repository, or of the plain content of a blob.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -35,7 +41,7 @@ impl ContentId {
 
 impl From<digest::Digest> for ContentId {
     fn from(digest: digest::Digest) -> Self {
-        Self(digest.as_ref().try_into().expect(FITS))
+        Self(digest.as_ref().try_into().expect(LENGTHS_FIT))
     }
 }
 
@@ -71,27 +77,28 @@ impl RepositoryKey {
         Self(key)
     }
 
-    /// Returns a secret seed for the chunker, so that the sizes of chunks do not identify known files.
+    /// Returns a secret seed for the chunker, so that the sizes of chunks do not identify known
+    /// files.
     pub(super) fn chunker_seed(&self) -> u64 {
-        u64::from_le_bytes(
-            *blake3::derive_key("jaco-volumes chunker", &*self.0).first_chunk().expect(FITS),
-        )
+        let derived = blake3::derive_key("jaco-volumes chunker", &*self.0);
+        u64::from_le_bytes(*derived.first_chunk().expect(LENGTHS_FIT))
     }
 
+    /// Encrypts or decrypts bytes, which is the same in counter mode.
     fn apply_stream(&self, nonce: [u8; BLOCK], bytes: &mut [u8]) {
-        let cipher = UnboundCipherKey::new(&AES_256, &self.0[..32]).and_then(EncryptingKey::ctr);
-        cipher
-            .and_then(|cipher| {
-                cipher.less_safe_encrypt(bytes, EncryptionContext::Iv128(nonce.into()))
-            })
-            .expect(FITS);
+        let key = UnboundCipherKey::new(&AES_256, &self.0[CIPHER_KEY]).expect(LENGTHS_FIT);
+        let cipher = EncryptingKey::ctr(key).expect(LENGTHS_FIT);
+        cipher.less_safe_encrypt(bytes, EncryptionContext::Iv128(nonce.into())).expect(LENGTHS_FIT);
     }
 
+    /// Computes Poly1305-AES: the encrypted nonce is the second half of the one-time key.
     fn authenticate(&self, mut nonce: [u8; BLOCK], ciphertext: &[u8]) -> poly1305::Tag {
-        let cipher = UnboundCipherKey::new(&AES_128, &self.0[32..48]).and_then(EncryptingKey::ecb);
-        cipher.and_then(|cipher| cipher.encrypt(&mut nonce)).expect(FITS);
-        let key = Zeroizing::new([&self.0[48..], &nonce].concat());
-        Poly1305::new_from_slice(&key).expect(FITS).compute_unpadded(ciphertext)
+        let key = UnboundCipherKey::new(&AES_128, &self.0[MAC_NONCE_KEY]).expect(LENGTHS_FIT);
+        let cipher = EncryptingKey::ecb(key).expect(LENGTHS_FIT);
+        cipher.encrypt(&mut nonce).expect(LENGTHS_FIT);
+
+        let one_time_key = Zeroizing::new([&self.0[MAC_MULTIPLIER], &nonce].concat());
+        Poly1305::new_from_slice(&one_time_key).expect(LENGTHS_FIT).compute_unpadded(ciphertext)
     }
 
     /// Appends the encrypted form of `plain`.
@@ -101,6 +108,7 @@ impl RepositoryKey {
         to.reserve(plain.len() + 2 * BLOCK);
         to.extend_from_slice(&nonce);
         to.extend_from_slice(plain);
+
         self.apply_stream(nonce, &mut to[start..]);
         let tag = self.authenticate(nonce, &to[start..]);
         to.extend_from_slice(&tag);
@@ -117,6 +125,7 @@ impl RepositoryKey {
         let (nonce, rest) = sealed.split_first_chunk()?;
         let (ciphertext, tag) = rest.split_last_chunk::<BLOCK>()?;
         verify_slices_are_equal(&self.authenticate(*nonce, ciphertext), tag).ok()?;
+
         let mut plain = ciphertext.to_vec();
         self.apply_stream(*nonce, &mut plain);
         Some(plain)
@@ -125,17 +134,27 @@ impl RepositoryKey {
     /// Returns a key file with which a password opens this key.
     pub(super) fn to_key_file(&self, name: &str, password: &str) -> Value {
         let salt = draw_random::<64>();
-        let mut outer = Self(Zeroizing::new([0; 64]));
-        let cost = scrypt::Params::new(SCRYPT_LOG_N, 8, 1, 64).expect(FITS);
-        scrypt::scrypt(password.as_bytes(), &salt, &cost, &mut *outer.0).expect(FITS);
-        let [encrypt, k, r] =
-            [0..32, 32..48, 48..64].map(|part| BASE64_STANDARD.encode(&self.0[part]));
-        let data =
-            outer.seal(json!({"mac": {"k": k, "r": r}, "encrypt": encrypt}).to_string().as_bytes());
+        let cost = scrypt::Params::new(SCRYPT_LOG_N, 8, 1, 64).expect(LENGTHS_FIT);
+        let mut password_key = Self(Zeroizing::new([0; 64]));
+        scrypt::scrypt(password.as_bytes(), &salt, &cost, &mut *password_key.0).expect(LENGTHS_FIT);
+
+        let encode = |part: Range<usize>| BASE64_STANDARD.encode(&self.0[part]);
+        let master_key = json!({
+            "mac": {"k": encode(MAC_NONCE_KEY), "r": encode(MAC_MULTIPLIER)},
+            "encrypt": encode(CIPHER_KEY),
+        });
+        let sealed = password_key.seal(master_key.to_string().as_bytes());
+
         json!({
-            "created": jiff::Timestamp::now().to_string(), "username": name, "hostname": "jaco",
-            "kdf": "scrypt", "N": 1 << SCRYPT_LOG_N, "r": cost.r(), "p": cost.p(),
-            "salt": BASE64_STANDARD.encode(salt), "data": BASE64_STANDARD.encode(data),
+            "created": jiff::Timestamp::now().to_string(),
+            "username": name,
+            "hostname": "jaco",
+            "kdf": "scrypt",
+            "N": 1 << SCRYPT_LOG_N,
+            "r": cost.r(),
+            "p": cost.p(),
+            "salt": BASE64_STANDARD.encode(salt),
+            "data": BASE64_STANDARD.encode(sealed),
         })
     }
 }

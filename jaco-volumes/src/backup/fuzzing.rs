@@ -16,7 +16,7 @@
 use super::{
     Repository,
     crypto::ContentId,
-    pack::{BlobKind, PackBuilder, PackedBlob, name_pack},
+    pack::{BlobKind, PackBuilder, PackedBlob, pack_path},
 };
 use crate::error::Result;
 
@@ -97,7 +97,7 @@ pub fn write_repository(repository: &Repository, input: &[u8]) -> Result<()> {
             b'h' => {
                 let mut pack = repository.key.seal(content);
                 pack.extend((pack.len() as u32).to_le_bytes());
-                repository.write_checked(&name_pack(ContentId::of(&pack)), &pack)?;
+                repository.write_checked(&pack_path(ContentId::of(&pack)), &pack)?;
                 continue;
             }
             _ => continue,
@@ -135,5 +135,5 @@ fn write_blobs(
     let bytes = pack.finish(&repository.key);
     let id = ContentId::of(&bytes);
     ids.pack = Some(id);
-    repository.write_checked(&name_pack(id), &bytes)
+    repository.write_checked(&pack_path(id), &bytes)
 }

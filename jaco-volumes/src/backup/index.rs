@@ -27,7 +27,7 @@ struct IndexedPack {
 /// The result of comparing the index files with the packs.
 #[derive(Debug, Default)]
 pub(super) struct IndexSurvey {
-    /// The packs that no readable index lists.
+    /// The packs that no readable index lists, with their sizes.
     pub(super) unlisted: BTreeMap<ContentId, u64>,
     /// The listed packs that are missing, or have another size.
     pub(super) suspect: BTreeSet<ContentId>,
@@ -36,20 +36,34 @@ pub(super) struct IndexSurvey {
 }
 
 impl Repository {
+    /// Reads all index files, and compares them with the list of stored packs.
     pub(super) fn load_index(&self) -> Result<(BlobTable, IndexSurvey)> {
         let mut table = BlobTable::new(&self.scratch)?;
         let mut listed = BTreeSet::new();
+        // Every stored pack counts as unlisted until an index file lists it.
         let mut survey = IndexSurvey { unlisted: self.list("data")?, ..IndexSurvey::default() };
-        for id in self.list("index")?.into_keys() {
-            let file = tolerate_damage(self.read_json::<IndexFile>(&format!("index/{id}")))?;
-            survey.needs_rewrite |= file.is_none();
-            for IndexedPack { id, blobs } in file.unwrap_or_default().packs {
-                if !listed.insert(id) {
+
+        for file_id in self.list("index")?.into_keys() {
+            let path = format!("index/{file_id}");
+            let Some(file) = tolerate_damage(self.read_json::<IndexFile>(&path))? else {
+                survey.needs_rewrite = true;
+                continue;
+            };
+
+            for IndexedPack { id, blobs } in file.packs {
+                // An interrupted rewrite leaves both the previous and the new index files.
+                let is_repeated = !listed.insert(id);
+                if is_repeated {
                     survey.needs_rewrite = true;
                     continue;
                 }
-                table.add(Some(id), &blobs, true)?;
-                if survey.unlisted.remove(&id) != table.packs.last().map(|pack| pack.size) {
+
+                let position = table.add(Some(id), &blobs)?;
+                let pack = &mut table.packs[position];
+                pack.is_indexed = true;
+
+                let stored_size = survey.unlisted.remove(&id);
+                if stored_size != Some(pack.size) {
                     survey.suspect.insert(id);
                 }
             }
@@ -59,16 +73,23 @@ impl Repository {
 
     /// Writes index files for the packs that have none.
     pub(super) fn extend_index(&self, table: &mut BlobTable) -> Result<()> {
+        let mut pending = table.list_packs();
+        pending.retain(|pack| !table.packs[pack.position].is_indexed);
+        for pack in &pending {
+            table.packs[pack.position].is_indexed = true;
+        }
+
         let mut file = IndexFile::default();
-        let mut count = 0;
-        let mut packs = table.list_packs();
-        packs.retain(|(at, _)| !std::mem::replace(&mut table.packs[*at].is_indexed, true));
-        while let Some((at, id)) = packs.pop() {
-            count += table.packs[at].records.len();
-            file.packs.push(IndexedPack { id, blobs: table.list_blobs(at)? });
-            if count >= BLOBS_PER_FILE || packs.is_empty() {
+        let mut blob_count = 0;
+        while let Some(pack) = pending.pop() {
+            let blobs = table.list_blobs(pack.position)?;
+            blob_count += blobs.len();
+            file.packs.push(IndexedPack { id: pack.id, blobs });
+
+            if blob_count >= BLOBS_PER_FILE || pending.is_empty() {
                 self.write_json("index", &file)?;
-                (file, count) = Default::default();
+                file.packs.clear();
+                blob_count = 0;
             }
         }
         Ok(())
@@ -76,9 +97,17 @@ impl Repository {
 
     /// Replaces all index files, so that none lists a dropped pack.
     pub(super) fn rewrite_index(&self, table: &mut BlobTable) -> Result<()> {
-        let old = self.list("index")?;
-        table.packs.iter_mut().for_each(|pack| pack.is_indexed = false);
+        let previous = self.list("index")?;
+
+        // The new files come first, so that every pack is listed at all times.
+        for pack in &mut table.packs {
+            pack.is_indexed = false;
+        }
         self.extend_index(table)?;
-        old.keys().try_for_each(|id| Ok(self.store.remove(&format!("index/{id}"))?))
+
+        for id in previous.keys() {
+            self.store.remove(&format!("index/{id}"))?;
+        }
+        Ok(())
     }
 }

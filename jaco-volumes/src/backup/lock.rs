@@ -22,29 +22,38 @@ pub(super) struct RepositoryLock {
 impl RepositoryLock {
     fn write(repository: &Repository, owner: &str) -> Result<Self> {
         let written_at = Timestamp::now();
-        let lock = json!({"time": written_at.to_string(), "exclusive": true, "hostname": owner, "pid": std::process::id()});
-        Ok(Self {
-            id: repository.write_json("locks", &lock)?,
-            repository: repository.clone(),
-            owner: owner.to_owned(),
-            written_at,
-        })
+        let lock = json!({
+            "time": written_at.to_string(),
+            "exclusive": true,
+            "hostname": owner,
+            "pid": std::process::id(),
+        });
+        let id = repository.write_json("locks", &lock)?;
+        Ok(Self { repository: repository.clone(), owner: owner.to_owned(), id, written_at })
     }
 
     /// Locks a repository. Other locks of the same owner are left over from a crash.
     pub(super) fn acquire(repository: &Repository, owner: &str) -> Result<Self> {
         // Of two writers that lock at the same time, at least one sees the other.
         let own = Self::write(repository, owner)?;
-        for id in repository.list("locks")?.into_keys().filter(|id| *id != own.id) {
+
+        for id in repository.list("locks")?.into_keys() {
+            if id == own.id {
+                continue;
+            }
+
+            // A lock that is damaged, or was released after the listing, has no time and counts as
+            // stale.
             let path = format!("locks/{id}");
             let lock: Value = tolerate_damage(repository.read_json(&path))?.unwrap_or_default();
-            let [holder, time] =
-                ["hostname", "time"].map(|key| lock[key].as_str().unwrap_or_default());
-            if holder != owner
-                && time.parse().is_ok_and(|time| own.written_at.duration_since(time) < LIFETIME)
-            {
+            let holder = lock["hostname"].as_str().unwrap_or_default();
+            let time = lock["time"].as_str().and_then(|time| time.parse().ok());
+            let is_fresh = time.is_some_and(|time| own.written_at.duration_since(time) < LIFETIME);
+            if holder != owner && is_fresh {
                 return Err(CopyError::Locked(holder.to_owned()));
             }
+
+            // If the lock cannot be removed, the next writer ignores it too.
             let _ = repository.store.remove(&path);
         }
         Ok(own)
@@ -53,15 +62,18 @@ impl RepositoryLock {
     /// Checks that the work may continue, and refreshes the lock if that is due.
     pub(super) fn keep(&mut self) -> Result<()> {
         self.repository.cancellation.check()?;
-        match Timestamp::now().duration_since(self.written_at) {
-            age if age > LIFETIME - REFRESH_INTERVAL => {
-                Err(std::io::Error::other("the lock of the repository has expired").into())
-            }
-            age if age > REFRESH_INTERVAL => {
-                Self::write(&self.repository, &self.owner).map(|next| *self = next)
-            }
-            _ => Ok(()),
+
+        // The writer gives up some time before others may consider its lock stale.
+        let age = Timestamp::now().duration_since(self.written_at);
+        if age > LIFETIME - REFRESH_INTERVAL {
+            return Err(std::io::Error::other("the lock of the repository has expired").into());
         }
+
+        if age > REFRESH_INTERVAL {
+            // The previous lock is dropped, and thereby removed, after the new one is written.
+            *self = Self::write(&self.repository, &self.owner)?;
+        }
+        Ok(())
     }
 }
 

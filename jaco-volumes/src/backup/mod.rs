@@ -1,7 +1,8 @@
 //! Encrypted, deduplicated backups in version 2 of restic's repository format.
 //!
-//! A [`Repository`] lists and restores snapshots, and a [`RepositoryWriter`] adds and prunes them. Their methods block. Files are written
-//! in the order packs, index, snapshot, and deleted in reverse, so an interruption never damages an existing snapshot.
+//! A [`Repository`] lists and restores snapshots, and a [`RepositoryWriter`] adds and prunes them.
+//! Their methods block. Files are written in the order packs, index, snapshot, and deleted in
+//! reverse, so an interruption never damages an existing snapshot.
 
 mod blob_table;
 mod crypto;

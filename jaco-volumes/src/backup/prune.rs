@@ -2,8 +2,9 @@
 
 use super::{
     RepositoryWriter,
+    blob_table::{BlobTable, LivePack},
     crypto::ContentId,
-    pack::{BlobKind, name_pack},
+    pack::{BlobKind, PackedBlob, pack_path},
     reader::BlobReader,
 };
 use crate::error::{CopyError, Result};
@@ -11,75 +12,124 @@ use crate::error::{CopyError, Result};
 /// A pack is rewritten when more than this percentage of it is unused.
 const MAX_UNUSED_PERCENT: u64 = 30;
 
+/// The records of a [`BlobTable`] that a snapshot needs.
+struct UsedRecords(Vec<bool>);
+
+impl UsedRecords {
+    fn new(table: &BlobTable) -> Self {
+        Self(vec![false; table.next_record() as usize])
+    }
+
+    fn contains(&self, record: u32) -> bool {
+        self.0[record as usize]
+    }
+
+    /// Marks a blob. Returns false if it was marked before, or is lost.
+    fn mark(&mut self, table: &BlobTable, kind: BlobKind, id: ContentId) -> Result<bool> {
+        let Some(location) = table.find(kind, id)? else { return Ok(false) };
+        let is_new = !self.contains(location.record);
+        self.0[location.record as usize] = true;
+        Ok(is_new)
+    }
+}
+
 impl RepositoryWriter {
     /// Deletes the snapshots with these ids, and frees their space.
     ///
     /// # Errors
-    /// Fails before it deletes anything if another snapshot cannot be read, because that may need any blob.
+    /// Fails before it deletes anything if another snapshot cannot be read, because that may need
+    /// any blob.
     pub fn prune(&mut self, forgotten: &[String]) -> Result<()> {
-        let repository = self.repository.clone();
-        let snapshots = repository.snapshots()?.into_iter().collect::<Result<Vec<_>>>()?;
+        let snapshots = self.repository.snapshots()?.into_iter().collect::<Result<Vec<_>>>()?;
         let (forgotten, kept): (Vec<_>, Vec<_>) =
-            snapshots.into_iter().partition(|s| forgotten.contains(&s.id));
+            snapshots.into_iter().partition(|snapshot| forgotten.contains(&snapshot.id));
         let used = self.mark_used(kept.iter().map(|snapshot| snapshot.tree).collect())?;
-        for snapshot in forgotten {
-            repository.store.remove(&format!("snapshots/{}", snapshot.id))?;
+
+        // Snapshots are deleted first, then index files, then packs, so that nothing ever refers to
+        // a missing file.
+        for snapshot in &forgotten {
+            self.repository.store.remove(&format!("snapshots/{}", snapshot.id))?;
         }
+
         let mut obsolete = Vec::new();
-        for (at, id) in self.table.list_packs() {
+        for pack in self.table.list_packs() {
             self.lock.keep()?;
-            let blobs = self.table.packs[at].records.clone().zip(self.table.list_blobs(at)?);
-            let (needed, unused): (Vec<_>, Vec<_>) =
-                blobs.partition(|(record, _)| used[*record as usize]);
-            let unused_bytes: u64 = unused.iter().map(|(_, blob)| u64::from(blob.length)).sum();
-            if !needed.is_empty()
-                && unused_bytes * 100 <= self.table.packs[at].size * MAX_UNUSED_PERCENT
-            {
-                continue;
+            if self.drop_if_wasteful(pack, &used)? {
+                obsolete.push(pack.id);
             }
-            let bytes = if needed.is_empty() {
-                Vec::new()
-            } else {
-                repository.read(&name_pack(id), None)?
-            };
-            for (_, blob) in needed {
-                let content =
-                    bytes.get(blob.range()).and_then(|sealed| repository.key.open(sealed));
-                self.add_blob(blob, &content.ok_or_else(|| CopyError::Damaged(name_pack(id)))?)?;
-            }
-            self.table.packs[at].is_dropped = true;
-            obsolete.push(id);
         }
+
         if !obsolete.is_empty() {
             self.flush()?;
-            repository.rewrite_index(&mut self.table)?;
+            self.repository.rewrite_index(&mut self.table)?;
         }
-        obsolete.into_iter().try_for_each(|id| {
-            self.lock.keep().and_then(|()| Ok(repository.store.remove(&name_pack(id))?))
-        })
+
+        for id in &obsolete {
+            self.lock.keep()?;
+            self.repository.store.remove(&pack_path(*id))?;
+        }
+        Ok(())
     }
 
-    /// Returns for each record of the table whether one of the trees needs it. Blobs that are lost already are ignored.
-    fn mark_used(&mut self, mut trees: Vec<ContentId>) -> Result<Vec<bool>> {
-        let mut used = vec![false; self.table.next_record() as usize];
+    /// Drops a pack if too much of it is unused, after copying the rest to an open pack. Returns
+    /// whether it was dropped.
+    fn drop_if_wasteful(&mut self, pack: LivePack, used: &UsedRecords) -> Result<bool> {
+        let known = &self.table.packs[pack.position];
+        let mut needed = Vec::new();
+        let mut unused_bytes = 0;
+        for (record, blob) in known.records.clone().zip(self.table.list_blobs(pack.position)?) {
+            if used.contains(record) {
+                needed.push(blob);
+            } else {
+                unused_bytes += u64::from(blob.length);
+            }
+        }
+
+        if !needed.is_empty() {
+            if unused_bytes * 100 <= known.size * MAX_UNUSED_PERCENT {
+                return Ok(false);
+            }
+            self.copy_blobs(pack.id, needed)?;
+        }
+        self.table.packs[pack.position].is_dropped = true;
+        Ok(true)
+    }
+
+    /// Copies blobs of a stored pack to the open packs.
+    fn copy_blobs(&mut self, pack: ContentId, blobs: Vec<PackedBlob>) -> Result<()> {
+        let path = pack_path(pack);
+        let bytes = self.repository.read(&path, None)?;
+        for blob in blobs {
+            let Some(content) = blob.decrypt(&self.repository.key, &bytes) else {
+                return Err(CopyError::Damaged(path));
+            };
+            self.add_blob(blob, &content)?;
+        }
+        Ok(())
+    }
+
+    /// Finds the records that the trees need, at any depth. Blobs that are lost already are
+    /// ignored.
+    fn mark_used(&mut self, mut trees: Vec<ContentId>) -> Result<UsedRecords> {
+        let mut used = UsedRecords::new(&self.table);
         let mut blobs = BlobReader::new(&self.repository, &self.table);
-        let mut mark = |kind, id| {
-            self.table.find(kind, id).map(|found| {
-                found.is_some_and(|(record, ..)| {
-                    !std::mem::replace(&mut used[record as usize], true)
-                })
-            })
-        };
+
         while let Some(tree) = trees.pop() {
             self.lock.keep()?;
-            if mark(BlobKind::Tree, tree)? {
-                for node in blobs.read_tree(tree)? {
-                    let node = node?;
-                    trees.extend(node.subtree);
-                    node.content
-                        .into_iter()
-                        .flatten()
-                        .try_for_each(|chunk| mark(BlobKind::Data, chunk).map(drop))?;
+
+            // Snapshots share their unchanged directories, which need to be read only once.
+            let is_new = used.mark(&self.table, BlobKind::Tree, tree)?;
+            if !is_new {
+                continue;
+            }
+
+            for node in blobs.read_tree(tree)? {
+                let node = node?;
+                if let Some(subtree) = node.subtree {
+                    trees.push(subtree);
+                }
+                for &chunk in node.chunks() {
+                    used.mark(&self.table, BlobKind::Data, chunk)?;
                 }
             }
         }

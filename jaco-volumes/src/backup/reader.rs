@@ -3,6 +3,7 @@
 use std::{
     collections::VecDeque,
     io::{self, BufReader, Read, Seek as _, Write as _},
+    ops::Range,
 };
 
 use aws_lc_rs::digest::{Context, SHA256};
@@ -13,22 +14,40 @@ use super::{
     Repository,
     blob_table::BlobTable,
     crypto::ContentId,
-    pack::{BlobKind, PACK_BYTES, PackedBlob, name_pack},
+    pack::{BlobKind, PACK_BYTES, PackedBlob, pack_path},
     tree::{SPOOL_BYTES, TreeNode, parse_nodes},
 };
 use crate::error::{CopyError, Result};
 
 /// Reads begin and end at multiples of this size, because the next blobs are usually close by.
 const WINDOW_BYTES: usize = 256 << 10;
-/// restic's chunks have at most 8 MiB, and ours less. An index must not make a reader allocate more.
+/// restic's chunks have at most 8 MiB, and ours less. An index must not make a reader allocate
+/// more.
 const MAX_CHUNK_BYTES: u32 = 8 << 20;
+/// A reader that reaches the end of a window probably continues, so the next window has this many
+/// times its size in addition.
+const READ_AHEAD_FACTOR: usize = 4;
 const MAX_CACHED_BYTES: usize = 2 * PACK_BYTES;
+
+/// A part of a pack that was read from the store.
+struct PackWindow {
+    pack: ContentId,
+    /// Its offset in the pack.
+    start: usize,
+    bytes: Vec<u8>,
+}
+
+impl PackWindow {
+    fn end(&self) -> usize {
+        self.start + self.bytes.len()
+    }
+}
 
 pub(super) struct BlobReader<'a> {
     repository: &'a Repository,
     table: &'a BlobTable,
-    /// Parts of packs with their offsets, the most recently used last.
-    windows: VecDeque<(ContentId, usize, Vec<u8>)>,
+    /// The most recently used window is last.
+    windows: VecDeque<PackWindow>,
     decompressor: Decompressor<'static>,
 }
 
@@ -40,44 +59,71 @@ impl<'a> BlobReader<'a> {
     /// Returns the decrypted content of a blob, which may be compressed.
     fn fetch(&mut self, kind: BlobKind, id: ContentId) -> Result<(PackedBlob, Vec<u8>)> {
         self.repository.cancellation.check()?;
-        let found = self.table.find(kind, id)?.and_then(|(_, blob, pack)| Some((blob, pack.id?)));
-        let (blob, pack) = found.ok_or_else(|| CopyError::Damaged(format!("blob {id}")))?;
+
+        let missing = || CopyError::Damaged(format!("blob {id}"));
+        let location = self.table.find(kind, id)?.ok_or_else(missing)?;
+        let pack = location.pack.id.ok_or_else(missing)?;
+        let blob = location.blob;
+
         let range = blob.range();
-        let near = self.windows.iter().rposition(|(other, start, bytes)| {
-            *other == pack && (*start..=start + bytes.len()).contains(&range.start)
+        let window = self.take_window(pack, &range)?;
+        // The window is too short if the pack is truncated.
+        let sealed = window.bytes.get(range.start - window.start..range.end - window.start);
+        let content = sealed.and_then(|sealed| self.repository.key.open(sealed));
+        self.cache_window(window);
+
+        let content = content.ok_or_else(|| CopyError::Damaged(pack_path(pack)))?;
+        Ok((blob, content))
+    }
+
+    /// Takes the window for a range of a pack out of the cache, or reads it from the store.
+    fn take_window(&mut self, pack: ContentId, range: &Range<usize>) -> Result<PackWindow> {
+        let position = self.windows.iter().rposition(|window| {
+            window.pack == pack && (window.start..=window.end()).contains(&range.start)
         });
-        let (start, bytes) = match near.and_then(|at| self.windows.remove(at)) {
-            Some((_, start, bytes)) if range.end <= start + bytes.len() => (start, bytes),
-            // A reader that has reached the end of a window probably continues.
-            passed => {
-                let start = range.start - range.start % WINDOW_BYTES;
-                let end = range.end.next_multiple_of(WINDOW_BYTES)
-                    + passed.map_or(0, |(.., bytes)| 4 * bytes.len());
-                (start, self.repository.read(&name_pack(pack), Some(start as u64..end as u64))?)
-            }
+        let read_ahead = match position.and_then(|position| self.windows.remove(position)) {
+            Some(window) if range.end <= window.end() => return Ok(window),
+            Some(passed) => READ_AHEAD_FACTOR * passed.bytes.len(),
+            None => 0,
         };
-        let content = bytes
-            .get(range.start - start..range.end - start)
-            .and_then(|sealed| self.repository.key.open(sealed));
-        self.windows.push_back((pack, start, bytes));
-        while self.windows.iter().map(|(.., bytes)| bytes.len()).sum::<usize>() > MAX_CACHED_BYTES {
+
+        let start = range.start - range.start % WINDOW_BYTES;
+        let end = range.end.next_multiple_of(WINDOW_BYTES) + read_ahead;
+        let bytes = self.repository.read(&pack_path(pack), Some(start as u64..end as u64))?;
+        Ok(PackWindow { pack, start, bytes })
+    }
+
+    /// Keeps a window, and evicts the least recently used ones if the cache is too large.
+    fn cache_window(&mut self, window: PackWindow) {
+        self.windows.push_back(window);
+        while self.cached_bytes() > MAX_CACHED_BYTES {
             self.windows.pop_front();
         }
-        Ok((blob, content.ok_or_else(|| CopyError::Damaged(name_pack(pack)))?))
+    }
+
+    fn cached_bytes(&self) -> usize {
+        self.windows.iter().map(|window| window.bytes.len()).sum()
     }
 
     /// Returns a chunk of a file, after comparing it with its id.
     pub(super) fn read_data(&mut self, id: ContentId) -> Result<Vec<u8>> {
-        let chunk = match self.fetch(BlobKind::Data, id)? {
-            (PackedBlob { uncompressed_length: 0, .. }, plain) => Some(plain),
-            (blob, _) if blob.uncompressed_length > MAX_CHUNK_BYTES => None,
-            (blob, packed) => {
-                self.decompressor.decompress(&packed, blob.uncompressed_length as usize).ok()
+        let damaged = || CopyError::Damaged(format!("blob {id}"));
+        let (blob, content) = self.fetch(BlobKind::Data, id)?;
+
+        let chunk = if blob.is_compressed() {
+            if blob.uncompressed_length > MAX_CHUNK_BYTES {
+                return Err(damaged());
             }
+            let length = blob.uncompressed_length as usize;
+            self.decompressor.decompress(&content, length).map_err(|_| damaged())?
+        } else {
+            content
         };
-        chunk
-            .filter(|chunk| ContentId::of(chunk) == id)
-            .ok_or_else(|| CopyError::Damaged(format!("blob {id}")))
+
+        if ContentId::of(&chunk) != id {
+            return Err(damaged());
+        }
+        Ok(chunk)
     }
 
     /// Returns the entries of a directory, after comparing them with their id.

@@ -1,4 +1,5 @@
-//! Reads and writes the small files of a repository: its configuration, keys, indexes, locks and snapshots.
+//! Reads and writes the small files of a repository: its configuration, keys, indexes, locks and
+//! snapshots.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +23,8 @@ use crate::{
 
 /// The first byte of a file that is compressed.
 const COMPRESSED: u8 = 2;
-/// The largest JSON files are indexes of some megabytes. A few compressed kilobytes can claim gigabytes.
+/// The largest JSON files are indexes of some megabytes. A few compressed kilobytes can claim
+/// gigabytes.
 const MAX_JSON_BYTES: u64 = 128 << 20;
 /// restic requires an irreducible polynomial, although it only uses it for its own backups.
 const CHUNKER_POLYNOMIAL: &str = "3da3358b4dc173";
@@ -49,7 +51,8 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// Refers to a repository, which need not exist yet. Its key derives from a random `secret`. Temporary files go to `scratch`.
+    /// Refers to a repository, which need not exist yet. Its key derives from a random `secret`.
+    /// Temporary files go to `scratch`.
     #[must_use]
     pub fn new(store: Arc<dyn BackupStore>, secret: &[u8; 32], scratch: &Path) -> Self {
         Self {
@@ -71,11 +74,15 @@ impl Repository {
     /// # Errors
     /// Fails if the store does.
     pub fn snapshots(&self) -> Result<Vec<Result<BackupSnapshot>>> {
-        let read = |id: ContentId| match self.snapshot(&id.to_string()) {
-            found @ (Ok(_) | Err(CopyError::Damaged(_))) => Ok(found),
-            Err(error) => Err(error),
-        };
-        self.list("snapshots")?.into_keys().map(read).collect()
+        let mut snapshots = Vec::new();
+        for id in self.list("snapshots")?.into_keys() {
+            match self.snapshot(&id.to_string()) {
+                Ok(snapshot) => snapshots.push(Ok(snapshot)),
+                Err(damage @ CopyError::Damaged(_)) => snapshots.push(Err(damage)),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(snapshots)
     }
 
     /// Reads a snapshot by its full id.
@@ -83,53 +90,63 @@ impl Repository {
     /// # Errors
     /// [`CopyError::Damaged`], or the error of the store.
     pub fn snapshot(&self, id: &str) -> Result<BackupSnapshot> {
-        Ok(BackupSnapshot { id: id.to_owned(), ..self.read_json(&format!("snapshots/{id}"))? })
+        let mut snapshot: BackupSnapshot = self.read_json(&format!("snapshots/{id}"))?;
+        snapshot.id = id.to_owned();
+        Ok(snapshot)
     }
 
-    /// Lets restic open the repository with these passwords, by their names. Passwords must be random, and earlier ones stay valid.
+    /// Lets restic open the repository with these passwords, by their names. Passwords must be
+    /// random, and earlier ones stay valid.
     ///
     /// # Errors
     /// Fails if the store does.
     pub fn add_passwords(&self, mut passwords: BTreeMap<String, String>) -> Result<()> {
+        // A password whose name has an intact key file needs no other.
         for id in self.list("keys")?.into_keys() {
             let path = format!("keys/{id}");
             let bytes = self.read(&path, None)?;
-            match serde_json::from_slice::<Value>(&bytes)
-                .ok()
-                .filter(|_| ContentId::of(&bytes) == id)
-            {
-                Some(key) => passwords.retain(|name, _| key["username"] != *name),
-                None => self.set_aside(&path, &bytes)?,
+            let is_intact = ContentId::of(&bytes) == id;
+            match serde_json::from_slice::<Value>(&bytes) {
+                Ok(key) if is_intact => passwords.retain(|name, _| key["username"] != *name),
+                _ => self.set_aside(&path, &bytes)?,
             }
         }
-        passwords.iter().try_for_each(|(name, password)| {
-            self.write_by_id("keys", self.key.to_key_file(name, password).to_string().as_bytes())
-                .map(drop)
-        })
+
+        for (name, password) in &passwords {
+            let key_file = self.key.to_key_file(name, password);
+            self.write_by_id("keys", key_file.to_string().as_bytes())?;
+        }
+        Ok(())
     }
 
     /// Creates the repository, or checks that it belongs to the key.
     pub(super) fn create(&self) -> Result<()> {
-        match self.store.read("config", None) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let id = ContentId::of(&self.key.seal(&[]));
-                let config =
-                    json!({"version": 2, "id": id, "chunker_polynomial": CHUNKER_POLYNOMIAL});
-                self.write_checked("config", &self.key.seal(config.to_string().as_bytes()))
-            }
-            config => self
-                .key
-                .open(&config?)
-                .map(drop)
-                .ok_or_else(|| CopyError::Damaged("config".to_owned())),
+        let sealed = match self.store.read("config", None) {
+            Ok(sealed) => sealed,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return self.write_config(),
+            Err(error) => return Err(error.into()),
+        };
+
+        if self.key.open(&sealed).is_none() {
+            return Err(CopyError::Damaged("config".to_owned()));
         }
+        Ok(())
     }
 
+    fn write_config(&self) -> Result<()> {
+        // Sealing draws a random nonce, so this id is random.
+        let id = ContentId::of(&self.key.seal(&[]));
+        let config = json!({"version": 2, "id": id, "chunker_polynomial": CHUNKER_POLYNOMIAL});
+        self.write_checked("config", &self.key.seal(config.to_string().as_bytes()))
+    }
+
+    /// Returns the ids and sizes of the files in a directory. Files with other names are ignored.
     pub(super) fn list(&self, directory: &str) -> Result<BTreeMap<ContentId, u64>> {
         let files = self.store.list(directory)?.into_iter();
         Ok(files.filter_map(|(name, size)| Some((ContentId::parse(&name)?, size))).collect())
     }
 
+    /// Reads a file or a part of it. A missing file is [`CopyError::Damaged`].
     pub(super) fn read(&self, path: &str, range: Option<Range<u64>>) -> Result<Vec<u8>> {
         self.cancellation.check()?;
         self.store.read(path, range).map_err(|error| match error.kind() {
@@ -138,25 +155,31 @@ impl Repository {
         })
     }
 
+    /// Reads an encrypted file, which may be compressed.
     pub(super) fn read_json<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
-        let plain = self.key.open(&self.read(path, None)?).and_then(|plain| match &plain[..] {
-            [COMPRESSED, rest @ ..] => decompress_json(rest),
-            _ => Some(plain),
-        });
-        plain
-            .and_then(|json| serde_json::from_slice(&json).ok())
-            .ok_or_else(|| CopyError::Damaged(path.to_owned()))
+        let damaged = || CopyError::Damaged(path.to_owned());
+        let sealed = self.read(path, None)?;
+        let plain = self.key.open(&sealed).ok_or_else(damaged)?;
+
+        let json = match &plain[..] {
+            [COMPRESSED, compressed @ ..] => decompress_json(compressed).ok_or_else(damaged)?,
+            _ => plain,
+        };
+        serde_json::from_slice(&json).map_err(|_| damaged())
     }
 
+    /// Writes a compressed and encrypted file, and returns the id that is its name.
     pub(super) fn write_json(&self, directory: &str, value: &impl Serialize) -> Result<ContentId> {
         let json = serde_json::to_vec(value).map_err(io::Error::from)?;
-        let plain = [vec![COMPRESSED], zstd::bulk::compress(&json, 0)?].concat();
+        let mut plain = vec![COMPRESSED];
+        plain.extend(zstd::bulk::compress(&json, zstd::DEFAULT_COMPRESSION_LEVEL)?);
         self.write_by_id(directory, &self.key.seal(&plain))
     }
 
     fn write_by_id(&self, directory: &str, bytes: &[u8]) -> Result<ContentId> {
         let id = ContentId::of(bytes);
-        self.write_checked(&format!("{directory}/{id}"), bytes).map(|()| id)
+        self.write_checked(&format!("{directory}/{id}"), bytes)?;
+        Ok(id)
     }
 
     /// Writes a file and reads it back.
@@ -166,9 +189,13 @@ impl Repository {
     pub fn write_checked(&self, path: &str, bytes: &[u8]) -> Result<()> {
         self.cancellation.check()?;
         self.store.write(path, bytes)?;
-        if tolerate_damage(self.read(path, None))?.is_some_and(|stored| stored == bytes) {
+
+        let stored = tolerate_damage(self.read(path, None))?;
+        if stored.as_deref() == Some(bytes) {
             return Ok(());
         }
+
+        // The mismatch is the error to report, even if the file cannot be removed.
         let _ = self.store.remove(path);
         Err(CopyError::NotStored(path.to_owned()))
     }
@@ -176,7 +203,8 @@ impl Repository {
     /// Moves a damaged file out of restic's sight. A person may still get something out of it.
     pub(super) fn set_aside(&self, path: &str, bytes: &[u8]) -> Result<()> {
         self.write_checked(&format!("damaged/{path}"), bytes)?;
-        Ok(self.store.remove(path)?)
+        self.store.remove(path)?;
+        Ok(())
     }
 }
 

@@ -5,13 +5,15 @@ use std::{collections::BTreeMap, fmt, io::Write, sync::mpsc, thread};
 use super::{
     BackupSnapshot, Repository,
     blob_table::BlobTable,
-    pack::{name_pack, read_header},
+    crypto::ContentId,
+    pack::{pack_path, read_header},
     reader::BlobReader,
     repository::tolerate_damage,
     tree::TreeNode,
 };
 use crate::{
     Mirror,
+    apply::TreeWriter,
     error::{CopyError, Result},
     format::{CopyRecord, EntryPath, TreeEntry},
     links::HardLinks,
@@ -19,6 +21,7 @@ use crate::{
 
 const MAX_NAMED_FILES: usize = 10;
 const MAX_QUEUED_STEPS: usize = 8;
+const MALFORMED_ENTRY: &str = "an entry of the snapshot is malformed";
 
 /// The files and directories whose content a repository has lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,10 +46,29 @@ impl fmt::Display for DamagedFiles {
 /// Work for the thread that writes the files.
 enum RestoreStep {
     Create(TreeEntry),
-    Write(u64, Vec<u8>),
+    /// Writes into the file that was created last.
+    Write {
+        offset: u64,
+        bytes: Vec<u8>,
+    },
     Remove(EntryPath),
 }
 
+impl RestoreStep {
+    fn apply(self, writer: &mut TreeWriter, on_bytes: &impl Fn(u64)) -> Result<()> {
+        match self {
+            Self::Create(entry) => writer.apply(&CopyRecord::Put { entry, is_new: true }),
+            Self::Write { offset, bytes } => {
+                writer.write_sparse(offset, &bytes)?;
+                on_bytes(bytes.len() as u64);
+                Ok(())
+            }
+            Self::Remove(path) => writer.apply(&CopyRecord::Remove(path)),
+        }
+    }
+}
+
+/// Reads a snapshot on its own thread, and turns it into steps.
 struct Extraction<'a> {
     blobs: BlobReader<'a>,
     links: HardLinks,
@@ -59,14 +81,19 @@ impl Repository {
     fn load_all_blobs(&self) -> Result<BlobTable> {
         let (mut table, survey) = self.load_index()?;
         for id in survey.unlisted.into_keys() {
-            let pack = tolerate_damage(self.read(&name_pack(id), None))?.unwrap_or_default();
-            table.add(Some(id), &read_header(&self.key, &pack).unwrap_or_default(), false)?;
+            // The files that need a pack without a readable header are reported as damaged later.
+            if let Some(pack) = tolerate_damage(self.read(&pack_path(id), None))?
+                && let Some(blobs) = read_header(&self.key, &pack)
+            {
+                table.add(Some(id), &blobs)?;
+            }
         }
         Ok(table)
     }
 
-    /// Replaces roots of a mirror with directories of a snapshot. `roots` maps the names in the snapshot to the names in the mirror.
-    /// Every chunk is compared with its hash. Damaged files are left out and returned. `on_bytes` follows the progress.
+    /// Replaces roots of a mirror with directories of a snapshot. `roots` maps the names in the
+    /// snapshot to the names in the mirror. Every chunk is compared with its hash. Damaged files
+    /// are left out and returned. `on_bytes` follows the progress.
     ///
     /// # Errors
     /// Fails if the store or the disk does. The mirror is then incomplete.
@@ -78,39 +105,30 @@ impl Repository {
         on_bytes: impl Fn(u64),
     ) -> Result<DamagedFiles> {
         let table = &self.load_all_blobs()?;
+
+        // One thread reads and decrypts, while this one writes the files.
         let (steps, queue) = mpsc::sync_channel(MAX_QUEUED_STEPS);
         let extract = move || {
-            let blobs = BlobReader::new(self, table);
-            let links = HardLinks::new(&self.scratch)?;
-            let mut extraction =
-                Extraction { blobs, links, steps, damaged: DamagedFiles::default() };
-            let top = extraction.blobs.read_tree(snapshot.tree)?.collect::<Result<Vec<_>, _>>()?;
-            for (stored, root) in roots {
-                let node =
-                    top.iter().find(|node| node.name().as_deref() == Some(stored.as_bytes()));
-                extraction.extract(
-                    node.ok_or_else(|| CopyError::Damaged(stored.clone()))?,
-                    EntryPath(root.clone().into()),
-                )?;
-            }
-            Ok(extraction.damaged)
+            let extraction = Extraction {
+                blobs: BlobReader::new(self, table),
+                links: HardLinks::new(&self.scratch)?,
+                steps,
+                damaged: DamagedFiles::default(),
+            };
+            extraction.extract_roots(snapshot.tree, roots)
         };
+
         thread::scope(|scope| {
             let extraction = thread::Builder::new().spawn_scoped(scope, extract)?;
             mirror.fill(|writer, may_write| {
                 for step in queue {
                     may_write()?;
-                    match step {
-                        RestoreStep::Create(entry) => {
-                            writer.apply(&CopyRecord::Put { entry, is_new: true })?
-                        }
-                        RestoreStep::Write(offset, bytes) => writer
-                            .write_sparse(offset, &bytes)
-                            .map(|()| on_bytes(bytes.len() as u64))?,
-                        RestoreStep::Remove(path) => writer.apply(&CopyRecord::Remove(path))?,
-                    }
+                    step.apply(writer, &on_bytes)?;
                 }
                 writer.apply(&CopyRecord::End { commit: None })?;
+
+                // The queue also ends when the extraction fails. Its error must keep `fill` from
+                // marking the mirror as complete.
                 extraction.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             })
         })
@@ -123,12 +141,17 @@ impl Repository {
     pub fn read_stream(&self, snapshot: &BackupSnapshot, to: &mut impl Write) -> Result<()> {
         let table = self.load_all_blobs()?;
         let mut blobs = BlobReader::new(self, &table);
+
         for node in blobs.read_tree(snapshot.tree)? {
-            for chunk in node?.content.ok_or(CopyError::Protocol("the snapshot is not a stream"))? {
+            let chunks =
+                node?.content.ok_or(CopyError::Protocol("the snapshot is not a stream"))?;
+            for chunk in chunks {
                 to.write_all(&blobs.read_data(chunk)?)?;
             }
         }
-        Ok(to.flush()?)
+
+        to.flush()?;
+        Ok(())
     }
 }
 
@@ -139,40 +162,72 @@ impl Extraction<'_> {
 
     fn note_damage(&mut self, path: &EntryPath) {
         self.damaged.count += 1;
-        self.damaged.paths.push(path.within_root().display().to_string());
-        self.damaged.paths.truncate(MAX_NAMED_FILES);
+        if self.damaged.paths.len() < MAX_NAMED_FILES {
+            self.damaged.paths.push(path.within_root().display().to_string());
+        }
     }
 
+    /// Extracts entries of a snapshot's tree. `roots` maps their names to the names in the mirror.
+    fn extract_roots(
+        mut self,
+        tree: ContentId,
+        roots: &BTreeMap<String, String>,
+    ) -> Result<DamagedFiles> {
+        let nodes = self.blobs.read_tree(tree)?.collect::<Result<Vec<_>, _>>()?;
+        for (stored, root) in roots {
+            let node = nodes.iter().find(|node| node.name().as_deref() == Some(stored.as_bytes()));
+            let node = node.ok_or_else(|| CopyError::Damaged(stored.clone()))?;
+            self.extract(node, EntryPath(root.clone().into()))?;
+        }
+        Ok(self.damaged)
+    }
+
+    /// Extracts a node and everything below it.
     fn extract(&mut self, node: &TreeNode, path: EntryPath) -> Result<()> {
-        let malformed = || CopyError::Protocol("an entry of the snapshot is malformed");
         path.check().map_err(CopyError::at(&path))?;
-        let mut entry = node.to_entry(path).ok_or_else(malformed)?;
-        entry.link = if node.links > 1 { self.links.find(node.inode, &entry.kind)? } else { None };
+        let mut entry = node.to_entry(path).ok_or(CopyError::Protocol(MALFORMED_ENTRY))?;
+
+        let has_several_paths = node.links > 1;
+        if has_several_paths {
+            entry.link = self.links.find(node.inode, &entry.kind)?;
+        }
         self.send(RestoreStep::Create(entry.clone()))?;
         if entry.link.is_some() {
             return Ok(());
         }
+
         let mut offset = 0;
-        for chunk in node.content.iter().flatten() {
-            let Some(bytes) = tolerate_damage(self.blobs.read_data(*chunk))? else {
+        for &chunk in node.chunks() {
+            let Some(bytes) = tolerate_damage(self.blobs.read_data(chunk))? else {
                 self.note_damage(&entry.path);
                 return self.send(RestoreStep::Remove(entry.path));
             };
-            let start = offset;
-            offset += bytes.len() as u64;
-            self.send(RestoreStep::Write(start, bytes))?;
+            let length = bytes.len() as u64;
+            self.send(RestoreStep::Write { offset, bytes })?;
+            offset += length;
         }
-        if node.links > 1 {
+
+        // Other paths may link to the file only now, because a damaged file is removed again.
+        if has_several_paths {
             self.links.find_or_add(node.inode, &entry)?;
         }
-        let Some(tree) = node.subtree else { return Ok(()) };
-        let children = tolerate_damage(self.blobs.read_tree(tree))?;
-        if children.is_none() {
-            self.note_damage(&entry.path);
+
+        if let Some(tree) = node.subtree {
+            self.extract_children(tree, &entry.path)?;
         }
-        for child in children.into_iter().flatten() {
+        Ok(())
+    }
+
+    fn extract_children(&mut self, tree: ContentId, directory: &EntryPath) -> Result<()> {
+        let Some(children) = tolerate_damage(self.blobs.read_tree(tree))? else {
+            self.note_damage(directory);
+            return Ok(());
+        };
+
+        for child in children {
             let child = child?;
-            self.extract(&child, entry.path.join(&child.name().ok_or_else(malformed)?))?;
+            let name = child.name().ok_or(CopyError::Protocol(MALFORMED_ENTRY))?;
+            self.extract(&child, directory.join(&name))?;
         }
         Ok(())
     }

@@ -14,12 +14,14 @@ use rustix::fs::{Advice, fadvise};
 
 use crate::space::require_space;
 
-/// Smaller files may use the reserve of a disk, so that a full repository can still be locked and checked.
+/// Smaller files may use the reserve of a disk, so that a full repository can still be locked and
+/// checked.
 const SMALL_FILE_BYTES: usize = 4096;
 
 /// The files of one repository. Paths are relative to it, and every method must have a time limit.
 pub trait BackupStore: Debug + Send + Sync {
-    /// Returns the names and sizes of the files at any depth below a directory, which need not exist.
+    /// Returns the names and sizes of the files at any depth below a directory, which need not
+    /// exist.
     ///
     /// # Errors
     /// Fails if the list may be incomplete.
@@ -64,16 +66,19 @@ impl DirectoryStore {
 impl BackupStore for DirectoryStore {
     fn list(&self, directory: &str) -> io::Result<BTreeMap<String, u64>> {
         let mut files = BTreeMap::new();
-        for entry in
-            ignore_absence(self.at(directory, |path| fs::read_dir(path)))?.into_iter().flatten()
-        {
+        let Some(entries) = ignore_absence(self.at(directory, |path| fs::read_dir(path)))? else {
+            return Ok(files);
+        };
+
+        for entry in entries {
             let entry = entry?;
             let name = entry.file_name().display().to_string();
-            match ignore_absence(entry.metadata())? {
-                Some(status) if status.is_dir() => {
-                    files.extend(self.list(&format!("{directory}/{name}"))?)
-                }
-                status => files.extend(status.map(|status| (name, status.len()))),
+            // A file may be deleted during the listing.
+            let Some(status) = ignore_absence(entry.metadata())? else { continue };
+            if status.is_dir() {
+                files.extend(self.list(&format!("{directory}/{name}"))?);
+            } else {
+                files.insert(name, status.len());
             }
         }
         Ok(files)
@@ -84,10 +89,12 @@ impl BackupStore for DirectoryStore {
             let mut file = File::open(path)?;
             let Range { start, end } = range.unwrap_or(0..u64::MAX);
             let length = end.min(file.metadata()?.len()).saturating_sub(start);
+
             let mut bytes = Vec::new();
             bytes.try_reserve_exact(length as usize)?;
             file.seek(SeekFrom::Start(start))?;
-            file.take(length).read_to_end(&mut bytes).map(|_| bytes)
+            file.take(length).read_to_end(&mut bytes)?;
+            Ok(bytes)
         })
     }
 

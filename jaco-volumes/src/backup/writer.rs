@@ -16,33 +16,75 @@ use super::{
     blob_table::BlobTable,
     crypto::ContentId,
     lock::RepositoryLock,
-    pack::{BlobKind, PackBuilder, PackedBlob, name_pack},
+    pack::{BlobKind, PackBuilder, PackedBlob, pack_path},
     tree::{TreeBuilder, TreeNode},
 };
 use crate::{
     error::{CopyError, Result},
-    format::{EntryKind, EntryPath, TreeEntry},
+    format::{EntryKind, EntryPath, FileTime, TreeEntry},
     walk::{Roots, TreeWalk},
 };
 
-/// The smallest, average and largest chunk. They are a sixteenth of restic's, because databases change scattered pages.
-const CHUNK_BYTES: (usize, usize, usize) = (32 << 10, 64 << 10, 512 << 10);
+// Chunks are a sixteenth of restic's size, because databases change scattered pages.
+const MIN_CHUNK_BYTES: usize = 32 << 10;
+const AVERAGE_CHUNK_BYTES: usize = 64 << 10;
+const MAX_CHUNK_BYTES: usize = 512 << 10;
+/// The amount of a file that is read before it is cut into chunks.
 const BUFFER_BYTES: usize = 4 << 20;
 const COMPRESSION_LEVEL: i32 = 1;
+
+/// A pack that another thread writes and reads back, while the next one is filled.
+struct PackUpload {
+    /// The pack's position in the table.
+    position: usize,
+    thread: JoinHandle<Result<ContentId>>,
+}
+
+/// The content of the next snapshot. All its blobs are stored and indexed.
+struct StagedSnapshot {
+    paths: Vec<String>,
+    tree: ContentId,
+}
+
+/// A directory whose node must wait for its last entry, because the node contains the id of its
+/// tree.
+struct UnfinishedDirectory {
+    node: TreeNode,
+    entries: TreeBuilder,
+}
+
+/// The directories that a walk has entered and not left.
+struct DirectoryStack {
+    /// The tree of the snapshot, which lists the roots.
+    top: TreeBuilder,
+    /// The outermost directory is first.
+    open: Vec<UnfinishedDirectory>,
+}
+
+impl DirectoryStack {
+    /// Adds a node to the innermost directory.
+    fn add(&mut self, node: &TreeNode) -> io::Result<()> {
+        match self.open.last_mut() {
+            Some(directory) => directory.entries.add(node),
+            None => self.top.add(node),
+        }
+    }
+}
 
 /// The only writer of a repository. After an error, drop it and lock the repository again.
 pub struct RepositoryWriter {
     pub(super) repository: Repository,
     pub(super) lock: RepositoryLock,
     pub(super) table: BlobTable,
-    /// The open pack for each kind of blob.
-    packs: [PackBuilder; 2],
-    /// The pack that is being written and read back, with its position in the table.
-    upload: Option<(usize, JoinHandle<Result<ContentId>>)>,
+    /// The packs that are being filled. restic keeps data and trees in separate packs.
+    data_pack: PackBuilder,
+    tree_pack: PackBuilder,
+    upload: Option<PackUpload>,
     compressor: Compressor<'static>,
+    /// Empty between files. It is kept to save an allocation for each of them.
     buffer: Vec<u8>,
-    /// The paths and the tree of the next snapshot.
-    staged: Option<(Vec<String>, ContentId)>,
+    staged: Option<StagedSnapshot>,
+    /// The paths of the packs that were found missing or damaged.
     pub(super) damaged: Vec<String>,
     added_bytes: u64,
 }
@@ -56,22 +98,27 @@ impl fmt::Debug for RepositoryWriter {
 }
 
 impl RepositoryWriter {
-    /// Creates or opens a repository and locks it. The caller must make sure that `owner` has no other writer of it.
+    /// Creates or opens a repository and locks it. The caller must make sure that `owner` has no
+    /// other writer of it.
     ///
-    /// It also checks that all packs exist, and reads a part of them: within 30 consecutive values of `round`, all of them. New
-    /// snapshots do not rely on [damaged](Self::damaged_packs) packs.
+    /// It also checks that all packs exist, and reads a part of them: within 30 consecutive values
+    /// of `round`, all of them. New snapshots do not rely on [damaged](Self::damaged_packs) packs.
     ///
     /// # Errors
     /// [`CopyError::Locked`], or the error of the store.
     pub fn lock(repository: Repository, owner: &str, round: u64) -> Result<Self> {
         repository.create()?;
+
+        // The lock comes first: until it is held, another writer may change the index.
         let lock = RepositoryLock::acquire(&repository, owner)?;
         let (table, survey) = repository.load_index()?;
+
         let mut writer = Self {
             repository,
             lock,
             table,
-            packs: Default::default(),
+            data_pack: PackBuilder::default(),
+            tree_pack: PackBuilder::default(),
             upload: None,
             compressor: Compressor::new(COMPRESSION_LEVEL)?,
             buffer: Vec::new(),
@@ -79,10 +126,12 @@ impl RepositoryWriter {
             damaged: Vec::new(),
             added_bytes: 0,
         };
-        writer.check_packs(survey, round).map(|()| writer)
+        writer.check_packs(survey, round)?;
+        Ok(writer)
     }
 
-    /// Returns the packs that were found missing or damaged. Earlier snapshots may have lost files with them.
+    /// Returns the packs that were found missing or damaged. Earlier snapshots may have lost files
+    /// with them.
     #[must_use]
     pub fn damaged_packs(&self) -> &[String] {
         &self.damaged
@@ -94,36 +143,53 @@ impl RepositoryWriter {
         self.added_bytes
     }
 
-    /// Stores directories for the next snapshot, and returns the size of the files of each. They must not change meanwhile.
+    /// Stores directories for the next snapshot, and returns the size of the files of each. They
+    /// must not change meanwhile.
     ///
     /// # Errors
     /// Fails if a file cannot be read, or the store fails.
     pub fn store_trees(&mut self, roots: Roots, on_bytes: impl Fn(u64)) -> Result<Vec<u64>> {
         let scratch = self.repository.scratch.clone();
-        let names = Vec::from_iter(roots.keys().cloned());
-        let mut top = TreeBuilder::new(&scratch)?;
-        let mut open = Vec::new();
-        let mut sizes = Vec::new();
+        let names: Vec<String> = roots.keys().cloned().collect();
+        let mut directories = DirectoryStack { top: TreeBuilder::new(&scratch)?, open: Vec::new() };
+        let mut root_sizes = Vec::new();
+
         for found in TreeWalk::new(roots, &scratch).with_repeated_links() {
             let found = found?;
             let path = &found.entry.path;
             self.lock.keep()?;
-            self.close_directories(&mut top, &mut open, path.depth())?;
-            sizes.extend(open.is_empty().then_some(0));
+
+            // The walk is depth-first, so directories at this depth or below have no more entries.
+            self.close_directories(&mut directories, path.depth())?;
+            let is_root = directories.open.is_empty();
+            if is_root {
+                root_sizes.push(0);
+            }
+
             let mut node = TreeNode::from_entry(&found.entry).map_err(CopyError::at(path))?;
-            (node.inode, node.links) = found.shared_inode.unwrap_or_default();
+            if let Some(shared) = found.shared_inode {
+                node.inode = shared.number;
+                node.links = shared.link_count;
+            }
+
             if found.entry.kind == EntryKind::Directory {
-                open.push((node, TreeBuilder::new(&scratch)?));
+                let entries = TreeBuilder::new(&scratch)?;
+                directories.open.push(UnfinishedDirectory { node, entries });
                 continue;
             }
+
             if let Some(file) = found.content {
                 self.store_content(&mut node, file, |error| CopyError::at(path)(error), &on_bytes)?;
-                sizes.last_mut().into_iter().for_each(|size| *size += node.size);
+                if let Some(root_size) = root_sizes.last_mut() {
+                    *root_size += node.size;
+                }
             }
-            open.last_mut().map_or(&mut top, |(_, tree)| tree).add(&node)?;
+            directories.add(&node)?;
         }
-        self.close_directories(&mut top, &mut open, 0)?;
-        self.stage(names, top).map(|()| sizes)
+
+        self.close_directories(&mut directories, 0)?;
+        self.stage(names, directories.top)?;
+        Ok(root_sizes)
     }
 
     /// Stores a stream as the only file of the next snapshot, and returns its size.
@@ -136,19 +202,20 @@ impl RepositoryWriter {
         stream: impl Read,
         on_bytes: impl Fn(u64),
     ) -> Result<u64> {
-        let modified = (jiff::Timestamp::now().as_second(), 0);
         let entry = TreeEntry {
             path: EntryPath(name.into()),
             kind: EntryKind::File,
             mode: 0o600,
-            modified,
+            modified: FileTime::from_seconds(jiff::Timestamp::now().as_second()),
             ..TreeEntry::default()
         };
         let mut node = TreeNode::from_entry(&entry)?;
         let mut top = TreeBuilder::new(&self.repository.scratch)?;
+
         self.store_content(&mut node, stream, CopyError::from, &on_bytes)?;
         top.add(&node)?;
-        self.stage(vec![name.to_owned()], top).map(|()| node.size)
+        self.stage(vec![name.to_owned()], top)?;
+        Ok(node.size)
     }
 
     /// Turns what was stored last into a snapshot of an instant.
@@ -156,40 +223,48 @@ impl RepositoryWriter {
     /// # Errors
     /// [`CopyError::Incomplete`] if nothing was stored, or the error of the store.
     pub fn commit(&mut self, instant: SystemTime, description: Value) -> Result<BackupSnapshot> {
-        let (paths, tree) = self.staged.take().ok_or(CopyError::Incomplete)?;
-        let time = jiff::Timestamp::try_from(instant).unwrap_or_default().to_string();
-        let snapshot = json!({"time": time, "tree": tree, "paths": paths, "hostname": "jaco", "jaco": description});
+        let StagedSnapshot { paths, tree } = self.staged.take().ok_or(CopyError::Incomplete)?;
+        let time = jiff::Timestamp::try_from(instant).unwrap_or_default();
+        let snapshot = json!({
+            "time": time.to_string(),
+            "tree": tree,
+            "paths": paths,
+            "hostname": "jaco",
+            "jaco": description,
+        });
+
+        // Once the lock has expired, another writer may have pruned the staged blobs.
         self.lock.keep()?;
-        Ok(BackupSnapshot {
-            id: self.repository.write_json("snapshots", &snapshot)?.to_string(),
-            description,
-            tree,
-        })
+        let id = self.repository.write_json("snapshots", &snapshot)?;
+        Ok(BackupSnapshot { id: id.to_string(), description, tree })
     }
 
+    /// Stores everything of a snapshot except for its own file. `top` lists the entries `names`.
     fn stage(&mut self, names: Vec<String>, top: TreeBuilder) -> Result<()> {
         let tree = self.store_tree(top)?;
+
+        // An index must list only packs that are stored.
         self.flush()?;
         self.repository.extend_index(&mut self.table)?;
-        self.staged = Some((names.into_iter().map(|name| format!("/{name}")).collect(), tree));
+
+        let paths = names.into_iter().map(|name| format!("/{name}")).collect();
+        self.staged = Some(StagedSnapshot { paths, tree });
         Ok(())
     }
 
-    fn close_directories(
-        &mut self,
-        top: &mut TreeBuilder,
-        open: &mut Vec<(TreeNode, TreeBuilder)>,
-        depth: usize,
-    ) -> Result<()> {
-        while open.len() > depth
-            && let Some((mut node, tree)) = open.pop()
+    /// Stores the innermost directories, until `depth` of them are open.
+    fn close_directories(&mut self, directories: &mut DirectoryStack, depth: usize) -> Result<()> {
+        while directories.open.len() > depth
+            && let Some(UnfinishedDirectory { mut node, entries }) = directories.open.pop()
         {
-            node.subtree = Some(self.store_tree(tree)?);
-            open.last_mut().map_or(&mut *top, |(_, parent)| parent).add(&node)?;
+            node.subtree = Some(self.store_tree(entries)?);
+            directories.add(&node)?;
         }
         Ok(())
     }
 
+    /// Stores the chunks of a file, and sets the content and size of its node. `explain` converts
+    /// an error of reading the file.
     fn store_content(
         &mut self,
         node: &mut TreeNode,
@@ -198,33 +273,21 @@ impl RepositoryWriter {
         on_bytes: &impl Fn(u64),
     ) -> Result<()> {
         let mut buffer = std::mem::take(&mut self.buffer);
-        let chunks = node.content.insert(Vec::new());
-        let (min, average, max) = CHUNK_BYTES;
         buffer.reserve(BUFFER_BYTES);
+        let chunks = node.content.insert(Vec::new());
+
         loop {
             self.lock.keep()?;
-            (&mut from)
-                .take((BUFFER_BYTES - buffer.len()) as u64)
-                .read_to_end(&mut buffer)
-                .map_err(&explain)?;
+
+            let room = (BUFFER_BYTES - buffer.len()) as u64;
+            from.by_ref().take(room).read_to_end(&mut buffer).map_err(&explain)?;
             let is_last = buffer.len() < BUFFER_BYTES;
-            let mut end = 0;
-            let cuts = FastCDC::with_level_and_seed(
-                &buffer,
-                min,
-                average,
-                max,
-                Normalization::Level1,
-                self.repository.key.chunker_seed(),
-            );
-            // The end of the buffer must not decide where a chunk ends.
-            for cut in cuts.take_while(|cut| is_last || cut.offset + max <= BUFFER_BYTES) {
-                end = cut.offset + cut.length;
-                chunks.push(self.store_chunk(&buffer[cut.offset..end])?);
-            }
-            buffer.drain(..end);
-            node.size += end as u64;
-            on_bytes(end as u64);
+
+            let stored_bytes = self.store_chunks(&buffer, is_last, chunks)?;
+            buffer.drain(..stored_bytes);
+            node.size += stored_bytes as u64;
+            on_bytes(stored_bytes as u64);
+
             if is_last {
                 self.buffer = buffer;
                 return Ok(());
@@ -232,68 +295,114 @@ impl RepositoryWriter {
         }
     }
 
+    /// Cuts the start of a buffer into chunks, stores them, and appends their ids. Returns their
+    /// total length, which is that of the buffer if it `is_last` in its file.
+    fn store_chunks(
+        &mut self,
+        buffer: &[u8],
+        is_last: bool,
+        ids: &mut Vec<ContentId>,
+    ) -> Result<usize> {
+        let cuts = FastCDC::with_level_and_seed(
+            buffer,
+            MIN_CHUNK_BYTES,
+            AVERAGE_CHUNK_BYTES,
+            MAX_CHUNK_BYTES,
+            Normalization::Level1,
+            self.repository.key.chunker_seed(),
+        );
+
+        let mut end = 0;
+        for cut in cuts {
+            // The end of the buffer must not decide where a chunk ends, or the same content would
+            // be cut differently at another offset.
+            if !is_last && cut.offset + MAX_CHUNK_BYTES > buffer.len() {
+                break;
+            }
+            end = cut.offset + cut.length;
+            ids.push(self.store_chunk(&buffer[cut.offset..end])?);
+        }
+        Ok(end)
+    }
+
+    /// Stores a chunk unless the repository has it, and returns its id.
     fn store_chunk(&mut self, chunk: &[u8]) -> Result<ContentId> {
-        let kind = BlobKind::Data;
         let id = ContentId::of(chunk);
-        if !self.contains(kind, id)? {
-            let packed = self.compressor.compress(chunk)?;
-            self.add_blob(
-                PackedBlob {
-                    id,
-                    kind,
-                    offset: 0,
-                    length: 0,
-                    uncompressed_length: chunk.len() as u32,
-                },
-                &packed,
-            )?;
+        if !self.contains(BlobKind::Data, id)? {
+            let compressed = self.compressor.compress(chunk)?;
+            let blob = PackedBlob::new(BlobKind::Data, id, chunk.len() as u32);
+            self.add_blob(blob, &compressed)?;
         }
         Ok(id)
     }
 
+    /// Stores a tree unless the repository has it, and returns its id.
     fn store_tree(&mut self, tree: TreeBuilder) -> Result<ContentId> {
-        let kind = BlobKind::Tree;
-        let (id, uncompressed_length, json) = tree.finish()?;
-        if !self.contains(kind, id)? {
-            self.add_blob(
-                PackedBlob { id, kind, offset: 0, length: 0, uncompressed_length },
-                &zstd::encode_all(json, COMPRESSION_LEVEL)?,
-            )?;
+        let tree = tree.finish()?;
+        if !self.contains(BlobKind::Tree, tree.id)? {
+            let compressed = zstd::encode_all(tree.json, COMPRESSION_LEVEL)?;
+            let blob = PackedBlob::new(BlobKind::Tree, tree.id, tree.length);
+            self.add_blob(blob, &compressed)?;
         }
-        Ok(id)
+        Ok(tree.id)
     }
 
     fn contains(&self, kind: BlobKind, id: ContentId) -> Result<bool> {
-        Ok(self.packs[kind as usize].ids.contains(&id) || self.table.find(kind, id)?.is_some())
+        // The table learns of a pack's blobs only when its upload begins.
+        let open_pack = match kind {
+            BlobKind::Data => &self.data_pack,
+            BlobKind::Tree => &self.tree_pack,
+        };
+        Ok(open_pack.ids.contains(&id) || self.table.find(kind, id)?.is_some())
     }
 
+    /// Adds a blob to the open pack of its kind, and uploads the pack when it is full.
     pub(super) fn add_blob(&mut self, blob: PackedBlob, content: &[u8]) -> Result<()> {
-        let is_full = self.packs[blob.kind as usize].add(&self.repository.key, blob, content);
-        if is_full { self.begin_upload(blob.kind) } else { Ok(()) }
-    }
+        let open_pack = match blob.kind {
+            BlobKind::Data => &mut self.data_pack,
+            BlobKind::Tree => &mut self.tree_pack,
+        };
+        open_pack.add(&self.repository.key, blob, content);
 
-    fn begin_upload(&mut self, kind: BlobKind) -> Result<()> {
-        self.finish_upload()?;
-        let pack = std::mem::take(&mut self.packs[kind as usize]);
-        let repository = self.repository.clone();
-        let at = self.table.packs.len();
-        if !pack.blobs.is_empty() {
-            self.table.add(None, &pack.blobs, false)?;
-            let upload = move || {
-                let bytes = pack.finish(&repository.key);
-                let id = ContentId::of(&bytes);
-                repository.write_checked(&name_pack(id), &bytes).map(|()| id)
-            };
-            self.upload = Some((at, thread::Builder::new().spawn(upload)?));
+        if open_pack.is_full() {
+            self.begin_upload(blob.kind)?;
         }
         Ok(())
     }
 
-    fn finish_upload(&mut self) -> Result<()> {
-        if let Some((at, upload)) = self.upload.take() {
-            self.table.packs[at].id = Some(upload.join().map_err(|_| CopyError::Cancelled)??);
-            self.added_bytes += self.table.packs[at].size;
+    /// Hands an open pack to another thread, unless it is empty.
+    fn begin_upload(&mut self, kind: BlobKind) -> Result<()> {
+        // One upload at a time bounds the memory.
+        self.finish_upload()?;
+
+        let pack = std::mem::take(match kind {
+            BlobKind::Data => &mut self.data_pack,
+            BlobKind::Tree => &mut self.tree_pack,
+        });
+        if pack.blobs.is_empty() {
+            return Ok(());
         }
+        let position = self.table.add(None, &pack.blobs)?;
+
+        let repository = self.repository.clone();
+        let thread = thread::Builder::new().spawn(move || {
+            let bytes = pack.finish(&repository.key);
+            let id = ContentId::of(&bytes);
+            repository.write_checked(&pack_path(id), &bytes)?;
+            Ok(id)
+        })?;
+        self.upload = Some(PackUpload { position, thread });
+        Ok(())
+    }
+
+    /// Waits for the current upload, if there is one.
+    fn finish_upload(&mut self) -> Result<()> {
+        let Some(upload) = self.upload.take() else { return Ok(()) };
+        let id = upload.thread.join().map_err(|_panic| CopyError::Cancelled)??;
+
+        let pack = &mut self.table.packs[upload.position];
+        pack.id = Some(id);
+        self.added_bytes += pack.size;
         Ok(())
     }
 
@@ -307,6 +416,7 @@ impl RepositoryWriter {
 
 impl Drop for RepositoryWriter {
     fn drop(&mut self) {
+        // The upload must end before the lock is released.
         let _ = self.finish_upload();
     }
 }
