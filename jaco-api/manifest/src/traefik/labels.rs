@@ -1,6 +1,7 @@
-//! Collects Traefik's configuration from a compose file: the labels of the services, and the options of Traefik itself.
+//! Collects Traefik's configuration from a compose file: the labels of the services, and the
+//! options of Traefik itself.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use jaco_model::model::ServiceName;
 
@@ -8,6 +9,24 @@ use crate::{compose::ServiceDraft, report::cut};
 
 /// The options of a router, a service or a middleware. Their names are in lower case.
 pub(super) type LabelOptions<'a> = BTreeMap<String, &'a str>;
+
+/// The first part of the name of a router, a service or a middleware.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum TraefikProtocol {
+    Http,
+    Tcp,
+    Udp,
+}
+
+impl fmt::Display for TraefikProtocol {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Http => "http",
+            Self::Tcp => "tcp",
+            Self::Udp => "udp",
+        })
+    }
+}
 
 /// A router, a service or a middleware, with the compose service whose labels define it.
 pub(super) struct TraefikObject<'a> {
@@ -27,60 +46,76 @@ pub(super) struct TraefikConfig<'a> {
 impl<'a> TraefikConfig<'a> {
     pub(super) fn new(services: BTreeMap<&'a ServiceName, &'a ServiceDraft>) -> Self {
         let mut config = Self::default();
-        for spec in
-            services.values().filter(|draft| super::is_traefik(draft)).map(|draft| &draft.spec)
-        {
-            let variables = spec.environment.iter().filter_map(|(name, value)| {
-                Some((name.strip_prefix("TRAEFIK_")?.replace('_', "."), value.as_deref()?))
-            });
-            let words = spec.command.as_deref().unwrap_or_default();
-            let flags = words.iter().enumerate().filter_map(|(at, word)| {
-                let flag = word.strip_prefix("--")?;
-                flag.split_once('=')
-                    .or_else(|| Some((flag, words.get(at + 1)?.as_str())))
-                    .map(|(name, value)| (name.to_owned(), value))
-            });
-            config.settings.extend(
-                variables
-                    .chain(flags)
-                    .map(|(name, value)| (name.to_ascii_lowercase(), value.to_ascii_lowercase())),
-            );
+
+        // The settings come first, because they decide whose labels apply.
+        for draft in services.values() {
+            if super::is_traefik(draft) {
+                config.read_settings(draft);
+            }
         }
         for (owner, draft) in &services {
-            let labels = draft.spec.labels.iter().chain(&draft.deploy.labels);
-            let labels: LabelOptions<'a> = labels
-                .filter_map(|(name, value)| {
-                    Some((
-                        name.to_ascii_lowercase().strip_prefix("traefik.")?.to_owned(),
-                        value.trim(),
-                    ))
-                })
-                .collect();
-            if !labels
-                .get("enable")
-                .copied()
-                .or(config.setting("providers.docker.exposedbydefault"))
-                .is_none_or(is_true)
+            config.read_labels(owner, draft);
+        }
+
+        Self { services, ..config }
+    }
+
+    /// Reads the options of Traefik from its environment and its command. A flag replaces a
+    /// variable.
+    fn read_settings(&mut self, traefik: &ServiceDraft) {
+        let mut set = |name: &str, value: &str| {
+            self.settings.insert(name.to_ascii_lowercase(), value.to_ascii_lowercase());
+        };
+
+        for (name, value) in &traefik.spec.environment {
+            if let Some(name) = name.strip_prefix("TRAEFIK_")
+                && let Some(value) = value
             {
-                continue;
-            }
-            let mut own: BTreeMap<&str, LabelOptions<'a>> = BTreeMap::new();
-            for (label, value) in &labels {
-                if let Some((end, _)) = label.match_indices('.').nth(2) {
-                    own.entry(&label[..end])
-                        .or_default()
-                        .insert(label[end + 1..].to_owned(), value);
-                }
-            }
-            for (name, options) in own {
-                config
-                    .objects
-                    .entry(name.to_owned())
-                    .or_default()
-                    .push(TraefikObject { owner, options });
+                set(&name.replace('_', "."), value);
             }
         }
-        Self { services, ..config }
+
+        let words = traefik.spec.command.as_deref().unwrap_or_default();
+        for (position, word) in words.iter().enumerate() {
+            let Some(flag) = word.strip_prefix("--") else { continue };
+            if let Some((name, value)) = flag.split_once('=') {
+                set(name, value);
+            } else if let Some(value) = words.get(position + 1) {
+                set(flag, value);
+            }
+        }
+    }
+
+    /// Adds the objects that the labels of a service define, unless Traefik would ignore the
+    /// service.
+    fn read_labels(&mut self, owner: &'a ServiceName, draft: &'a ServiceDraft) {
+        let mut labels = LabelOptions::new();
+        for (name, value) in draft.spec.labels.iter().chain(&draft.deploy.labels) {
+            if let Some(name) = name.to_ascii_lowercase().strip_prefix("traefik.") {
+                labels.insert(name.to_owned(), value.trim());
+            }
+        }
+
+        let by_default = self.setting("providers.docker.exposedbydefault");
+        let is_enabled = labels.get("enable").copied().or(by_default).is_none_or(is_true);
+        if !is_enabled {
+            return;
+        }
+
+        // The third dot separates the object from its option: `http.routers.web` and
+        // `tls.certresolver`.
+        let mut objects: BTreeMap<&str, LabelOptions<'a>> = BTreeMap::new();
+        for (label, value) in &labels {
+            if let Some((dot, _)) = label.match_indices('.').nth(2) {
+                let options = objects.entry(&label[..dot]).or_default();
+                options.insert(label[dot + 1..].to_owned(), value);
+            }
+        }
+
+        for (name, options) in objects {
+            let definitions = self.objects.entry(name.to_owned()).or_default();
+            definitions.push(TraefikObject { owner, options });
+        }
     }
 
     pub(super) fn setting(&self, name: &str) -> Option<&str> {
@@ -101,45 +136,23 @@ impl<'a> TraefikConfig<'a> {
     pub(super) fn find(&self, kind: &str, reference: &str) -> Result<&TraefikObject<'a>, String> {
         let name = reference.to_ascii_lowercase();
         let name = name.trim_end_matches("@docker").trim_end_matches("@swarm");
-        match self.objects.get(&format!("{kind}.{name}")).map(Vec::as_slice) {
-            Some([first, others @ ..])
-                if others.iter().all(|other| other.options == first.options) =>
-            {
-                Ok(first)
-            }
-            Some(_) => Err(format!("`{}` has several definitions", cut(reference))),
-            None => Err(format!("`{}` is not defined by the labels of this file", cut(reference))),
+        let definitions = self.objects.get(&format!("{kind}.{name}"));
+        let Some([first, others @ ..]) = definitions.map(Vec::as_slice) else {
+            return Err(format!("`{}` is not defined by the labels of this file", cut(reference)));
+        };
+
+        if others.iter().any(|other| other.options != first.options) {
+            return Err(format!("`{}` has several definitions", cut(reference)));
         }
+        Ok(first)
     }
 
-    /// Returns whether an entry point is port 443 rather than port 80. Fails for any other, because it may be private.
+    /// Returns whether an entry point is port 443 rather than port 80. Fails for any other, because
+    /// it may be private.
     pub(super) fn is_https(&self, entry_point: &str) -> Result<bool, String> {
-        let address = self.setting(&format!("entrypoints.{entry_point}.address"));
-        let port = match (address, entry_point) {
-            (Some(address), _) => address
-                .trim_start_matches("0.0.0.0")
-                .trim_end_matches("/tcp")
-                .strip_prefix(':')
-                .and_then(|port| port.parse().ok()),
-            (None, "web" | "http") => Some(80),
-            (None, "websecure" | "web-secure" | "https") => Some(443),
-            (None, _) => None,
-        };
-        // What counts is where Traefik's container publishes it.
-        let published = match self
-            .services
-            .values()
-            .find(|draft| super::is_traefik(draft) && draft.spec.network_mode.is_none())
-        {
-            Some(proxy) => proxy
-                .web_ports
-                .iter()
-                .find(|(p, _)| Some(p.target) == port)
-                .and_then(|(p, _)| p.published),
-            None => port,
-        };
-        match published {
-            Some(public @ (80 | 443)) => Ok(public == 443),
+        match self.find_public_port(entry_point) {
+            Some(80) => Ok(false),
+            Some(443) => Ok(true),
             _ => Err(format!(
                 "the entry point `{}` is not known to be the public port 80 or 443",
                 cut(entry_point)
@@ -147,7 +160,38 @@ impl<'a> TraefikConfig<'a> {
         }
     }
 
-    /// Lists the public entry points that Traefik's options define. A router that names none uses them all.
+    /// Returns the port of the host at which clients reach an entry point.
+    fn find_public_port(&self, entry_point: &str) -> Option<u16> {
+        let port = self.find_listening_port(entry_point)?;
+
+        // If Traefik is in another file or has a `network_mode`, no mapping of ports is known.
+        let mut services = self.services.values();
+        let proxy =
+            services.find(|draft| super::is_traefik(draft) && draft.spec.network_mode.is_none());
+        let Some(proxy) = proxy else { return Some(port) };
+
+        let (mapping, _) = proxy.web_ports.iter().find(|(mapping, _)| mapping.target == port)?;
+        mapping.published
+    }
+
+    /// Returns the port of an entry point that listens on all addresses. Without a setting, it goes
+    /// by the usual names.
+    fn find_listening_port(&self, entry_point: &str) -> Option<u16> {
+        let Some(address) = self.setting(&format!("entrypoints.{entry_point}.address")) else {
+            return match entry_point {
+                "web" | "http" => Some(80),
+                "websecure" | "web-secure" | "https" => Some(443),
+                _ => None,
+            };
+        };
+
+        let port =
+            address.trim_start_matches("0.0.0.0").trim_end_matches("/tcp").strip_prefix(':')?;
+        port.parse().ok()
+    }
+
+    /// Lists the public entry points that Traefik's options define. A router that names none uses
+    /// them all.
     pub(super) fn list_public_entry_points(&self) -> Vec<String> {
         let names = self
             .settings
@@ -158,7 +202,7 @@ impl<'a> TraefikConfig<'a> {
 }
 
 pub(super) fn is_true(value: &str) -> bool {
-    ["true", "t", "1"].contains(&&*value.to_ascii_lowercase())
+    matches!(value.to_ascii_lowercase().as_str(), "true" | "t" | "1")
 }
 
 pub(super) fn split_list(value: &str) -> impl Iterator<Item = &str> {

@@ -1,29 +1,47 @@
-//! Translates middlewares into the options of a route. An option that is not known here refuses the route, because it may be
-//! what protects the application.
+//! Translates middlewares into the options of a route. An option that is not known here refuses the
+//! route, because it may be what protects the application.
 
 use jaco_model::model::PasswordScheme;
 use serde_json::{Map, Value as Json, json};
 
 use super::{
-    labels::{LabelOptions, TraefikConfig, is_true, split_list},
+    labels::{LabelOptions, TraefikConfig, TraefikProtocol, is_true, split_list},
     rule::RuleMatch,
 };
 use crate::report::cut;
 
 const MAX_MIDDLEWARES: usize = 32;
 
-/// The options that set a response header: to their own value, or to a fixed one if they are true.
-const SECURITY_HEADERS: [(&str, &str, Option<&str>); 10] = [
-    ("framedeny", "x-frame-options", Some("DENY")),
-    ("customframeoptionsvalue", "x-frame-options", None),
-    ("contenttypenosniff", "x-content-type-options", Some("nosniff")),
-    ("browserxssfilter", "x-xss-protection", Some("1; mode=block")),
-    ("custombrowserxssvalue", "x-xss-protection", None),
-    ("contentsecuritypolicy", "content-security-policy", None),
-    ("contentsecuritypolicyreportonly", "content-security-policy-report-only", None),
-    ("referrerpolicy", "referrer-policy", None),
-    ("permissionspolicy", "permissions-policy", None),
-    ("featurepolicy", "feature-policy", None),
+/// An option of the middleware `headers` that sets a header of the response.
+struct SecurityHeader {
+    option: &'static str,
+    header: &'static str,
+    /// The header's value if the option is a switch. Otherwise the option has the value.
+    fixed_value: Option<&'static str>,
+}
+
+impl SecurityHeader {
+    const fn switch(option: &'static str, header: &'static str, value: &'static str) -> Self {
+        Self { option, header, fixed_value: Some(value) }
+    }
+
+    const fn text(option: &'static str, header: &'static str) -> Self {
+        Self { option, header, fixed_value: None }
+    }
+}
+
+/// Of two options for the same header, the later one applies.
+const SECURITY_HEADERS: [SecurityHeader; 10] = [
+    SecurityHeader::switch("framedeny", "x-frame-options", "DENY"),
+    SecurityHeader::text("customframeoptionsvalue", "x-frame-options"),
+    SecurityHeader::switch("contenttypenosniff", "x-content-type-options", "nosniff"),
+    SecurityHeader::switch("browserxssfilter", "x-xss-protection", "1; mode=block"),
+    SecurityHeader::text("custombrowserxssvalue", "x-xss-protection"),
+    SecurityHeader::text("contentsecuritypolicy", "content-security-policy"),
+    SecurityHeader::text("contentsecuritypolicyreportonly", "content-security-policy-report-only"),
+    SecurityHeader::text("referrerpolicy", "referrer-policy"),
+    SecurityHeader::text("permissionspolicy", "permissions-policy"),
+    SecurityHeader::text("featurepolicy", "feature-policy"),
 ];
 
 /// The options that make no difference here.
@@ -45,10 +63,11 @@ const IGNORED: [&str; 12] = [
 /// A route to which middlewares are being added.
 pub(super) struct MiddlewareChain<'a> {
     config: &'a TraefikConfig<'a>,
-    protocol: &'a str,
+    protocol: TraefikProtocol,
     host: &'a str,
     /// Without its final slash.
     path: &'a str,
+    /// The number of middlewares so far. Its limit also ends a chain that contains itself.
     added: usize,
     pub(super) route: Json,
     pub(super) requires_https: bool,
@@ -57,98 +76,125 @@ pub(super) struct MiddlewareChain<'a> {
 impl<'a> MiddlewareChain<'a> {
     pub(super) fn new(
         config: &'a TraefikConfig<'a>,
-        protocol: &'a str,
+        protocol: TraefikProtocol,
         found: &'a RuleMatch,
         mut route: Json,
     ) -> Self {
         route["domain"] = json!(found.host);
         route["path"] = json!(found.path);
         route["exact_path"] = json!(found.is_exact.then_some(true));
+
         let host = found.host.as_deref().unwrap_or_default();
         let path = found.path.as_deref().unwrap_or_default().trim_end_matches('/');
         Self { config, protocol, host, path, added: 0, route, requires_https: false }
     }
 
+    /// Adds a middleware. Each step removes the options that it has translated, so those that
+    /// remain are unknown.
     pub(super) fn add(&mut self, name: &str) -> Result<(), String> {
         self.added += 1;
         if self.added > MAX_MIDDLEWARES {
             return Err(format!("it has more than {MAX_MIDDLEWARES} middlewares"));
         }
-        let found = self.config.find(&format!("{}.middlewares", self.protocol), name);
-        let mut options =
-            found.map_err(|problem| format!("the middleware {problem}"))?.options.clone();
-        split_list(options.remove("chain.middlewares").unwrap_or_default())
-            .try_for_each(|inner| self.add(inner))?;
+
+        let kind = format!("{}.middlewares", self.protocol);
+        let middleware =
+            self.config.find(&kind, name).map_err(|problem| format!("the middleware {problem}"))?;
+        let mut options = middleware.options.clone();
+
+        for inner in take_list(&mut options, "chain.middlewares") {
+            self.add(inner)?;
+        }
+
+        let explain = |problem| format!("the middleware `{}` {problem}", cut(name));
         self.add_headers(&mut options);
-        self.add_access(&mut options)
-            .and_then(|()| self.add_rewrites(&mut options))
-            .map_err(|problem| format!("the middleware `{}` {problem}", cut(name)))?;
-        match options.keys().find(|key| !IGNORED.contains(&key.as_str())) {
-            Some(key) => {
-                Err(format!("`{}` of the middleware `{}` is not supported", cut(key), cut(name)))
-            }
-            None => Ok(()),
-        }
-    }
+        self.add_basic_auth(&mut options).map_err(explain)?;
+        self.add_limits(&mut options).map_err(explain)?;
+        self.add_forward_auth(&mut options).map_err(explain)?;
+        self.add_prefix_removal(&mut options).map_err(explain)?;
+        self.add_compression(&mut options).map_err(explain)?;
+        self.add_redirects(&mut options).map_err(explain)?;
 
-    fn set(&mut self, key: &str, value: Json) -> Result<(), &'static str> {
-        let previous = std::mem::replace(&mut self.route[key], value);
-        if previous.is_null() || previous == self.route[key] {
-            Ok(())
-        } else {
-            Err("is the second of its kind")
-        }
-    }
-
-    fn add_access(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
-        if let Some(users) = options.remove("basicauth.users") {
-            let hashed = |user: &str| {
-                let (name, hash) = user.split_once(':')?;
-                PasswordScheme::from_hash(hash).map(|_| (name.to_owned(), hash.into()))
-            };
-            let users: Option<Map<_, _>> = split_list(users).map(hashed).collect();
-            self.set(
-                "basic_auth",
-                users
-                    .ok_or(
-                        "has a user without a valid hash; a compose file needs `$$` for each `$`",
-                    )?
-                    .into(),
-            )?;
-        } else if options.keys().any(|key| key.starts_with("basicauth.")) {
-            return Err("lists no `users`");
-        }
-        if let Some(ranges) = options
-            .remove("ipallowlist.sourcerange")
-            .or_else(|| options.remove("ipwhitelist.sourcerange"))
-        {
-            self.set("allow", split_list(ranges).collect())?;
-        }
-        if let Some(requests) = options.remove("ratelimit.average") {
-            let per = options.remove("ratelimit.period").map(|period| {
-                period
-                    .parse::<u32>()
-                    .map_or_else(|_| period.to_owned(), |seconds| format!("{seconds}s"))
-            });
-            self.set("rate_limit", json!({"requests": requests, "per": per, "burst": options.remove("ratelimit.burst")}))?;
-        }
-        if let Some(bytes) =
-            options.remove("buffering.maxrequestbodybytes").filter(|bytes| *bytes != "0")
-        {
-            self.set("max_body", bytes.into())?;
-        }
-        if options.keys().any(|key| key.starts_with("forwardauth.")) {
-            let auth =
-                options.remove("forwardauth.address").and_then(|address| self.find_auth(address));
-            let mut auth = auth.ok_or("does not ask a service of this file over plain HTTP")?;
-            auth["copy_headers"] =
-                split_list(options.remove("forwardauth.authresponseheaders").unwrap_or_default())
-                    .collect();
-            self.set("auth", auth)?;
+        if let Some(key) = options.keys().find(|key| !IGNORED.contains(&key.as_str())) {
+            return Err(format!(
+                "`{}` of the middleware `{}` is not supported",
+                cut(key),
+                cut(name)
+            ));
         }
         Ok(())
     }
 
+    /// Sets a key of the route. A route has one value for it, so two middlewares must agree.
+    fn set(&mut self, key: &str, value: Json) -> Result<(), &'static str> {
+        let current = &mut self.route[key];
+        if !current.is_null() && *current != value {
+            return Err("is the second of its kind");
+        }
+        *current = value;
+        Ok(())
+    }
+
+    fn add_basic_auth(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
+        let Some(listed) = options.remove("basicauth.users") else {
+            if options.keys().any(|key| key.starts_with("basicauth.")) {
+                return Err("lists no `users`");
+            }
+            return Ok(());
+        };
+
+        let mut users = Map::new();
+        for user in split_list(listed) {
+            if let Some((name, hash)) = user.split_once(':')
+                && PasswordScheme::from_hash(hash).is_some()
+            {
+                users.insert(name.to_owned(), hash.into());
+            } else {
+                return Err(
+                    "has a user without a valid hash; a compose file needs `$$` for each `$`",
+                );
+            }
+        }
+        self.set("basic_auth", users.into())
+    }
+
+    /// Adds the limits on the addresses of clients, the rate of requests and the size of bodies.
+    fn add_limits(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
+        let ranges = options
+            .remove("ipallowlist.sourcerange")
+            .or_else(|| options.remove("ipwhitelist.sourcerange"));
+        if let Some(ranges) = ranges {
+            self.set("allow", split_list(ranges).collect())?;
+        }
+
+        if let Some(requests) = options.remove("ratelimit.average") {
+            let per = options.remove("ratelimit.period").map(translate_period);
+            let burst = options.remove("ratelimit.burst");
+            self.set("rate_limit", json!({"requests": requests, "per": per, "burst": burst}))?;
+        }
+
+        if let Some(bytes) = options.remove("buffering.maxrequestbodybytes")
+            && bytes != "0"
+        {
+            self.set("max_body", bytes.into())?;
+        }
+        Ok(())
+    }
+
+    fn add_forward_auth(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
+        if !options.keys().any(|key| key.starts_with("forwardauth.")) {
+            return Ok(());
+        }
+
+        let address = options.remove("forwardauth.address");
+        let Some(mut auth) = address.and_then(|address| self.find_auth(address)) else {
+            return Err("does not ask a service of this file over plain HTTP");
+        };
+        auth["copy_headers"] = take_list(options, "forwardauth.authresponseheaders").collect();
+        self.set("auth", auth)
+    }
+
+    /// Returns the `auth` of a route for a URL whose host is a service or a container of this file.
     fn find_auth(&self, address: &str) -> Option<Json> {
         let rest = address.strip_prefix("http://")?;
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
@@ -159,30 +205,45 @@ impl<'a> MiddlewareChain<'a> {
         Some(json!({"service": service, "port": port, "path": format!("/{path}")}))
     }
 
-    fn add_rewrites(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
-        let mut prefixes = split_list(options.remove("stripprefix.prefixes").unwrap_or_default())
-            .map(|prefix| prefix.trim_end_matches('/'));
-        match prefixes.find(|prefix| {
-            !prefix.is_empty() && (prefix.starts_with(self.path) || self.path.starts_with(prefix))
-        }) {
-            Some(prefix) if prefix == self.path => self.set("strip_path", true.into())?,
-            Some(_) => return Err("strips another prefix than the rule has"),
-            None => {}
+    fn add_prefix_removal(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
+        for prefix in take_list(options, "stripprefix.prefixes") {
+            // A middleware may be shared, and list prefixes that no request of this route has.
+            let prefix = prefix.trim_end_matches('/');
+            let overlaps = prefix.starts_with(self.path) || self.path.starts_with(prefix);
+            if prefix.is_empty() || !overlaps {
+                continue;
+            }
+
+            if prefix != self.path {
+                return Err("strips another prefix than the rule has");
+            }
+            return self.set("strip_path", true.into());
         }
+        Ok(())
+    }
+
+    fn add_compression(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
         if options.remove("compress").is_some_and(is_true) {
             self.set("compress", true.into())?;
         }
-        match (options.remove("redirectscheme.scheme"), options.remove("redirectscheme.port")) {
+        Ok(())
+    }
+
+    fn add_redirects(&mut self, options: &mut LabelOptions<'_>) -> Result<(), &'static str> {
+        let scheme = options.remove("redirectscheme.scheme");
+        let port = options.remove("redirectscheme.port");
+        match (scheme, port) {
             (None, None) => {}
             (Some("https"), None | Some("443")) => self.requires_https = true,
             _ => return Err("does not redirect to HTTPS on port 443"),
         }
+
         if let Some(pattern) = options.remove("redirectregex.regex") {
             let replacement = options.remove("redirectregex.replacement").unwrap_or_default();
             let permanent = options.remove("redirectregex.permanent").is_some_and(is_true);
-            if let Some(mut to) = translate_redirect(pattern, replacement, self.host)? {
-                to["permanent"] = permanent.into();
-                self.set("redirect_to", to)?;
+            if let Some(mut redirect) = translate_redirect(pattern, replacement, self.host)? {
+                redirect["permanent"] = permanent.into();
+                self.set("redirect_to", redirect)?;
             }
         }
         Ok(())
@@ -190,32 +251,41 @@ impl<'a> MiddlewareChain<'a> {
 
     fn add_headers(&mut self, options: &mut LabelOptions<'_>) {
         let mut take = |option: &str| options.remove(&format!("headers.{option}"));
-        self.requires_https |= take("sslredirect").is_some_and(is_true);
-        for (option, header, fixed) in SECURITY_HEADERS {
-            if let Some(value) = take(option).filter(|value| fixed.is_none() || is_true(value)) {
-                self.set_header("response", header, fixed.unwrap_or(value));
+        if take("sslredirect").is_some_and(is_true) {
+            self.requires_https = true;
+        }
+
+        for SecurityHeader { option, header, fixed_value } in SECURITY_HEADERS {
+            let Some(value) = take(option) else { continue };
+            match fixed_value {
+                None => self.set_header("response", header, value),
+                Some(fixed) if is_true(value) => self.set_header("response", header, fixed),
+                Some(_) => {}
             }
         }
-        let flags = [("stsincludesubdomains", "; includeSubDomains"), ("stspreload", "; preload")];
-        let flags: String = flags
-            .into_iter()
-            .filter(|(option, _)| take(option).is_some_and(is_true))
-            .map(|(_, flag)| flag)
-            .collect();
-        if let Some(seconds) = take("stsseconds").filter(|seconds| *seconds != "0") {
-            self.set_header(
-                "response",
-                "strict-transport-security",
-                &format!("max-age={seconds}{flags}"),
-            );
+
+        let mut directives = String::new();
+        if take("stsincludesubdomains").is_some_and(is_true) {
+            directives.push_str("; includeSubDomains");
         }
+        if take("stspreload").is_some_and(is_true) {
+            directives.push_str("; preload");
+        }
+        if let Some(seconds) = take("stsseconds")
+            && seconds != "0"
+        {
+            let value = format!("max-age={seconds}{directives}");
+            self.set_header("response", "strict-transport-security", &value);
+        }
+
         for direction in ["request", "response"] {
             let prefix = format!("headers.custom{direction}headers.");
-            options.retain(|key, value| {
-                key.strip_prefix(&prefix)
-                    .inspect(|name| self.set_header(direction, name, value))
-                    .is_none()
-            });
+            for (key, value) in options.iter() {
+                if let Some(name) = key.strip_prefix(&prefix) {
+                    self.set_header(direction, name, value);
+                }
+            }
+            options.retain(|key, _| !key.starts_with(&prefix));
         }
     }
 
@@ -225,35 +295,64 @@ impl<'a> MiddlewareChain<'a> {
         if !value.is_empty() {
             changes["set"][name] = value.into();
         } else if let Some(names) = changes["remove"].as_array_mut() {
-            names.extend(Some(name.into()).filter(|name: &Json| !names.contains(name)));
+            if !names.iter().any(|removed| removed == name) {
+                names.push(name.into());
+            }
         } else {
             changes["remove"] = json!([name]);
         }
     }
 }
 
-/// Translates the usual redirects of a whole domain, such as `^https?://www\.(.*)` to `https://${1}`. Returns `None` if the
-/// pattern is for another host.
+/// Removes an option, and returns the items of its list.
+fn take_list<'a>(
+    options: &mut LabelOptions<'a>,
+    key: &str,
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    split_list(options.remove(key).unwrap_or_default())
+}
+
+/// Gives a bare number of seconds its unit.
+fn translate_period(period: &str) -> String {
+    match period.parse::<u32>() {
+        Ok(seconds) => format!("{seconds}s"),
+        Err(_) => period.to_owned(),
+    }
+}
+
+/// Translates the usual redirects of a whole domain, such as `^https?://www\.(.*)` to
+/// `https://${1}`. Returns `None` if the pattern is for another host.
 fn translate_redirect(
     pattern: &str,
     replacement: &str,
     host: &str,
 ) -> Result<Option<Json>, &'static str> {
     const TOO_COMPLEX: &str = "does not simply redirect a whole domain";
+
+    // The pattern must be a scheme, the literal start of a host, and a wildcard.
     let pattern = pattern
         .trim_start_matches('^')
         .trim_end_matches('$')
         .replace("\\.", ".")
         .replace("\\/", "/");
-    let start = ["(.*)", "(.+)", ".*"]
+    let before_wildcard = ["(.*)", "(.+)", ".*"]
         .iter()
-        .find_map(|rest| pattern.strip_suffix(rest))
+        .find_map(|wildcard| pattern.strip_suffix(wildcard))
         .ok_or(TOO_COMPLEX)?;
-    let base = ["${1}", "$1"].iter().find_map(|group| replacement.strip_suffix(group));
-    let literal =
-        ["https?://", "https://", "http://"].iter().find_map(|scheme| start.strip_prefix(scheme));
-    let literal =
-        literal.or((start.is_empty() && base.is_none()).then_some("")).ok_or(TOO_COMPLEX)?;
+    let after_scheme = ["https?://", "https://", "http://"]
+        .iter()
+        .find_map(|scheme| before_wildcard.strip_prefix(scheme));
+
+    // The replacement may end with what the wildcard has matched.
+    let before_group = ["${1}", "$1"].iter().find_map(|group| replacement.strip_suffix(group));
+    let keeps_path = before_group.is_some();
+
+    let literal = match after_scheme {
+        Some(literal) => literal,
+        // A wildcard alone sends every request to one URL.
+        None if before_wildcard.is_empty() && !keeps_path => "",
+        None => return Err(TOO_COMPLEX),
+    };
     let is_plain = literal
         .trim_end_matches('/')
         .bytes()
@@ -261,12 +360,18 @@ fn translate_redirect(
     if host.is_empty() || !is_plain {
         return Err(TOO_COMPLEX);
     }
-    let own = format!("{host}/");
-    let Some(rest) = own.strip_prefix(literal) else { return Ok(None) };
-    let url = base.map_or_else(|| replacement.to_owned(), |base| format!("{base}{rest}"));
+
+    // Applying the redirect to the root of the host yields its target.
+    let root = format!("{host}/");
+    let Some(matched) = root.strip_prefix(literal) else { return Ok(None) };
+    let url = match before_group {
+        Some(start) => format!("{start}{matched}"),
+        None => replacement.to_owned(),
+    };
+
     // A route redirects both schemes, so this would be a loop.
     if url.split('/').nth(2) == Some(host) {
         return Err(TOO_COMPLEX);
     }
-    Ok(Some(json!({"url": url, "keep_path": base.is_some()})))
+    Ok(Some(json!({"url": url, "keep_path": keeps_path})))
 }

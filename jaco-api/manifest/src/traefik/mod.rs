@@ -1,7 +1,8 @@
 //! Turns Traefik's labels into routes.
 //!
-//! Each router becomes entries of `routes`, which are decoded like those in jaco.yaml. An HTTP router that cannot be translated
-//! is an error: without its route, its paths would fall to a shorter prefix that may lack its protection.
+//! Each router becomes entries of `routes`, which are decoded like those in jaco.yaml. An HTTP
+//! router that cannot be translated is an error: without its route, its paths would fall to a
+//! shorter prefix that may lack its protection.
 
 mod labels;
 mod middleware;
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_model::model::{ServiceName, TlsMode, image_repository};
 
 use self::{
-    labels::{TraefikConfig, TraefikObject},
+    labels::{TraefikConfig, TraefikObject, TraefikProtocol},
     router::TranslatedRoute,
 };
 use crate::{
@@ -34,13 +35,14 @@ pub(super) fn is_traefik(draft: &ServiceDraft) -> bool {
 /// A router of the labels.
 #[derive(Clone, Copy)]
 struct LabelRouter<'a> {
-    protocol: &'static str,
+    protocol: TraefikProtocol,
     name: &'a str,
     object: &'a TraefikObject<'a>,
     mark: Mark,
 }
 
 impl LabelRouter<'_> {
+    /// Reports problems at the labels that define the router.
     fn report<T>(
         &self,
         report: &mut ProblemList<'_>,
@@ -56,25 +58,30 @@ impl LabelRouter<'_> {
             self.object.owner
         );
         self.report(report, |report| match self.protocol {
-            "http" => report.error_hint(self.mark, message, hint),
-            _ => report.warn(self.mark, message, Some("publish its port with `ports`".to_owned())),
+            TraefikProtocol::Http => report.error_hint(self.mark, message, hint),
+            TraefikProtocol::Tcp | TraefikProtocol::Udp => {
+                report.warn(self.mark, message, Some("publish its port with `ports`".to_owned()));
+            }
         });
     }
 
-    /// Returns its priority if the labels set one, and its default priority.
-    fn priority(&self) -> (Option<i64>, i64) {
-        let option = |key| self.object.options.get(key).copied().unwrap_or_default();
-        (
-            option("priority").parse().ok().filter(|priority| *priority != 0),
-            option("rule").len() as i64,
-        )
+    /// Returns the priority that the labels set. Zero stands for the default.
+    fn explicit_priority(&self) -> Option<i64> {
+        let priority = self.object.options.get("priority")?.parse().ok()?;
+        if priority == 0 { None } else { Some(priority) }
+    }
+
+    /// Returns the priority in Traefik, which is the length of the rule by default.
+    fn priority(&self) -> i64 {
+        let rule_length = self.object.options.get("rule").map_or(0, |rule| rule.len());
+        self.explicit_priority().unwrap_or(rule_length as i64)
     }
 
     /// Returns whether a `priority` puts it before another router.
     fn outranks(&self, other: &Self) -> bool {
-        let (own, own_default) = self.priority();
-        let (theirs, their_default) = other.priority();
-        own.or(theirs).is_some() && own.unwrap_or(own_default) > theirs.unwrap_or(their_default)
+        let is_deliberate =
+            self.explicit_priority().is_some() || other.explicit_priority().is_some();
+        is_deliberate && self.priority() > other.priority()
     }
 }
 
@@ -84,7 +91,26 @@ struct LabelRoute<'a> {
     draft: RouteDraft,
 }
 
-/// Adds the routes of the labels if jaco.yaml asks for them, and otherwise warns about labels that route nothing.
+/// The domain and the path of a route. The domain is empty for every domain.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RoutePlace {
+    domain: String,
+    path: String,
+}
+
+impl RoutePlace {
+    fn of(draft: &RouteDraft) -> Self {
+        Self {
+            domain: draft.domain.as_ref().map(|(domain, _)| domain.clone()).unwrap_or_default(),
+            path: draft.path.clone().unwrap_or_else(|| "/".to_owned()),
+        }
+    }
+}
+
+type PlacedRoutes<'a> = BTreeMap<RoutePlace, LabelRoute<'a>>;
+
+/// Adds the routes of the labels if jaco.yaml asks for them, and otherwise warns about labels that
+/// route nothing.
 pub(super) fn add_routes(
     jaco: &mut JacoDraft,
     compose: &mut ComposeDraft,
@@ -103,63 +129,88 @@ pub(super) fn add_routes(
         .filter(|(_, draft)| is_traefik(draft))
         .map(|(name, _)| (*name).clone())
         .collect();
-    let mut routers = Vec::new();
-    for (protocol, kind) in
-        [("http", "http.routers"), ("tcp", "tcp.routers"), ("udp", "udp.routers")]
-    {
-        let own = config.list(kind).filter(|(_, object)| {
-            !routed.contains(object.owner.as_str()) && !proxies.contains(object.owner)
-        });
-        routers.extend(own.map(|(name, object)| LabelRouter {
-            protocol,
-            name,
-            object,
-            mark: config.services[object.owner].labels_at,
-        }));
-    }
-    let Some(at) = jaco.routes_from_labels else {
-        return routers
-            .iter()
-            .filter(|_| proxies.is_empty())
-            .for_each(|router| warn_unused(config, router, report));
+
+    // Routes in jaco.yaml replace a service's labels, and Traefik's own routers leave with it.
+    let mut routers = list_routers(config);
+    routers.retain(|router| {
+        let owner = router.object.owner;
+        !routed.contains(owner.as_str()) && !proxies.contains(owner)
+    });
+
+    let Some(mark) = jaco.routes_from_labels else {
+        if proxies.is_empty() {
+            for router in &routers {
+                warn_unused(config, router, report);
+            }
+        }
+        return;
     };
     if routers.is_empty() && routed.is_empty() {
-        report.warn(
-            Mark::default(),
-            "no service has the labels of a router of Traefik 2 or 3",
-            None,
-        );
+        let message = "no service has the labels of a router of Traefik 2 or 3";
+        report.warn(Mark::default(), message, None);
     }
+
     let routes = translate_all(config, &routers, report);
-    let routes = settle_tls(routes, jaco, at);
-    let kept = proxies.iter().find(|proxy| named.contains(proxy.as_str()));
-    if let Some(proxy) = kept {
-        let message = format!("`{proxy}` and the ingress would both serve the labels");
+    let routes = choose_routes(routes, report);
+    check_nested(&routes, report);
+    let routes = settle_tls(routes, jaco, mark);
+
+    if let Some(proxy) = proxies.iter().find(|proxy| named.contains(proxy.as_str())) {
         report.error_hint(
             compose.services[proxy].mark,
-            message,
+            format!("`{proxy}` and the ingress would both serve the labels"),
             format!("remove `{proxy}` or `routes_from_labels` from jaco.yaml"),
         );
     } else {
-        proxies.iter().for_each(|proxy| leave_out(compose, proxy, report));
+        for proxy in &proxies {
+            leave_out(compose, proxy, report);
+        }
     }
     jaco.routes.extend(routes);
+}
+
+fn list_routers<'a>(config: &'a TraefikConfig<'a>) -> Vec<LabelRouter<'a>> {
+    let mut routers = Vec::new();
+    for (protocol, kind) in [
+        (TraefikProtocol::Http, "http.routers"),
+        (TraefikProtocol::Tcp, "tcp.routers"),
+        (TraefikProtocol::Udp, "udp.routers"),
+    ] {
+        for (name, object) in config.list(kind) {
+            let mark = config.services[object.owner].labels_at;
+            routers.push(LabelRouter { protocol, name, object, mark });
+        }
+    }
+    routers
 }
 
 fn warn_unused(config: &TraefikConfig<'_>, router: &LabelRouter<'_>, report: &mut ProblemList<'_>) {
     router.report(report, |report| {
         report.once("traefik labels".to_owned(), router.mark, |report| {
-            let first = config.translate(router.protocol, router.name, router.object).unwrap_or_default().into_iter().next();
-            let example = first.map_or_else(String::new, |TranslatedRoute { entry, .. }| {
-                let [domain, service, port] = ["domain", "service", "port"].map(|key| cut(entry[key].to_string().trim_matches('"')));
-                format!(" to get routes such as `{{domain: {domain}, service: {service}, port: {port}}}`")
-            });
-            let hint = format!("add the line `routes_from_labels: traefik` to jaco.yaml{example}");
-            report.warn(router.mark, "these Traefik labels route nothing, unless you run Traefik yourself", Some(hint));
+            let mut hint = "add the line `routes_from_labels: traefik` to jaco.yaml".to_owned();
+            if let Some(example) = describe_first_route(config, router) {
+                hint.push_str(&format!(" to get routes such as `{example}`"));
+            }
+            let message = "these Traefik labels route nothing, unless you run Traefik yourself";
+            report.warn(router.mark, message, Some(hint));
         });
     });
 }
 
+/// Shows the first route of a router as in jaco.yaml, if the router can be translated.
+fn describe_first_route(config: &TraefikConfig<'_>, router: &LabelRouter<'_>) -> Option<String> {
+    let routes = config.translate(router.protocol, router.name, router.object).ok()?;
+    let entry = &routes.first()?.entry;
+    let show = |key: &str| cut(entry[key].to_string().trim_matches('"'));
+    Some(format!(
+        "{{domain: {}, service: {}, port: {}}}",
+        show("domain"),
+        show("service"),
+        show("port")
+    ))
+}
+
+/// Removes Traefik's service, and the references to it.
 fn leave_out(compose: &mut ComposeDraft, proxy: &ServiceName, report: &mut ProblemList<'_>) {
     let Some(draft) = compose.services.remove(proxy) else { return };
     for service in compose.services.values_mut() {
@@ -172,57 +223,75 @@ fn leave_out(compose: &mut ComposeDraft, proxy: &ServiceName, report: &mut Probl
     report.within(&format!("services.{proxy}"), |report| report.warn(draft.mark, message, None));
 }
 
-/// Returns one route for each domain and path. Of a router for HTTP and one for HTTPS, the second counts.
+/// Translates and decodes the routes of all routers, and reports those that fail.
 fn translate_all<'a>(
     config: &TraefikConfig<'_>,
     routers: &[LabelRouter<'a>],
     report: &mut ProblemList<'_>,
-) -> BTreeMap<(String, String), LabelRoute<'a>> {
-    let mut all = Vec::new();
+) -> Vec<LabelRoute<'a>> {
+    let mut routes = Vec::new();
     for (count, &router) in routers.iter().enumerate() {
-        if count.max(all.len()) >= MAX_ROUTES {
+        if count.max(routes.len()) >= MAX_ROUTES {
             report.error(router.mark, format!("the labels have more than {MAX_ROUTES} routes"));
             break;
         }
-        let translated = config.translate(router.protocol, router.name, router.object);
-        for translated in
-            translated.map_err(|reason| router.refuse(&reason, report)).unwrap_or_default()
-        {
-            let draft = router.report(report, |report| {
-                route::route(&YamlNode::from_json(router.mark, &translated.entry), report)
-            });
-            all.extend((!draft.broken).then_some(LabelRoute { router, translated, draft }));
+
+        let translations = match config.translate(router.protocol, router.name, router.object) {
+            Ok(translations) => translations,
+            Err(reason) => {
+                router.refuse(&reason, report);
+                continue;
+            }
+        };
+
+        for translated in translations {
+            let node = YamlNode::from_json(router.mark, &translated.entry);
+            let draft = router.report(report, |report| route::route(&node, report));
+            if !draft.broken {
+                routes.push(LabelRoute { router, translated, draft });
+            }
         }
     }
-    all.sort_by_key(|route| (!route.translated.has_tls, route.translated.is_upgrade));
-    let mut chosen: BTreeMap<_, LabelRoute<'a>> = BTreeMap::new();
-    for route in all {
-        let LabelRoute { router, translated, draft } = &route;
-        let place = (
-            draft.domain.clone().unwrap_or_default().0,
-            draft.path.clone().unwrap_or_else(|| "/".to_owned()),
-        );
-        match chosen.get(&place) {
-            _ if translated.is_upgrade => {}
-            Some(first)
-                if first.translated.has_tls != translated.has_tls
-                    || first.translated.entry == translated.entry => {}
-            Some(first) => router.refuse(
-                &format!("the router `{}` has the same domain and path", cut(first.router.name)),
-                report,
-            ),
-            None => drop(chosen.insert(place, route)),
+    routes
+}
+
+/// Keeps one route for each domain and path. A router for HTTPS takes precedence over one for HTTP.
+fn choose_routes<'a>(
+    mut routes: Vec<LabelRoute<'a>>,
+    report: &mut ProblemList<'_>,
+) -> PlacedRoutes<'a> {
+    routes.retain(|route| !route.translated.is_upgrade);
+    routes.sort_by_key(|route| !route.translated.has_tls);
+
+    let mut chosen = PlacedRoutes::new();
+    for route in routes {
+        let place = RoutePlace::of(&route.draft);
+        let Some(first) = chosen.get(&place) else {
+            chosen.insert(place, route);
+            continue;
+        };
+
+        let has_same_scheme = first.translated.has_tls == route.translated.has_tls;
+        if has_same_scheme && first.translated.entry != route.translated.entry {
+            let reason =
+                format!("the router `{}` has the same domain and path", cut(first.router.name));
+            route.router.refuse(&reason, report);
         }
-    }
-    for ((domain, path), route) in &chosen {
-        let before = chosen.range((domain.clone(), String::new())..(domain.clone(), path.clone()));
-        before
-            .filter(|((_, prefix), other)| {
-                path.starts_with(prefix) && !other.draft.options.exact_path
-            })
-            .for_each(|(_, outer)| compare_nested(outer, route, path, report));
     }
     chosen
+}
+
+/// Compares each route with the routes of its domain whose prefix contains it.
+fn check_nested(routes: &PlacedRoutes<'_>, report: &mut ProblemList<'_>) {
+    for (place, inner) in routes {
+        // A prefix sorts before the paths that begin with it.
+        let domain_start = RoutePlace { domain: place.domain.clone(), path: String::new() };
+        for (outer_place, outer) in routes.range(&domain_start..place) {
+            if place.path.starts_with(&outer_place.path) && !outer.draft.options.exact_path {
+                compare_nested(outer, inner, &place.path, report);
+            }
+        }
+    }
 }
 
 /// Reports where the ingress would choose between two nested routes differently from Traefik.
@@ -235,20 +304,18 @@ fn compare_nested(
     let router = &inner.router;
     let entry = &inner.translated.entry;
     if outer.router.outranks(router) {
-        router.refuse(
-            &format!(
-                "`{}` has a higher priority, but here the longer path wins",
-                cut(outer.router.name)
-            ),
-            report,
-        );
+        let winner = cut(outer.router.name);
+        let reason = format!("`{winner}` has a higher priority, but here the longer path wins");
+        router.refuse(&reason, report);
     }
+
     let is_stricter = ["basic_auth", "auth", "allow"]
         .iter()
         .any(|key| !entry[key].is_null() && entry[key] != outer.translated.entry[key]);
     if is_stricter && !inner.draft.options.exact_path && entry["path"] == path {
         let message = format!(
-            "the router `{}` protects `{path}` and `{path}/…`, but unlike in Traefik not `{path}.php` or `{path}x`",
+            "the router `{}` protects `{path}` and `{path}/…`, \
+             but unlike in Traefik not `{path}.php` or `{path}x`",
             cut(router.name)
         );
         router.report(report, |report| {
@@ -257,25 +324,37 @@ fn compare_nested(
     }
 }
 
-/// Gives all routes of a domain the same TLS mode, and a position in jaco.yaml for the checks that follow.
-fn settle_tls(
-    routes: BTreeMap<(String, String), LabelRoute<'_>>,
-    jaco: &JacoDraft,
-    at: Mark,
-) -> Vec<RouteDraft> {
-    let secured = routes.iter().filter(|(_, route)| route.translated.has_tls);
-    let mut modes: BTreeMap<_, _> = secured
-        .map(|((domain, _), _)| (domain.clone(), domain.is_empty().then_some(TlsMode::Auto)))
-        .collect();
-    modes.extend(jaco.routes.iter().map(|route| {
-        (route.domain.clone().unwrap_or_default().0, route.tls.clone().map(|(tls, _)| tls))
-    }));
-    let drafts = routes.into_iter().map(|((domain, _), LabelRoute { mut draft, .. })| {
-        let tls = modes.get(&domain).filter(|_| draft.options.passthrough.is_none());
-        draft.mark = at;
-        draft.tls = tls.cloned().unwrap_or(Some(TlsMode::Off)).map(|tls| (tls, at));
-        draft.domain.iter_mut().chain(&mut draft.service).for_each(|(_, mark)| *mark = at);
-        draft
-    });
-    drafts.collect()
+/// Gives all routes of a domain the same TLS mode, and a position in jaco.yaml for the checks that
+/// follow.
+fn settle_tls(routes: PlacedRoutes<'_>, jaco: &JacoDraft, mark: Mark) -> Vec<RouteDraft> {
+    // `None` leaves the mode to the default for the domain.
+    let mut modes: BTreeMap<String, Option<TlsMode>> = BTreeMap::new();
+    for (place, route) in &routes {
+        if route.translated.has_tls {
+            let mode = if place.domain.is_empty() { Some(TlsMode::Auto) } else { None };
+            modes.insert(place.domain.clone(), mode);
+        }
+    }
+
+    // A route in jaco.yaml decides for its domain.
+    for route in &jaco.routes {
+        let mode = route.tls.as_ref().map(|(mode, _)| mode.clone());
+        modes.insert(RoutePlace::of(route).domain, mode);
+    }
+
+    let mut drafts = Vec::new();
+    for (place, LabelRoute { mut draft, .. }) in routes {
+        let mode = match modes.get(&place.domain) {
+            Some(mode) if draft.options.passthrough.is_none() => mode.clone(),
+            _ => Some(TlsMode::Off),
+        };
+        draft.tls = mode.map(|mode| (mode, mark));
+
+        draft.mark = mark;
+        for (_, position) in draft.domain.iter_mut().chain(&mut draft.service) {
+            *position = mark;
+        }
+        drafts.push(draft);
+    }
+    drafts
 }

@@ -11,28 +11,68 @@ pub(super) struct RuleMatch {
     pub(super) is_exact: bool,
 }
 
-type Parsed = Result<Vec<RuleMatch>, String>;
+/// The alternatives of a rule, or the reason why routes cannot express it.
+type Alternatives = Result<Vec<RuleMatch>, String>;
 
-/// Returns the alternatives of a rule, or the reason why routes cannot express it.
-pub(super) fn parse(rule: &str) -> Parsed {
-    let mut parser = RuleParser(rule);
-    let matches = parser.read_any(0)?;
-    if parser.0.trim().is_empty() { Ok(matches) } else { Err(parser.describe_rest()) }
+/// The functions that a rule may call.
+#[derive(Clone, Copy)]
+enum MatcherKind {
+    Host,
+    PathPrefix,
+    Path,
 }
 
-/// The rest of a rule.
-struct RuleParser<'a>(&'a str);
+impl MatcherKind {
+    fn from_name(name: &str) -> Option<Self> {
+        match name.trim().to_ascii_lowercase().as_str() {
+            "host" | "hostheader" | "hostsni" => Some(Self::Host),
+            "pathprefix" => Some(Self::PathPrefix),
+            "path" => Some(Self::Path),
+            _ => None,
+        }
+    }
+
+    fn to_match(self, argument: &str) -> RuleMatch {
+        let everything = RuleMatch::default();
+        match self {
+            Self::Host => RuleMatch { host: Some(argument.to_ascii_lowercase()), ..everything },
+            Self::PathPrefix => RuleMatch { path: Some(argument.to_owned()), ..everything },
+            Self::Path => {
+                RuleMatch { path: Some(argument.to_owned()), is_exact: true, ..everything }
+            }
+        }
+    }
+}
+
+/// Returns the alternatives of a rule, or the reason why routes cannot express it.
+pub(super) fn parse(rule: &str) -> Alternatives {
+    let mut parser = RuleParser { rest: rule };
+    let matches = parser.read_any(0)?;
+    if !parser.rest.trim().is_empty() {
+        return Err(parser.describe_rest());
+    }
+    Ok(matches)
+}
+
+/// Reads a rule by recursive descent. `&&` binds more tightly than `||`.
+struct RuleParser<'a> {
+    rest: &'a str,
+}
 
 impl RuleParser<'_> {
+    /// Consumes a token if it is next, and returns whether it was.
     fn take(&mut self, token: &str) -> bool {
-        self.0.trim_start().strip_prefix(token).inspect(|rest| self.0 = rest).is_some()
+        let Some(rest) = self.rest.trim_start().strip_prefix(token) else { return false };
+        self.rest = rest;
+        true
     }
 
     fn describe_rest(&self) -> String {
-        format!("its rule is not supported at `{}`", crate::report::cut(self.0.trim()))
+        format!("its rule is not supported at `{}`", crate::report::cut(self.rest.trim()))
     }
 
-    fn read_any(&mut self, depth: usize) -> Parsed {
+    /// Reads terms that are joined by `||`.
+    fn read_any(&mut self, depth: usize) -> Alternatives {
         let mut matches = self.read_all(depth)?;
         while matches.len() < MAX_ALTERNATIVES && self.take("||") {
             matches.extend(self.read_all(depth)?);
@@ -40,55 +80,64 @@ impl RuleParser<'_> {
         Ok(matches)
     }
 
-    fn read_all(&mut self, depth: usize) -> Parsed {
+    /// Reads terms that are joined by `&&`, and multiplies their alternatives out.
+    fn read_all(&mut self, depth: usize) -> Alternatives {
         let mut matches = self.read_one(depth)?;
         while self.take("&&") {
             let right = self.read_one(depth)?;
             if matches.len() * right.len() > MAX_ALTERNATIVES {
                 return Err(format!("its rule has more than {MAX_ALTERNATIVES} alternatives"));
             }
-            matches = matches
-                .iter()
-                .flat_map(|a| right.iter().map(|b| combine(a.clone(), b.clone())))
-                .collect::<Parsed>()?;
+
+            let mut combined = Vec::new();
+            for left in &matches {
+                for right in &right {
+                    combined.push(combine(left.clone(), right.clone())?);
+                }
+            }
+            matches = combined;
         }
         Ok(matches)
     }
 
-    fn read_one(&mut self, depth: usize) -> Parsed {
-        let matches = match depth < MAX_DEPTH && self.take("(") {
-            true => self.read_any(depth + 1)?,
-            false => self.read_matcher().ok_or_else(|| self.describe_rest())?,
+    /// Reads a matcher, or a rule in parentheses.
+    fn read_one(&mut self, depth: usize) -> Alternatives {
+        let matches = if depth < MAX_DEPTH && self.take("(") {
+            self.read_any(depth + 1)?
+        } else {
+            self.read_matcher().ok_or_else(|| self.describe_rest())?
         };
-        if self.take(")") { Ok(matches) } else { Err(self.describe_rest()) }
+
+        if !self.take(")") {
+            return Err(self.describe_rest());
+        }
+        Ok(matches)
     }
 
     /// Reads a matcher up to its closing parenthesis.
     fn read_matcher(&mut self) -> Option<Vec<RuleMatch>> {
-        let (name, rest) = self.0.split_once('(')?;
-        let (is_host, is_exact) = match &*name.trim().to_ascii_lowercase() {
-            "host" | "hostheader" | "hostsni" => (true, false),
-            "pathprefix" => (false, false),
-            "path" => (false, true),
-            _ => return None,
-        };
-        self.0 = rest;
-        let mut matches = Vec::new();
-        while matches.is_empty() || (matches.len() < MAX_ALTERNATIVES && self.take(",")) {
-            let quote = ["`", "\""].into_iter().find(|quote| self.take(quote))?;
-            // An unset variable must not make a route for every domain.
-            let (value, rest) = self
-                .0
-                .split_once(quote)
-                .filter(|(value, _)| !matches!(value.trim_end_matches('.'), "" | "*"))?;
-            self.0 = rest;
-            matches.push(RuleMatch {
-                host: is_host.then(|| value.to_ascii_lowercase()),
-                path: (!is_host).then(|| value.to_owned()),
-                is_exact,
-            });
+        let (name, rest) = self.rest.split_once('(')?;
+        let kind = MatcherKind::from_name(name)?;
+        self.rest = rest;
+
+        let mut matches = vec![kind.to_match(self.read_argument()?)];
+        while matches.len() < MAX_ALTERNATIVES && self.take(",") {
+            matches.push(kind.to_match(self.read_argument()?));
         }
         Some(matches)
+    }
+
+    /// Reads a string in backticks or double quotes.
+    fn read_argument(&mut self) -> Option<&str> {
+        let quote = ["`", "\""].into_iter().find(|quote| self.take(quote))?;
+        let (value, rest) = self.rest.split_once(quote)?;
+
+        // An unset variable must not make a route for every domain.
+        if matches!(value.trim_end_matches('.'), "" | "*") {
+            return None;
+        }
+        self.rest = rest;
+        Some(value)
     }
 }
 
