@@ -1,9 +1,18 @@
-//! Gets single layers out of this machine's engine, by letting it push to a [registry on loopback](super::registry).
+//! Gets single layers out of this machine's engine, by letting it push to a [registry on
+//! loopback](super::registry).
 //!
-//! `docker save` writes a whole image, however little of it is needed. A push asks before each blob, but only the manifest at
-//! its end tells which blob is which layer. So a first push yields the manifest, and a second one the blobs that are still missing.
+//! `docker save` writes a whole image, however little of it is needed. A push asks before each
+//! blob, but only the manifest at its end tells which blob is which layer. So a first push yields
+//! the manifest, and a second one the blobs that are still missing.
 
-use std::{collections::BTreeSet, error::Error, os::unix::fs::FileExt as _, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+    fs::File,
+    os::unix::fs::FileExt as _,
+    sync::Arc,
+    time::Duration,
+};
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE};
 use http::{Method, Request, header};
@@ -41,15 +50,22 @@ impl LayerExport {
 
     /// Returns these layers. `None` if the engine cannot push them to this process.
     pub(crate) async fn export(&self, layers: &BTreeSet<Digest>) -> Option<ImageLayers> {
-        let exported = async {
-            match &mut *self.session.lock().await {
-                Some(session) => session,
-                none => none.insert(Session::open(self.progress.clone()).await?),
+        match self.try_export(layers).await {
+            Ok(exported) => Some(exported),
+            Err(error) => {
+                tracing::info!(%error, "exporting the whole image instead of single layers");
+                None
             }
-            .export(&self.image, layers)
-            .await
+        }
+    }
+
+    async fn try_export(&self, layers: &BTreeSet<Digest>) -> Result<ImageLayers, Failure> {
+        let mut slot = self.session.lock().await;
+        let session = match &mut *slot {
+            Some(session) => session,
+            None => slot.insert(Session::open(self.progress.clone()).await?),
         };
-        exported.await.inspect_err(|error| tracing::info!(%error, "exporting the whole image instead of single layers")).ok()
+        session.export(&self.image, layers).await
     }
 }
 
@@ -65,16 +81,17 @@ impl Session {
             super::run(&["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]).await?;
         let socket =
             str::from_utf8(&host)?.trim().strip_prefix("unix://").ok_or("the engine is remote")?;
-        let session =
-            Self { socket: socket.to_owned(), registry: LoopbackRegistry::start(progress).await? };
-        // An engine in a virtual machine has its own loopback, where another program could take the image.
-        timeout(
-            LOGIN_TIMEOUT,
-            session.call(Method::POST, "/auth", session.registry.login.to_string()),
-        )
-        .await??;
-        let is_reached = session.registry.contents.lock_anyway().has_logged_in;
-        if is_reached { Ok(session) } else { Err("the engine has another loopback".into()) }
+        let registry = LoopbackRegistry::start(progress).await?;
+        let session = Self { socket: socket.to_owned(), registry };
+
+        // An engine in a virtual machine has its own loopback, where another program could take the
+        // image.
+        let credentials = session.registry.login.to_string();
+        timeout(LOGIN_TIMEOUT, session.call(Method::POST, "/auth", credentials)).await??;
+        if !session.registry.contents.lock_anyway().has_logged_in {
+            return Err("the engine has another loopback".into());
+        }
+        Ok(session)
     }
 
     async fn export(
@@ -82,84 +99,161 @@ impl Session {
         image: &StoredImage,
         layers: &BTreeSet<Digest>,
     ) -> Result<ImageLayers, Failure> {
-        let collect = || collect_layers(&mut self.registry.contents.lock_anyway(), image, layers);
-        if let Some(found) = collect() {
+        if let Some(found) = self.collect_layers(image, layers) {
             return Ok(found);
         }
+
+        // The name of an image decides where the engine pushes it.
         let name = format!("{}/{REPOSITORY}", self.registry.address);
-        self.call(
-            Method::POST,
-            &format!("/images/{}/tag?repo={name}&tag=latest", image.id),
-            String::new(),
-        )
-        .await?;
-        let (os, architecture) = image.platform.split_once('/').unwrap_or_default();
-        let platform = json!({"os": os, "architecture": architecture}).to_string();
-        let push = format!(
-            "/images/{name}/push?tag=latest&platform={}",
-            utf8_percent_encode(&platform, NON_ALPHANUMERIC)
-        );
-        let pushed = async {
-            let mut output = String::new();
-            for _ in 0..2 {
-                output = self.call(Method::POST, &push, String::new()).await?;
-                if let Some(found) = collect() {
-                    return Ok(found);
-                }
-            }
-            Err(output.lines().last().unwrap_or_default().into())
-        };
-        let pushed = pushed.await;
-        // Removing an image's only name would delete it.
-        let described =
-            self.call(Method::GET, &format!("/images/{}/json", image.id), String::new()).await?;
-        if serde_json::from_str::<Value>(&described)?["RepoTags"].get(1).is_some() {
-            self.call(Method::DELETE, &format!("/images/{name}:latest"), String::new()).await?;
-        }
+        let tag = format!("/images/{}/tag?repo={name}&tag=latest", image.id);
+        self.call(Method::POST, &tag, String::new()).await?;
+
+        let pushed = self.push(&name, image, layers).await;
+        self.remove_name(&name, image).await?;
         pushed
     }
 
-    /// Calls the engine directly, because the `docker` program could only get the password from a file.
+    /// Pushes an image until the layers have arrived, at most twice.
+    async fn push(
+        &self,
+        name: &str,
+        image: &StoredImage,
+        layers: &BTreeSet<Digest>,
+    ) -> Result<ImageLayers, Failure> {
+        let (os, architecture) = image.platform.split_once('/').unwrap_or_default();
+        let platform = json!({"os": os, "architecture": architecture}).to_string();
+        let platform = utf8_percent_encode(&platform, NON_ALPHANUMERIC);
+        let path = format!("/images/{name}/push?tag=latest&platform={platform}");
+
+        let mut output = String::new();
+        for _ in 0..2 {
+            output = self.call(Method::POST, &path, String::new()).await?;
+            if let Some(found) = self.collect_layers(image, layers) {
+                return Ok(found);
+            }
+        }
+
+        // The engine reports a failed push in the last line of a successful response.
+        Err(output.lines().last().unwrap_or_default().into())
+    }
+
+    /// Removes a name of an image, unless it is the only one: the engine would delete the image
+    /// with it.
+    async fn remove_name(&self, name: &str, image: &StoredImage) -> Result<(), Failure> {
+        let path = format!("/images/{}/json", image.id);
+        let description = self.call(Method::GET, &path, String::new()).await?;
+        let description: Value = serde_json::from_str(&description)?;
+
+        let has_other_names = description["RepoTags"].get(1).is_some();
+        if has_other_names {
+            self.call(Method::DELETE, &format!("/images/{name}:latest"), String::new()).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the layers if all have arrived. Otherwise, marks the blobs that the next push must
+    /// bring.
+    fn collect_layers(
+        &self,
+        image: &StoredImage,
+        layers: &BTreeSet<Digest>,
+    ) -> Option<ImageLayers> {
+        let mut contents = self.registry.contents.lock_anyway();
+        let Contents { wanted, blobs, manifests, .. } = &mut *contents;
+
+        // In Docker's own image store, the id is the digest of the configuration.
+        if let Some(id) = parse_engine_digest(&image.id) {
+            wanted.insert(id);
+        }
+        wanted.extend(layers);
+
+        for manifest in manifests.iter().rev() {
+            let Some(needed) = NeededBlobs::from_manifest(manifest, image, layers) else {
+                continue;
+            };
+            wanted.insert(needed.config);
+            wanted.extend(needed.layers.iter().map(|layer| layer.blob));
+
+            if let Some(found) = needed.collect(blobs, image) {
+                return Some(found);
+            }
+        }
+        None
+    }
+
+    /// Calls the engine directly, because the `docker` program could only get the password from a
+    /// file.
     async fn call(&self, method: Method, path: &str, body: String) -> Result<String, Failure> {
         let stream = TokioIo::new(UnixStream::connect(&self.socket).await?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
         tokio::spawn(connection);
+
         let request = Request::builder()
             .method(method)
             .uri(path)
             .header(header::HOST, "docker")
             .header(header::CONTENT_TYPE, "application/json")
-            .header("x-registry-auth", BASE64_URL_SAFE.encode(self.registry.login.to_string()));
-        let (head, body) = sender.send_request(request.body(body)?).await?.into_parts();
+            .header("x-registry-auth", BASE64_URL_SAFE.encode(self.registry.login.to_string()))
+            .body(body)?;
+
+        let (head, body) = sender.send_request(request).await?.into_parts();
         let text = String::from_utf8_lossy(&body.collect().await?.to_bytes()).into_owned();
         if head.status.is_success() { Ok(text) } else { Err(text.trim().into()) }
     }
 }
 
-/// Returns the layers if all have arrived. Otherwise, marks the blobs that the next push must bring.
-fn collect_layers(
-    contents: &mut Contents,
-    image: &StoredImage,
-    layers: &BTreeSet<Digest>,
-) -> Option<ImageLayers> {
-    let Contents { wanted, blobs, manifests, .. } = contents;
-    // In Docker's own image store, the id is the digest of the configuration.
-    wanted.extend(parse_engine_digest(&image.id).iter().chain(layers));
-    let digest = |descriptor: &Value| parse_engine_digest(descriptor["digest"].as_str()?);
-    manifests.iter().rev().find_map(|manifest| {
-        let listed = manifest["layers"].as_array().filter(|all| all.len() == image.layers.len())?;
-        let needed = image.layers.iter().zip(listed).filter(|(layer, _)| layers.contains(layer));
-        let needed: Vec<_> =
-            needed.map(|(layer, blob)| Some((*layer, digest(blob)?))).collect::<Option<_>>()?;
-        let config = digest(&manifest["config"])?;
-        wanted.extend(needed.iter().map(|(_, blob)| *blob).chain([config]));
-        let file = blobs.get(&config)?;
-        let mut config = vec![0; file.metadata().ok()?.len().try_into().ok()?];
+/// The blobs of a manifest that an export needs.
+struct NeededBlobs {
+    config: Digest,
+    layers: Vec<LayerBlob>,
+}
+
+/// A layer, and the blob that contains it. Their digests differ if the blob is compressed.
+struct LayerBlob {
+    layer: Digest,
+    blob: Digest,
+}
+
+impl NeededBlobs {
+    /// Returns `None` if the manifest cannot be that of the image.
+    fn from_manifest(
+        manifest: &Value,
+        image: &StoredImage,
+        wanted: &BTreeSet<Digest>,
+    ) -> Option<Self> {
+        let parse_digest = |descriptor: &Value| parse_engine_digest(descriptor["digest"].as_str()?);
+        let descriptors = manifest["layers"].as_array()?;
+        if descriptors.len() != image.layers.len() {
+            return None;
+        }
+
+        let mut layers = Vec::new();
+        for (&layer, descriptor) in image.layers.iter().zip(descriptors) {
+            if wanted.contains(&layer) {
+                layers.push(LayerBlob { layer, blob: parse_digest(descriptor)? });
+            }
+        }
+        Some(Self { config: parse_digest(&manifest["config"])?, layers })
+    }
+
+    /// Returns the files if all have arrived, and if the configuration lists the image's layers.
+    fn collect(
+        &self,
+        blobs: &BTreeMap<Digest, Arc<File>>,
+        image: &StoredImage,
+    ) -> Option<ImageLayers> {
+        let file = blobs.get(&self.config)?;
+        let length = file.metadata().ok()?.len();
+        let mut config = vec![0; length.try_into().ok()?];
         file.read_exact_at(&mut config, 0).ok()?;
-        let files = needed
-            .into_iter()
-            .map(|(layer, blob)| Some((layer, (blob, blobs.get(&blob)?.clone()))));
-        let files = files.collect::<Option<_>>()?;
-        (layers_in_config(&config)? == image.layers).then_some(ImageLayers { config, files })
-    })
+        if layers_in_config(&config)? != image.layers {
+            return None;
+        }
+
+        let mut files = BTreeMap::new();
+        for &LayerBlob { layer, blob } in &self.layers {
+            files.insert(layer, (blob, blobs.get(&blob)?.clone()));
+        }
+        Some(ImageLayers { config, files })
+    }
 }
