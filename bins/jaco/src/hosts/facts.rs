@@ -1,105 +1,261 @@
 //! Decides whether a host can become a node. Pure.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt, net::IpAddr};
 
+use jaco_api::model::ClusterStatus;
 use serde::de::DeserializeOwned;
 
 /// Certificates are not valid on a host whose clock is far behind.
 const MAX_CLOCK_SKEW_SECONDS: u64 = 60;
-/// The default ports, with their keys in jacod.yaml. A node cannot work without the first three.
-pub(super) const PORTS: [(u16, &str, &str); 5] = [
-    (7000, "tcp", "listen_addr"),
-    (7001, "tcp", "cluster_addr"),
-    (51820, "udp", "wg_port"),
-    (80, "tcp", "http_addr"),
-    (443, "tcp", "https_addr"),
+
+/// A port on which the daemon listens by default.
+#[derive(Clone, Copy)]
+pub(super) struct DefaultPort {
+    number: u16,
+    transport: Transport,
+    /// The key in jacod.yaml that changes it.
+    key: &'static str,
+}
+
+#[derive(Clone, Copy)]
+enum Transport {
+    Tcp,
+    Udp,
+}
+
+impl fmt::Display for DefaultPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.transport {
+            Transport::Tcp => write!(f, "{}/tcp", self.number),
+            Transport::Udp => write!(f, "{}/udp", self.number),
+        }
+    }
+}
+
+/// A node cannot work without these ports.
+const CLUSTER_PORTS: [DefaultPort; 3] = [
+    DefaultPort { number: 7000, transport: Transport::Tcp, key: "listen_addr" },
+    DefaultPort { number: 7001, transport: Transport::Tcp, key: "cluster_addr" },
+    DefaultPort { number: 51820, transport: Transport::Udp, key: "wg_port" },
+];
+const INGRESS_PORTS: [DefaultPort; 2] = [
+    DefaultPort { number: 80, transport: Transport::Tcp, key: "http_addr" },
+    DefaultPort { number: 443, transport: Transport::Tcp, key: "https_addr" },
 ];
 
-/// What a step has reported.
-pub(crate) struct HostFacts(BTreeMap<String, String>);
+/// The lines `jaco.KEY=VALUE` that a step has printed.
+pub(crate) struct StepReport(BTreeMap<String, String>);
 
-impl HostFacts {
+impl StepReport {
     /// Skips other lines, such as the greetings of a shell.
     pub(super) fn parse(output: &str) -> Self {
         let pairs = output.lines().filter_map(|line| line.strip_prefix("jaco.")?.split_once('='));
         Self(pairs.map(|(key, value)| (key.to_owned(), value.trim().to_owned())).collect())
     }
 
-    pub(crate) fn get(&self, key: &str) -> &str {
-        self.0.get(key).map_or("", String::as_str)
+    /// Returns a value, unless it is empty. A step reports an empty value if its command has
+    /// failed.
+    fn find(&self, key: &str) -> Option<String> {
+        self.0.get(key).filter(|value| !value.is_empty()).cloned()
     }
 
-    pub(crate) fn has(&self, key: &str) -> bool {
-        !self.get(key).is_empty()
+    fn list_words(&self, key: &str) -> Vec<String> {
+        let Some(value) = self.0.get(key) else { return Vec::new() };
+        value.split_whitespace().map(str::to_owned).collect()
     }
 
+    /// Returns a value in JSON, unless it is missing or has another shape.
     pub(crate) fn decode<T: DeserializeOwned>(&self, key: &str) -> Option<T> {
-        serde_json::from_str(self.get(key)).ok()
+        serde_json::from_str(self.0.get(key)?).ok()
+    }
+}
+
+/// A Docker engine that responds.
+struct EngineFacts {
+    version: String,
+    data_directory: String,
+}
+
+/// A problem of a host, and its remedy.
+pub(super) struct HostObstacle {
+    pub(super) problem: String,
+    pub(super) hint: String,
+}
+
+impl HostObstacle {
+    fn new(problem: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { problem: problem.into(), hint: hint.into() }
+    }
+}
+
+/// The findings of the step `inspect`.
+pub(crate) struct HostFacts {
+    system: Option<String>,
+    kernel: String,
+    /// As `uname -m` prints it.
+    pub(super) architecture: String,
+    /// The format of the host's package manager.
+    pub(super) native_format: Option<String>,
+    /// The format in which JACO is installed.
+    pub(super) installed_format: Option<String>,
+    /// The checksum of the package that an earlier run has installed.
+    pub(super) installed_checksum: Option<String>,
+    pub(super) has_service_manager: bool,
+    /// The name of the active firewall.
+    pub(super) firewall: Option<String>,
+    has_docker: bool,
+    engine: Option<EngineFacts>,
+    tcp_ports: Vec<u16>,
+    udp_ports: Vec<u16>,
+    /// The keys that jacod.yaml sets.
+    configured_keys: Vec<String>,
+    /// The address from which the host reaches the node that the step was given.
+    pub(super) source_address: Option<IpAddr>,
+    pub(super) has_cluster_data: bool,
+    /// True if the host has created a cluster whose secrets no client has taken yet.
+    pub(crate) has_unclaimed_secrets: bool,
+    pub(super) is_daemon_running: bool,
+    /// Absent if the daemon does not run, or if its status cannot be read.
+    pub(crate) status: Option<ClusterStatus>,
+    /// In Unix seconds.
+    time: Option<u64>,
+}
+
+impl HostFacts {
+    pub(super) fn from_report(report: &StepReport) -> Self {
+        let engine = report.find("engine").and_then(|line| {
+            let (version, directory) = line.split_once(' ')?;
+            Some(EngineFacts { version: version.to_owned(), data_directory: directory.to_owned() })
+        });
+
+        Self {
+            system: report.find("system"),
+            kernel: report.find("kernel").unwrap_or_default(),
+            architecture: report.find("architecture").unwrap_or_default(),
+            native_format: report.find("native"),
+            installed_format: report.find("installed"),
+            installed_checksum: report.find("package"),
+            has_service_manager: report.find("manager").is_some(),
+            firewall: report.find("firewall"),
+            has_docker: report.find("docker").is_some(),
+            engine,
+            tcp_ports: parse_ports(&report.list_words("tcp")),
+            udp_ports: parse_ports(&report.list_words("udp")),
+            configured_keys: report.list_words("configured"),
+            source_address: report.find("source").and_then(|address| address.parse().ok()),
+            has_cluster_data: report.find("member").is_some(),
+            has_unclaimed_secrets: report.find("unclaimed").is_some(),
+            is_daemon_running: report.find("status").is_some(),
+            status: report.decode("status"),
+            time: report.find("time").and_then(|time| time.parse().ok()),
+        }
     }
 
     /// Returns whether jacod.yaml sets a key.
     pub(super) fn configures(&self, key: &str) -> bool {
-        self.get("configured").split(' ').any(|set| set == key)
+        self.configured_keys.iter().any(|configured| configured == key)
     }
 
-    /// Returns the first problem and its remedy. `now` is in Unix seconds.
-    pub(super) fn find_obstacle(&self, now: u64) -> Option<(String, String)> {
-        let system = self.get("system");
-        let kernel = self.get("kernel");
-        let (engine, directory) = self.get("engine").split_once(' ').unwrap_or_default();
-        let skew = self.get("time").parse().map_or(0, |time| now.abs_diff(time));
-        let install = match self.get("native") {
-            "deb" => {
-                "run `apt update && apt install docker.io` there, or see https://docs.docker.com/engine/install"
-            }
-            _ => "see https://docs.docker.com/engine/install",
-        };
-        let (problem, hint) = if system.is_empty() {
-            (
-                "`uname` printed nothing".to_owned(),
+    /// Lists the default ports that jacod.yaml does not change.
+    pub(super) fn list_default_ports(&self) -> Vec<DefaultPort> {
+        let ports = CLUSTER_PORTS.into_iter().chain(INGRESS_PORTS);
+        ports.filter(|port| !self.configures(port.key)).collect()
+    }
+
+    /// Returns the first reason why the host cannot become a node. `now` is in Unix seconds.
+    pub(super) fn find_obstacle(&self, now: u64) -> Option<HostObstacle> {
+        self.find_system_obstacle()
+            .or_else(|| self.find_engine_obstacle())
+            .or_else(|| self.find_clock_obstacle(now))
+            .or_else(|| self.find_used_port(&CLUSTER_PORTS))
+    }
+
+    fn find_system_obstacle(&self) -> Option<HostObstacle> {
+        let Some(system) = &self.system else {
+            return Some(HostObstacle::new(
+                "`uname` printed nothing",
                 "check that the SSH user has a shell and may run commands",
-            )
-        } else if system != "Linux" || is_before(kernel, [5, 6]) {
-            (format!("it runs {system} {kernel}"), "JACO needs Linux 5.6 or newer")
-        } else if !self.has("docker") {
-            ("Docker is not installed".to_owned(), install)
-        } else if engine.is_empty() {
-            (
-                "Docker is not running".to_owned(),
-                "start it, for example with `systemctl enable --now docker`",
-            )
-        } else if is_before(engine, [20, 10]) {
-            (format!("Docker {engine} is older than 20.10"), install)
-        } else if directory.starts_with("/var/snap/") {
-            (
-                "Docker is a snap, which cannot read the files that JACO mounts into containers"
-                    .to_owned(),
-                install,
-            )
-        } else if skew > MAX_CLOCK_SKEW_SECONDS {
-            (
-                format!("its clock differs from this machine's by {skew} seconds"),
-                "enable NTP on both, for example with `timedatectl set-ntp true`",
-            )
-        } else {
-            return self.find_used_port(&PORTS[..3]);
+            ));
         };
-        Some((problem, hint.to_owned()))
+
+        if system != "Linux" || is_before(&self.kernel, [5, 6]) {
+            let problem = format!("it runs {system} {}", self.kernel);
+            return Some(HostObstacle::new(problem, "JACO needs Linux 5.6 or newer"));
+        }
+        None
     }
 
-    /// Describes the first of the ports that another program listens on, and the remedy.
-    pub(super) fn find_used_port(&self, ports: &[(u16, &str, &str)]) -> Option<(String, String)> {
-        let (port, protocol, key) =
-            ports.iter().filter(|_| !self.has("status")).find(|(port, protocol, key)| {
-                !self.configures(key) && self.get(protocol).contains(&format!(":{port:04X}"))
-            })?;
-        Some((
-            format!("port {port}/{protocol} is in use"),
+    fn find_engine_obstacle(&self) -> Option<HostObstacle> {
+        let install = if self.native_format.as_deref() == Some("deb") {
+            "run `apt update && apt install docker.io` there, \
+             or see https://docs.docker.com/engine/install"
+        } else {
+            "see https://docs.docker.com/engine/install"
+        };
+
+        if !self.has_docker {
+            return Some(HostObstacle::new("Docker is not installed", install));
+        }
+        let Some(engine) = &self.engine else {
+            return Some(HostObstacle::new(
+                "Docker is not running",
+                "start it, for example with `systemctl enable --now docker`",
+            ));
+        };
+
+        if is_before(&engine.version, [20, 10]) {
+            let problem = format!("Docker {} is older than 20.10", engine.version);
+            return Some(HostObstacle::new(problem, install));
+        }
+        if engine.data_directory.starts_with("/var/snap/") {
+            return Some(HostObstacle::new(
+                "Docker is a snap, which cannot read the files that JACO mounts into containers",
+                install,
+            ));
+        }
+        None
+    }
+
+    fn find_clock_obstacle(&self, now: u64) -> Option<HostObstacle> {
+        let skew = now.abs_diff(self.time?);
+        if skew <= MAX_CLOCK_SKEW_SECONDS {
+            return None;
+        }
+        Some(HostObstacle::new(
+            format!("its clock differs from this machine's by {skew} seconds"),
+            "enable NTP on both, for example with `timedatectl set-ntp true`",
+        ))
+    }
+
+    /// Describes the first of the ports that the daemon needs and another process listens on.
+    pub(super) fn find_used_port(&self, ports: &[DefaultPort]) -> Option<HostObstacle> {
+        // A running daemon listens on them itself.
+        if self.is_daemon_running {
+            return None;
+        }
+
+        let port = ports.iter().find(|port| !self.configures(port.key) && self.is_in_use(port))?;
+        Some(HostObstacle::new(
+            format!("port {port} is in use"),
             format!(
-                "stop the program that `ss -tulpn` shows, or set `{key}` in /etc/jaco/jacod.yaml"
+                "stop the program that `ss -tulpn` shows, or set `{}` in /etc/jaco/jacod.yaml",
+                port.key
             ),
         ))
     }
+
+    fn is_in_use(&self, port: &DefaultPort) -> bool {
+        match port.transport {
+            Transport::Tcp => self.tcp_ports.contains(&port.number),
+            Transport::Udp => self.udp_ports.contains(&port.number),
+        }
+    }
+}
+
+/// Returns the ports of sockets as `/proc/net` lists them, such as `00000000:1B58`.
+fn parse_ports(sockets: &[String]) -> Vec<u16> {
+    let ports = sockets.iter().filter_map(|socket| socket.split_once(':'));
+    ports.filter_map(|(_, port)| u16::from_str_radix(port, 16).ok()).collect()
 }
 
 /// Returns false for a version without numbers, such as a development build.
@@ -117,9 +273,8 @@ mod tests {
     fn each_obstacle_is_named() {
         let good = "Welcome!\r\njaco.system=Linux\r\njaco.kernel=5.10.0-28\njaco.docker=/bin/docker\njaco.engine=20.10.24+dfsg1 /var/lib/docker\njaco.time=1000";
         let judge = |change: &str| {
-            HostFacts::parse(&format!("{good}\njaco.{change}"))
-                .find_obstacle(1030)
-                .map(|(problem, _)| problem)
+            let report = StepReport::parse(&format!("{good}\njaco.{change}"));
+            HostFacts::from_report(&report).find_obstacle(1030).map(|obstacle| obstacle.problem)
         };
         for (change, expected) in [
             ("system=Darwin", "Darwin"),

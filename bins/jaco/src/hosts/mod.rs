@@ -15,7 +15,7 @@ mod shell;
 
 pub use self::setup::HostArgs;
 pub(crate) use self::{
-    facts::HostFacts,
+    facts::{HostFacts, StepReport},
     package::{Package, Packages},
     setup::{CheckedHost, check_cluster, report_exposure},
     shell::RootShell,

@@ -14,8 +14,16 @@ use super::{HostFacts, RootShell};
 use crate::{error::Error, output::Output};
 
 const FORMATS: [&str; 4] = ["deb", "rpm", "apk", "tar.gz"];
-/// The names that `uname -m` and Debian use.
-const ARCHITECTURES: [[&str; 2]; 2] = [["x86_64", "amd64"], ["aarch64", "arm64"]];
+/// The names of a CPU architecture in the names of files.
+struct ArchitectureNames {
+    uname: &'static str,
+    debian: &'static str,
+}
+
+const ARCHITECTURES: [ArchitectureNames; 2] = [
+    ArchitectureNames { uname: "x86_64", debian: "amd64" },
+    ArchitectureNames { uname: "aarch64", debian: "arm64" },
+];
 const HINT: &str = "pass --package with a file of the release, such as jaco_<version>_amd64.deb, or with its directory";
 
 /// A file of a release.
@@ -28,58 +36,68 @@ pub(crate) struct Package {
 }
 
 impl Package {
+    /// Parses a name such as `jaco_0.1.2_amd64.deb` or `jaco-0.1.2-linux-x86_64.tar.gz`.
     fn from_path(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?.to_ascii_lowercase();
-        let version = name
-            .strip_prefix("jaco")?
-            .split(['-', '_'])
-            .nth(1)
-            .filter(|version| release_numbers(version).is_some())?;
+        let version = name.strip_prefix("jaco")?.split(['-', '_']).nth(1)?;
+        if release_numbers(version).is_none() || name.contains("macos") {
+            return None;
+        }
+
+        let architecture = ARCHITECTURES
+            .iter()
+            .find(|names| name.contains(names.uname) || name.contains(names.debian))?;
+        let format = FORMATS.into_iter().find(|format| name.ends_with(format))?;
         Some(Self {
             path: path.to_owned(),
             version: version.to_owned(),
-            architecture: ARCHITECTURES
-                .iter()
-                .find(|names| names.iter().any(|known| name.contains(known)))?[0],
-            format: FORMATS
-                .into_iter()
-                .find(|format| name.ends_with(format) && !name.contains("macos"))?,
+            architecture: architecture.uname,
+            format,
         })
     }
 
-    fn read(&self) -> Result<(Vec<u8>, String), Error> {
-        let bytes = fs::read(&self.path).map_err(|source| Error::Local {
+    fn read(&self) -> Result<Vec<u8>, Error> {
+        fs::read(&self.path).map_err(|source| Error::Local {
             operation: "read",
             path: self.path.clone(),
             source,
-        })?;
-        let checksum = Digest::of(&bytes).to_string().trim_start_matches("sha256:").to_owned();
-        Ok((bytes, checksum))
+        })
     }
 
     /// Returns whether an earlier run has installed exactly this file.
     pub(crate) fn is_installed(&self, facts: &HostFacts) -> Result<bool, Error> {
-        Ok(facts.has("package") && facts.get("package") == self.read()?.1)
+        let Some(installed) = &facts.installed_checksum else { return Ok(false) };
+        Ok(*installed == compute_checksum(&self.read()?))
     }
 
     /// Sends and installs it. A daemon that runs is restarted.
     pub(crate) async fn install(&self, shell: &RootShell, out: &Output) -> Result<(), Error> {
-        let (bytes, checksum) = self.read()?;
+        let bytes = self.read()?;
+        let checksum = compute_checksum(&bytes);
+
         let activity =
             format!("installing {}", self.path.file_name().unwrap_or_default().display());
-        shell
-            .run(&activity, &["install_package", self.format, &checksum], &bytes, out)
-            .await
-            .map(drop)
+        shell.run(&activity, &["install_package", self.format, &checksum], &bytes, out).await?;
+        Ok(())
     }
+}
+
+/// Returns the checksum as `sha256sum` prints it.
+fn compute_checksum(bytes: &[u8]) -> String {
+    Digest::of(bytes).to_string().trim_start_matches("sha256:").to_owned()
 }
 
 /// The packages to choose from.
 pub(crate) struct Packages(Vec<Package>);
 
 impl Packages {
-    /// Lists the named files and directories. Without any, lists the packages of this version beside this program.
+    /// Lists the named files and directories. Without any, lists the packages of this version
+    /// beside this program.
     pub(crate) fn find(named: &[PathBuf]) -> Result<Self, Error> {
+        if named.is_empty() {
+            return Ok(Self(list_beside_binary()));
+        }
+
         let mut found = Vec::new();
         for path in named {
             let metadata = fs::metadata(path).map_err(|source| Error::Local {
@@ -92,25 +110,14 @@ impl Packages {
             } else {
                 Vec::from_iter(Package::from_path(path))
             };
+
             if listed.is_empty() {
-                return Err(Error::refused(
-                    format!(
-                        "{} is not named like a package of JACO, and contains none",
-                        path.display()
-                    ),
-                    HINT,
-                ));
+                let path = path.display();
+                let problem =
+                    format!("{path} is not named like a package of JACO, and contains none");
+                return Err(Error::refused(problem, HINT));
             }
             found.extend(listed);
-        }
-        if named.is_empty() {
-            found = env::current_exe()
-                .ok()
-                .and_then(|program| program.parent().map(list))
-                .unwrap_or_default();
-            found.retain(|package| {
-                release_numbers(&package.version) == release_numbers(build::VERSION)
-            });
         }
         Ok(Self(found))
     }
@@ -121,13 +128,14 @@ impl Packages {
     }
 
     fn select(&self, facts: &HostFacts) -> Result<&Package, String> {
-        let mut formats = if facts.has("installed") {
-            vec![facts.get("installed")]
-        } else {
-            vec![facts.get("native"), "tar.gz"]
+        // The preferred format is first.
+        let formats = match (facts.installed_format.as_deref(), facts.native_format.as_deref()) {
+            (Some(installed), _) => vec![installed],
+            (None, Some(native)) => vec![native, "tar.gz"],
+            (None, None) => vec!["tar.gz"],
         };
-        formats.retain(|format| !format.is_empty());
-        let architecture = facts.get("architecture");
+
+        let architecture = facts.architecture.as_str();
         let fitting = self.0.iter().filter(|package| {
             package.architecture == architecture && formats.contains(&package.format)
         });
@@ -143,6 +151,17 @@ impl Packages {
     }
 }
 
+/// Lists the packages of this version in the directory of this binary. A host that has JACO needs
+/// none.
+fn list_beside_binary() -> Vec<Package> {
+    let Ok(binary) = env::current_exe() else { return Vec::new() };
+    let Some(directory) = binary.parent() else { return Vec::new() };
+
+    let mut found = list(directory);
+    found.retain(|package| release_numbers(&package.version) == release_numbers(build::VERSION));
+    found
+}
+
 fn list(directory: &Path) -> Vec<Package> {
     fs::read_dir(directory)
         .into_iter()
@@ -155,6 +174,7 @@ fn list(directory: &Path) -> Vec<Package> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::hosts::StepReport;
 
     #[test]
     fn a_host_gets_the_newest_package_of_its_kind() {
@@ -169,10 +189,10 @@ mod tests {
         let packages =
             Packages(names.iter().filter_map(|name| Package::from_path(name.as_ref())).collect());
         let select = |architecture, more| {
+            let report =
+                StepReport::parse(&format!("jaco.architecture={architecture}\njaco.native={more}"));
             packages
-                .select(&HostFacts::parse(&format!(
-                    "jaco.architecture={architecture}\njaco.native={more}"
-                )))
+                .select(&HostFacts::from_report(&report))
                 .map(|package| package.path.to_str().unwrap())
         };
         assert_eq!(select("x86_64", "deb"), Ok(names[0]));

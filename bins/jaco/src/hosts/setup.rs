@@ -10,7 +10,7 @@ use clap::Args;
 use jaco_api::model::{ClusterStatus, NodeName, is_public_address};
 use jaco_client::{Client, NodeGoal};
 
-use super::{HostFacts, Package, Packages, RootShell, facts::PORTS};
+use super::{HostFacts, Package, Packages, RootShell};
 use crate::{
     commands::{apply::DEFAULT_WAIT, doctor, node::wait::wait},
     error::Error,
@@ -21,7 +21,8 @@ use crate::{
 #[derive(Debug, Args)]
 #[group(requires = "host")]
 pub struct HostArgs {
-    /// Package to install, or a directory of packages (repeatable) [default: the directory of this program].
+    /// Package to install, or a directory of packages (repeatable) [default: the directory of this
+    /// program].
     #[arg(long, value_name = "PATH")]
     pub package: Vec<PathBuf>,
     /// Open the ports of the cluster and the ingress in ufw or firewalld.
@@ -54,106 +55,119 @@ impl CheckedHost {
         peer: Option<IpAddr>,
         out: &Output,
     ) -> Result<Self, Error> {
-        let facts = shell
-            .run(
-                "checking the host",
-                &["inspect", &peer.map(|ip| ip.to_string()).unwrap_or_default()],
-                &[],
-                out,
-            )
-            .await?;
-        let cluster =
-            facts.decode::<ClusterStatus>("status").and_then(|status| status.ca_fingerprint);
-        if facts.has("member") && !facts.has("status") {
+        let facts = shell.inspect(peer, out).await?;
+        if facts.has_cluster_data && !facts.is_daemon_running {
             return Err(shell.refuse(
                 "it has the data of a cluster, but jacod is not running",
                 "start jacod, or purge JACO from the host (docs/operations/uninstall.md)",
             ));
         }
-        if let Some((problem, hint)) =
-            facts.find_obstacle(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs())
-        {
-            return Err(shell.refuse(&problem, hint));
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        if let Some(obstacle) = facts.find_obstacle(now) {
+            return Err(shell.refuse(&obstacle.problem, obstacle.hint));
         }
+
+        let cluster = facts.status.as_ref().and_then(|status| status.ca_fingerprint.clone());
         let package = match packages.choose(&shell, &facts) {
+            // A member keeps its version.
             _ if cluster.is_some() => None,
-            Ok(package) => (!package.is_installed(&facts)?).then_some(package),
-            Err(_) if facts.has("installed") && args.package.is_empty() => None,
+            Ok(package) if package.is_installed(&facts)? => None,
+            Ok(package) => Some(package),
+            // The installed version will do, because the operator has named no package.
+            Err(_) if facts.installed_format.is_some() && args.package.is_empty() => None,
             Err(error) => return Err(error),
         };
+
         // The daemon prefers a private address, which a cluster on public addresses may not reach.
-        let public = facts.get("source").parse().ok().filter(|own| {
-            is_public_address(*own)
-                && peer.is_some_and(is_public_address)
-                && !facts.configures("advertise_addr")
-        });
-        Ok(Self { shell, facts, cluster, package, advertise: args.advertise_addr.or(public) })
+        let mut advertise = args.advertise_addr;
+        if advertise.is_none()
+            && peer.is_some_and(is_public_address)
+            && !facts.configures("advertise_addr")
+        {
+            advertise = facts.source_address.filter(|own| is_public_address(*own));
+        }
+
+        Ok(Self { shell, facts, cluster, package, advertise })
     }
 
-    /// Installs, configures and starts the daemon. A member keeps its version and its configuration.
+    /// Installs, configures and starts the daemon. A member keeps its version and its
+    /// configuration.
     pub(crate) async fn prepare(
         &self,
         args: &HostArgs,
         out: &Output,
     ) -> Result<ClusterStatus, Error> {
-        let Self { shell, facts, .. } = self;
-        let warn = |text: &str| out.warn(&format!("{}: {text}", shell.destination.host()));
         if let Some(package) = &self.package {
-            package.install(shell, out).await?;
+            package.install(&self.shell, out).await?;
         }
-        let name = args.node_name.iter().map(|name| ("node_name", name.to_string()));
-        for (key, value) in name.chain(self.advertise.map(|ip| ("advertise_addr", ip.to_string())))
-        {
-            if self.cluster.is_none() {
-                shell
-                    .run(
-                        &format!("setting {key} to {value}"),
-                        &["configure", key, &value],
-                        &[],
-                        out,
-                    )
-                    .await?;
+
+        if self.cluster.is_none() {
+            if let Some(name) = &args.node_name {
+                self.configure("node_name", name.as_str(), out).await?;
+            }
+            if let Some(address) = self.advertise {
+                self.configure("advertise_addr", &address.to_string(), out).await?;
             }
         }
-        let ports: Vec<_> = PORTS
-            .iter()
-            .filter(|(.., key)| !facts.configures(key))
-            .map(|(port, protocol, _)| format!("{port}/{protocol}"))
-            .collect();
-        match facts.get("firewall") {
-            "" => {}
-            firewall if args.open_firewall => {
-                let call: Vec<_> =
-                    ["open_firewall"].into_iter().chain(ports.iter().map(String::as_str)).collect();
-                shell
-                    .run(&format!("opening {} in {firewall}", ports.join(", ")), &call, &[], out)
-                    .await?;
-            }
-            firewall => warn(&format!(
-                "{firewall} must allow {}; --open-firewall opens them",
-                ports.join(", ")
-            )),
+
+        self.check_ports(args, out).await?;
+        if !self.facts.has_service_manager {
+            self.warn("without systemd or OpenRC, nothing starts jacod at boot", out);
         }
-        if let Some((problem, hint)) = facts.find_used_port(&PORTS) {
-            warn(&format!("{problem}; {hint}"));
-        }
-        if !facts.has("manager") {
-            warn("without systemd or OpenRC, nothing starts jacod at boot");
-        }
-        let started = shell.run("starting jacod", &["start_daemon"], &[], out).await?;
+
+        let started = self.shell.run("starting jacod", &["start_daemon"], &[], out).await?;
         started.decode("status").ok_or_else(|| {
-            shell.refuse(
+            self.shell.refuse(
                 "the status of jacod cannot be read",
                 "install a newer version with --package",
             )
         })
     }
 
+    /// Sets a key in jacod.yaml.
+    async fn configure(&self, key: &str, value: &str, out: &Output) -> Result<(), Error> {
+        let activity = format!("setting {key} to {value}");
+        self.shell.run(&activity, &["configure", key, value], &[], out).await?;
+        Ok(())
+    }
+
+    /// Opens the default ports in the firewall if the operator has asked for it, and warns of ports
+    /// that will not work.
+    async fn check_ports(&self, args: &HostArgs, out: &Output) -> Result<(), Error> {
+        let ports = self.facts.list_default_ports();
+
+        if let Some(firewall) = &self.facts.firewall {
+            let names: Vec<String> = ports.iter().map(ToString::to_string).collect();
+            let list = names.join(", ");
+            if args.open_firewall {
+                let mut call = vec!["open_firewall"];
+                call.extend(names.iter().map(String::as_str));
+                self.shell.run(&format!("opening {list} in {firewall}"), &call, &[], out).await?;
+            } else {
+                self.warn(
+                    &format!("{firewall} must allow {list}; --open-firewall opens them"),
+                    out,
+                );
+            }
+        }
+
+        if let Some(obstacle) = self.facts.find_used_port(&ports) {
+            self.warn(&format!("{}; {}", obstacle.problem, obstacle.hint), out);
+        }
+        Ok(())
+    }
+
+    fn warn(&self, message: &str, out: &Output) {
+        out.warn(&format!("{}: {message}", self.shell.destination.host()));
+    }
+
     /// Returns the server through which a context reaches the node over SSH.
     pub(crate) fn tunnel(&self, api: SocketAddr) -> String {
-        let destination = self.shell.destination.clone();
-        if self.facts.configures("listen_addr") { destination.with_api(api) } else { destination }
-            .to_string()
+        let mut destination = self.shell.destination.clone();
+        if self.facts.configures("listen_addr") {
+            destination = destination.with_api(api);
+        }
+        destination.to_string()
     }
 }
 
@@ -163,14 +177,17 @@ pub(crate) async fn check_cluster(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let mut reports = Vec::new();
+    // Each node's checks involve the others, so all must be ready first.
     for node in nodes {
         wait(node, NodeGoal::Ready, DEFAULT_WAIT, client, out).await?;
     }
+
+    let mut reports = Vec::new();
     for node in nodes {
         out.say(&format!("{node} is ready; running `jaco doctor`"));
         reports.extend(client.diagnose(Some(node), true).await?);
     }
+
     doctor::warn_of_failures(&reports, out);
     doctor::judge(&reports)
 }

@@ -1,6 +1,7 @@
-//! Implements `jaco cluster init user@host`, which installs JACO on a host and creates a cluster there.
+//! Implements `jaco cluster init user@host`, which installs JACO on a host and creates a cluster
+//! there.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
 use jaco_client::{
     Builder, Client, SshDestination, Trust,
@@ -41,50 +42,65 @@ pub(crate) async fn run(
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
-    name.map(context::check_name).transpose()?;
+    if let Some(name) = name {
+        context::check_name(name)?;
+    }
     let packages = Packages::find(&args.setup.package)?;
     let saved = Contexts::load(env)?.contexts;
-    let host = CheckedHost::check(
-        RootShell::open(destination, None, out).await?,
-        &args.setup,
-        &packages,
-        None,
-        out,
-    )
-    .await?;
+
+    let shell = RootShell::open(destination, None, out).await?;
+    let host = CheckedHost::check(shell, &args.setup, &packages, None, out).await?;
+
     let is_own =
         |context: &Context| host.cluster.is_some() && context.ca_fingerprint == host.cluster;
     let known = saved.iter().find(|(_, context)| is_own(context));
-    let is_new = host.cluster.is_none() || host.facts.has("unclaimed");
+    let is_new = host.cluster.is_none() || host.facts.has_unclaimed_secrets;
     if !is_new && known.is_none() {
-        return Err(host.shell.refuse("it already belongs to a cluster", "to use that cluster, run `jaco token issue` there and `jaco context add` here; to leave it, run `jaco node remove` in it"));
+        return Err(host.shell.refuse(
+            "it already belongs to a cluster",
+            "to use that cluster, run `jaco token issue` there and `jaco context add` here; \
+         to leave it, run `jaco node remove` in it",
+        ));
     }
-    if let Some(name) = name.filter(|name| saved.get(*name).is_some_and(|context| !is_own(context)))
+    if let Some(name) = name
+        && saved.get(name).is_some_and(|context| !is_own(context))
     {
         return Err(Error::refused(
             format!("the context {name} belongs to another cluster"),
             "choose another name with --context",
         ));
     }
+
     let node = host.prepare(&args.setup, out).await?.node;
-    let mut free = [node.clone()]
-        .into_iter()
-        .chain((2..=saved.len() + 1).map(|n| format!("{node}-{n}")))
-        .filter(|name| !saved.contains_key(name));
-    let name = name
-        .map(str::to_owned)
-        .or(known.map(|(name, _)| name.clone()))
-        .or_else(|| free.next())
-        .unwrap_or_default();
-    let context = match known.filter(|_| !is_new) {
-        Some((_, context)) => save(&name, context.clone(), env)?,
-        None => create(&host, &args.name, &name, env, out).await?,
+
+    let name = match (name, known) {
+        (Some(name), _) => name.to_owned(),
+        (None, Some((name, _))) => name.clone(),
+        (None, None) => find_free_name(&node, &saved),
     };
-    check_cluster(&[node.parse()?], &builder(&context).lazy().await?, out).await?;
+    let context = match known {
+        Some((_, context)) if !is_new => save(&name, context.clone(), env)?,
+        _ => create(&host, &args.name, &name, env, out).await?,
+    };
+
+    let node = node.parse()?;
+    let client = builder(&context).lazy().await?;
+    check_cluster(&[node], &client, out).await?;
     out.say(&format!(
         "The current context is {name}. To add hosts, run `jaco node add user@host`."
     ));
     Ok(())
+}
+
+/// Names a new context after its node, with a number if that name is taken.
+fn find_free_name(node: &str, saved: &BTreeMap<String, Context>) -> String {
+    let mut name = node.to_owned();
+    let mut number = 1;
+    while saved.contains_key(&name) {
+        number += 1;
+        name = format!("{node}-{number}");
+    }
+    name
 }
 
 async fn create(
@@ -94,19 +110,18 @@ async fn create(
     env: &Environment,
     out: &mut Output,
 ) -> Result<Context, Error> {
-    let made = host
-        .shell
-        .run("creating the cluster", &["init_cluster", token_name], &[], out)
-        .await?
-        .decode("secrets");
-    let made = made.ok_or_else(|| {
+    let call = ["init_cluster", token_name];
+    let report = host.shell.run("creating the cluster", &call, &[], out).await?;
+    let made = report.decode("secrets").ok_or_else(|| {
         host.shell.refuse("the result cannot be read", "it is in /run/jaco-init.json on the host")
     })?;
     let made = NewCluster { context: name.to_owned(), ..made };
+
     let mut context = Context::new([made.api_addr.to_string()], &made.token);
     context.ca_fingerprint = Some(made.ca_fingerprint.clone());
-    if !matches!(tokio::time::timeout(DIRECT_TIMEOUT, builder(&context).connect()).await, Ok(Ok(_)))
-    {
+    let direct = tokio::time::timeout(DIRECT_TIMEOUT, builder(&context).connect());
+    let is_reachable = matches!(direct.await, Ok(Ok(_)));
+    if !is_reachable {
         host.shell.say(
             &format!("{} is not reachable from here, so the context uses SSH", made.api_addr),
             out,
@@ -115,10 +130,14 @@ async fn create(
     }
     context.servers.push(host.tunnel(made.api_addr));
     let context = save(name, context, env)?;
+
     out.result(&made, |out| {
         out.line(&format!("Cluster:      {}", made.cluster_id))?;
         out.line(&format!("Node:         {}", made.node))?;
-        made.recovery_key.iter().try_for_each(|key| out.line(&format!("Recovery key: {key}")))
+        if let Some(key) = &made.recovery_key {
+            out.line(&format!("Recovery key: {key}"))?;
+        }
+        Ok(())
     })?;
     out.flush()?;
     match made.recovery_key {
@@ -126,6 +145,9 @@ async fn create(
         None => out.warn("there is no recovery key; `jaco cluster set recovery-key` creates one"),
     }
     report_exposure(made.api_addr, out);
+
+    // The host keeps the secrets until they are saved and shown, so an interrupted run can fetch
+    // them again.
     host.shell.run("erasing the token and the recovery key", &["forget_secrets"], &[], out).await?;
     Ok(context)
 }

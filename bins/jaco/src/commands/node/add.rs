@@ -49,14 +49,16 @@ pub async fn run(
             "add the hosts one at a time",
         ));
     }
+
     let packages = Packages::find(&args.setup.package)?;
     // This also checks the permission before a host is changed.
     let cluster = client.issue_join_token(Some(Duration::from_secs(1))).await?;
     let peer = cluster.peer.parse().ok().map(|peer: SocketAddr| peer.ip());
+
     let mut hosts = Vec::<CheckedHost>::new();
-    let mut nodes = Vec::new();
     for destination in &args.host {
-        let shell = RootShell::open(destination, hosts.last().map(|host| &host.shell), out).await?;
+        let previous = hosts.last().map(|host| &host.shell);
+        let shell = RootShell::open(destination, previous, out).await?;
         let host = CheckedHost::check(shell, &args.setup, &packages, peer, out).await?;
         if host.cluster.as_ref().is_some_and(|own| *own != cluster.ca_fingerprint) {
             return Err(host.shell.refuse(
@@ -66,16 +68,24 @@ pub async fn run(
         }
         hosts.push(host);
     }
+
+    let mut nodes = Vec::new();
     for host in hosts {
         let name = join(&host, &args.setup, client, out).await?;
         let address = client.node(&name).await?.summary.node.facts.api_addr;
         report_exposure(address, out);
-        context.map(|(context, env)| add_server(context, host.tunnel(address), env)).transpose()?;
+        if let Some((context, env)) = context {
+            add_server(context, host.tunnel(address), env)?;
+        }
         nodes.push(name);
     }
+
     check_cluster(&nodes, client, out).await?;
     out.result(&nodes, |out| {
-        nodes.iter().try_for_each(|name| out.line(&format!("Added node: {name}")))
+        for name in &nodes {
+            out.line(&format!("Added node: {name}"))?;
+        }
+        Ok(())
     })
 }
 
@@ -87,31 +97,28 @@ async fn join(
 ) -> Result<NodeName, Error> {
     let status = host.prepare(args, out).await?;
     let name = status.node.parse()?;
-    if !status.initialized {
-        let issued = client.issue_join_token(Some(TOKEN_TTL)).await?;
-        let mut joined = host
-            .shell
-            .run(
-                &format!("joining as {name}"),
-                &["join_cluster", &issued.peer, &issued.token],
-                &[],
-                out,
-            )
-            .await;
-        if let Err(Error::Host { reasons, hint, .. }) = &mut joined
-            && reasons.concat().contains("node_already_member")
-        {
-            "choose another name with --node-name, or remove the old node".clone_into(hint);
-        }
-        joined?;
+    if status.initialized {
+        return Ok(name);
     }
+
+    let issued = client.issue_join_token(Some(TOKEN_TTL)).await?;
+    let call = ["join_cluster", &issued.peer, &issued.token];
+    let mut joined = host.shell.run(&format!("joining as {name}"), &call, &[], out).await;
+
+    // The error code arrives as part of what `jaco node join` has printed on the host.
+    if let Err(Error::Host { reasons, hint, .. }) = &mut joined
+        && reasons.concat().contains("node_already_member")
+    {
+        "choose another name with --node-name, or remove the old node".clone_into(hint);
+    }
+    joined?;
     Ok(name)
 }
 
 fn add_server(name: &str, server: String, env: &Environment) -> Result<(), Error> {
     let mut all = Contexts::load(env)?;
-    if let Some(context) =
-        all.contexts.get_mut(name).filter(|context| !context.servers.contains(&server))
+    if let Some(context) = all.contexts.get_mut(name)
+        && !context.servers.contains(&server)
     {
         context.servers.push(server);
         all.store(env)?;

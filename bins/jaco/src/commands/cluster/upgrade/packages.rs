@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use jaco_api::model::{ClusterStatus, NodeName, release_numbers};
+use jaco_api::model::{NodeName, release_numbers};
 use jaco_client::{Client, SshDestination};
 
 use super::observe::observe_nodes;
@@ -14,6 +14,14 @@ use crate::{
 
 /// The nodes that do not have their package yet.
 pub(super) type PendingHosts = BTreeMap<NodeName, (RootShell, Package)>;
+
+/// A node and the connection to its host.
+struct ReachedNode {
+    name: NodeName,
+    shell: RootShell,
+    /// Absent if the host has its package already.
+    package: Option<Package>,
+}
 
 /// Checks that every node can be upgraded, and changes nothing.
 pub(super) async fn find_pending(
@@ -29,25 +37,32 @@ pub(super) async fn find_pending(
         .into_iter()
         .map(|node| (node.upgrade.node, node.upgrade.version.version))
         .collect();
-    let mut found = Vec::<(NodeName, RootShell, Option<Package>)>::new();
-    let mut failure = None;
+
+    let mut reached = Vec::<ReachedNode>::new();
+    let mut last_failure = None;
     for destination in hosts {
         if missing.is_empty() {
             break;
         }
+
         // A context may still list the host of a removed node.
-        let opened =
-            RootShell::open(destination, found.last().map(|(_, shell, _)| shell), out).await;
-        let Ok(shell) = opened.map_err(|error| failure = Some(error)) else { continue };
-        let facts = shell.run("checking the host", &["inspect"], &[], out).await?;
-        let status = facts
-            .decode::<ClusterStatus>("status")
-            .filter(|status| status.ca_fingerprint == cluster);
-        let Some((name, version)) =
-            status.and_then(|status| missing.remove_entry(&status.node.parse::<NodeName>().ok()?))
-        else {
-            continue;
+        let previous = reached.last().map(|node| &node.shell);
+        let shell = match RootShell::open(destination, previous, out).await {
+            Ok(shell) => shell,
+            Err(error) => {
+                last_failure = Some(error);
+                continue;
+            }
         };
+
+        let facts = shell.inspect(None, out).await?;
+        let Some(status) = &facts.status else { continue };
+        if status.ca_fingerprint != cluster {
+            continue;
+        }
+        let Ok(name) = status.node.parse::<NodeName>() else { continue };
+        let Some(version) = missing.remove(&name) else { continue };
+
         let package = packages.choose(&shell, &facts)?;
         if release_numbers(&package.version) < release_numbers(&version) {
             return Err(shell.refuse(
@@ -55,18 +70,24 @@ pub(super) async fn find_pending(
                 "choose a newer package",
             ));
         }
-        found.push((name, shell, (!package.is_installed(&facts)?).then_some(package)));
+        let package = if package.is_installed(&facts)? { None } else { Some(package) };
+        reached.push(ReachedNode { name, shell, package });
     }
-    match missing.keys().next() {
-        Some(name) => Err(failure.unwrap_or_else(|| {
+
+    if let Some(name) = missing.keys().next() {
+        return Err(last_failure.unwrap_or_else(|| {
             Error::refused(
                 format!("no known host runs the node {name}"),
                 "name it with --host user@host, and check that jacod runs there",
             )
-        })),
-        None => Ok(found
-            .into_iter()
-            .filter_map(|(name, shell, package)| Some((name, (shell, package?))))
-            .collect()),
+        }));
     }
+
+    let mut pending = PendingHosts::new();
+    for ReachedNode { name, shell, package } in reached {
+        if let Some(package) = package {
+            pending.insert(name, (shell, package));
+        }
+    }
+    Ok(pending)
 }
