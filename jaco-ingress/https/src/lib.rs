@@ -8,7 +8,10 @@ mod verifier;
 use std::{env, error::Error, sync::Arc, time::Duration};
 
 pub use reqwest;
-use reqwest::{ClientBuilder, NoProxy, Proxy, Response, redirect::Policy};
+use reqwest::{
+    ClientBuilder, NoProxy, Proxy, Response,
+    redirect::{Action, Attempt, Policy},
+};
 use rustls::{ClientConfig, crypto::aws_lc_rs::default_provider, pki_types::CertificateDer};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,24 +71,15 @@ fn configure_with(
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier::TrustedCertificates::new(roots)))
         .with_no_client_auth();
-    let redirects = Policy::custom(|next| {
-        let was_secure = next.previous().iter().any(|url| url.scheme() == "https");
-        match next.url().scheme() {
-            _ if next.previous().len() > MAX_REDIRECTS => {
-                next.error("there are too many redirects")
-            }
-            "https" => next.follow(),
-            "http" if !was_secure => next.follow(),
-            _ => next.error("the server redirects to an address that is not allowed"),
-        }
-    });
+
     let mut client = ClientBuilder::new()
         .tls_backend_preconfigured(tls)
-        .redirect(redirects)
+        .redirect(Policy::custom(judge_redirect))
         .referer(false)
         .user_agent("jaco")
         .connect_timeout(CONNECT_TIMEOUT)
         .no_proxy();
+
     let read = |name: &str| {
         [name, &name.to_lowercase()]
             .into_iter()
@@ -93,18 +87,34 @@ fn configure_with(
             .find(|value| !value.is_empty())
     };
     let direct = read("NO_PROXY").unwrap_or_default().replace("*.", ".");
-    for (name, create) in
-        [("HTTPS_PROXY", Proxy::https as fn(String) -> _), ("HTTP_PROXY", Proxy::http)]
-    {
-        if let Some(url) = read(name).filter(|_| direct != "*") {
-            let proxy = create(url).map_err(|_| HttpsError::Proxy(name))?;
-            client = client
-                .proxy(proxy.no_proxy(NoProxy::from_string(&format!(
-                    "localhost,127.0.0.0/8,::1,{direct}"
-                ))));
-        }
+    if direct == "*" {
+        return Ok(client);
+    }
+
+    let exceptions = NoProxy::from_string(&format!("localhost,127.0.0.0/8,::1,{direct}"));
+    if let Some(url) = read("HTTPS_PROXY") {
+        let proxy = Proxy::https(url).map_err(|_| HttpsError::Proxy("HTTPS_PROXY"))?;
+        client = client.proxy(proxy.no_proxy(exceptions.clone()));
+    }
+    if let Some(url) = read("HTTP_PROXY") {
+        let proxy = Proxy::http(url).map_err(|_| HttpsError::Proxy("HTTP_PROXY"))?;
+        client = client.proxy(proxy.no_proxy(exceptions));
     }
     Ok(client)
+}
+
+/// Follows a few redirects, but none from HTTPS to plain HTTP.
+fn judge_redirect(attempt: Attempt<'_>) -> Action {
+    if attempt.previous().len() > MAX_REDIRECTS {
+        return attempt.error("there are too many redirects");
+    }
+
+    let was_secure = attempt.previous().iter().any(|url| url.scheme() == "https");
+    match attempt.url().scheme() {
+        "https" => attempt.follow(),
+        "http" if !was_secure => attempt.follow(),
+        _ => attempt.error("the server redirects to an address that is not allowed"),
+    }
 }
 
 /// Reads the body of a response.

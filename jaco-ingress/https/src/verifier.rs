@@ -1,4 +1,5 @@
-//! Verifies the certificates of servers. rustls alone refuses what `openssl req -x509` creates, even if it is trusted.
+//! Verifies the certificates of servers. rustls alone refuses what `openssl req -x509` creates,
+//! even if it is trusted.
 
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
@@ -40,25 +41,27 @@ impl ServerCertVerifier for TrustedCertificates {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(leaf)?;
-        match verify_server_cert_signed_by_trust_anchor(
+        let verified = verify_server_cert_signed_by_trust_anchor(
             &parsed,
             &self.anchors,
             chain,
             now,
             self.algorithms.all,
-        ) {
+        );
+        match verified {
             // The dates are checked before this.
             Err(Error::InvalidCertificate(CertificateError::Other(cause)))
                 if matches!(cause.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)) =>
             {
-                self.certificates
-                    .contains(leaf)
-                    .then_some(())
-                    .ok_or(CertificateError::UnknownIssuer)?;
+                if !self.certificates.contains(leaf) {
+                    return Err(CertificateError::UnknownIssuer.into());
+                }
             }
             other => other?,
         }
-        verify_server_name(&parsed, name).map(|()| ServerCertVerified::assertion())
+
+        verify_server_name(&parsed, name)?;
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

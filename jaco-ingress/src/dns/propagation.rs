@@ -17,6 +17,7 @@ use super::{
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_CNAMES: usize = 8;
+const DNS_PORT: u16 = 53;
 
 /// Wraps a provider that returns before its change has reached all name servers.
 pub struct PropagatedDns {
@@ -32,8 +33,9 @@ impl fmt::Debug for PropagatedDns {
 }
 
 impl PropagatedDns {
-    /// Finds CNAMEs and name servers through `resolvers`, and fails if a server lacks the record after `timeout`. Without a
-    /// timeout, it lets the CA try after ten minutes, because the resolvers may show an internal view of the zone.
+    /// Finds CNAMEs and name servers through `resolvers`, and fails if a server lacks the record
+    /// after `timeout`. Without a timeout, it lets the CA try after ten minutes, because the
+    /// resolvers may show an internal view of the zone.
     #[must_use]
     pub fn new(
         provider: Arc<dyn DnsProvider>,
@@ -60,15 +62,20 @@ impl PropagatedDns {
         Vec::new()
     }
 
+    /// Returns the name at which the CA will look for a record.
     async fn follow_cnames(&self, record: &TxtRecord) -> Result<Name, DnsError> {
         let refused = |source| DnsError::Refused { name: record.name(), source };
         let mut name = Name::from_ascii(format!("{}.", record.name()))
             .map_err(|error| refused(error.into()))?;
+
         for _ in 0..MAX_CNAMES {
             let found = self.look_up(&name, RecordType::CNAME).await;
             let Some(RData::CNAME(target)) = found.first() else { return Ok(name) };
-            // The CNAME of `*.example.com` also covers the challenge's name, but only until that has a record.
-            if found == self.look_up(&name.clone().into_wildcard(), RecordType::CNAME).await {
+
+            // The CNAME of `*.example.com` also covers the challenge's name, but only until that
+            // has a record.
+            let wildcard = name.clone().into_wildcard();
+            if found == self.look_up(&wildcard, RecordType::CNAME).await {
                 return Ok(name);
             }
             name = target.0.clone();
@@ -76,61 +83,83 @@ impl PropagatedDns {
         Err(refused("its CNAME records form a loop".into()))
     }
 
+    /// Returns the addresses of the name servers of the closest zone that contains a name.
     async fn find_name_servers(&self, name: &Name) -> Vec<SocketAddr> {
         let mut zone = name.clone();
-        let mut names = Vec::new();
-        let mut servers = Vec::new();
-        while names.is_empty() && !zone.is_root() {
-            names = self.look_up(&zone, RecordType::NS).await;
+        let mut records = Vec::new();
+        while records.is_empty() && !zone.is_root() {
+            records = self.look_up(&zone, RecordType::NS).await;
             zone = zone.base_name();
         }
-        for server in names {
-            let RData::NS(server) = server else { continue };
-            let addresses = [
-                self.look_up(&server, RecordType::A).await,
-                self.look_up(&server, RecordType::AAAA).await,
-            ]
-            .concat();
-            servers.extend(
-                addresses.iter().filter_map(RData::ip_addr).map(|ip| SocketAddr::new(ip, 53)),
-            );
+
+        let mut servers = Vec::new();
+        for record in records {
+            let RData::NS(server) = record else { continue };
+            for kind in [RecordType::A, RecordType::AAAA] {
+                let records = self.look_up(&server, kind).await;
+                let addresses = records.iter().filter_map(RData::ip_addr);
+                servers.extend(addresses.map(|address| SocketAddr::new(address, DNS_PORT)));
+            }
         }
         servers
     }
+
+    /// Polls a name server until it has a TXT record. Returns false if it still lacks the record at
+    /// the time limit.
+    async fn wait_for_record(
+        &self,
+        server: SocketAddr,
+        name: &Name,
+        value: &str,
+        began: Instant,
+    ) -> bool {
+        // A server that this host cannot reach, for example over IPv6, does not count.
+        let mut response = match ask(server, name, RecordType::TXT).await {
+            Some(response) if response.authoritative => response,
+            _ => return true,
+        };
+
+        while !has_text(&response, value) {
+            if began.elapsed() >= self.propagation_timeout() {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+            if let Some(newer) = ask(server, name, RecordType::TXT).await {
+                response = newer;
+            }
+        }
+        true
+    }
+}
+
+/// Formats a name as providers expect it, without the final dot.
+fn format_name(name: &Name) -> String {
+    name.to_ascii().trim_end_matches('.').to_owned()
 }
 
 #[async_trait]
 impl DnsProvider for PropagatedDns {
     async fn publish(&self, record: &TxtRecord) -> Result<(), DnsError> {
         let name = self.follow_cnames(record).await?;
-        let text = name.to_ascii().trim_end_matches('.').to_owned();
-        self.provider.publish_at(&text, record).await?;
-        let waited = self.propagation_timeout();
+        let target = format_name(&name);
+        self.provider.publish_at(&target, record).await?;
+
         let began = Instant::now();
         for server in self.find_name_servers(&name).await {
-            // A server that this host cannot reach, for example over IPv6, does not count.
-            let Some(mut reply) =
-                ask(server, &name, RecordType::TXT).await.filter(|reply| reply.authoritative)
-            else {
+            if self.wait_for_record(server, &name, &record.value, began).await {
                 continue;
-            };
-            while !has_text(&reply, &record.value) {
-                if began.elapsed() >= waited {
-                    return self.timeout.map_or(Ok(()), |_| {
-                        Err(DnsError::NotPropagated { name: text, server, waited })
-                    });
-                }
-                sleep(POLL_INTERVAL).await;
-                reply = ask(server, &name, RecordType::TXT).await.unwrap_or(reply);
             }
+            return match self.timeout {
+                Some(waited) => Err(DnsError::NotPropagated { name: target, server, waited }),
+                None => Ok(()),
+            };
         }
         Ok(())
     }
 
     async fn withdraw(&self, record: &TxtRecord) -> Result<(), DnsError> {
-        self.provider
-            .withdraw_at(self.follow_cnames(record).await?.to_ascii().trim_end_matches('.'), record)
-            .await
+        let name = self.follow_cnames(record).await?;
+        self.provider.withdraw_at(&format_name(&name), record).await
     }
 
     fn propagation_timeout(&self) -> Duration {

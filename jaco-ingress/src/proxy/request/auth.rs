@@ -1,4 +1,5 @@
-//! Forward authentication: asks another service about a request, and keeps clients from claiming an identity.
+//! Forward authentication: asks another service about a request, and keeps clients from claiming an
+//! identity.
 
 use std::{
     pin::Pin,
@@ -7,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, header};
+use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header, request::Parts};
 use http_body::Body as _;
 
 use super::{
@@ -26,6 +27,8 @@ use crate::{
 };
 
 const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of frames of an unwanted body that are read in order to reuse its connection.
+const MAX_DRAINED_FRAMES: usize = 4;
 
 /// Authentication services and their applications trust the headers that begin like this.
 const TRUSTED_PREFIXES: [&str; 9] = [
@@ -40,31 +43,69 @@ const TRUSTED_PREFIXES: [&str; 9] = [
     "x-webauth-",
 ];
 
-/// Removes the headers with which a client could claim an identity: the `copied` ones and the usual ones. CGI and its heirs
-/// read `Remote_User` and `Remote.User` as `Remote-User`, so all punctuation counts as a hyphen.
+/// Removes the headers with which a client could claim an identity: the `copied` ones and the usual
+/// ones. CGI and its heirs read `Remote_User` and `Remote.User` as `Remote-User`, so all
+/// punctuation counts as a hyphen.
 pub(super) fn remove_identity(map: &mut HeaderMap, copied: &[HeaderName]) {
     let simplify =
         |name: &HeaderName| name.as_str().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let copied: Vec<String> = copied.iter().map(simplify).collect();
-    // The forwarding headers are rewritten anyway, with the values of trusted proxies.
-    let claims = map.keys().filter(|name| !headers::is_forwarding_header(name)).filter(|name| {
-        let name = simplify(name);
-        copied.contains(&name) || TRUSTED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-    });
-    for name in claims.cloned().collect::<Vec<_>>() {
+
+    let mut claims = Vec::new();
+    for name in map.keys() {
+        // The forwarding headers are rewritten anyway, with the values of trusted proxies.
+        if headers::is_forwarding_header(name) {
+            continue;
+        }
+        let simplified = simplify(name);
+        let is_trusted = TRUSTED_PREFIXES.iter().any(|prefix| simplified.starts_with(prefix));
+        if is_trusted || copied.contains(&simplified) {
+            claims.push(name.clone());
+        }
+    }
+
+    for name in claims {
         map.remove(name);
     }
 }
 
-/// Returns whether a path needs no authentication. One that the application could read as another path always needs it.
+/// Returns whether a path needs no authentication. One that the application could read as another
+/// path always needs it.
 pub(super) fn is_exempt(auth: &AuthEndpoint, path: &str) -> bool {
     let is_below = |prefix: &String| {
         let rest = path.strip_prefix(prefix.trim_end_matches('/'));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    auth.except.iter().any(is_below)
-        && normal(path).eq_ignore_ascii_case(path)
-        && !["..", "%25"].iter().any(|part| path.contains(part))
+    let is_unambiguous =
+        || normal(path).eq_ignore_ascii_case(path) && !path.contains("..") && !path.contains("%25");
+    auth.except.iter().any(is_below) && is_unambiguous()
+}
+
+/// Returns the head of the request that asks an authentication service about the `original` one.
+fn build_auth_request(auth: &AuthEndpoint, original: &Parts) -> Result<Parts, ProxyRefusal> {
+    let request = Request::get(&auth.path).body(()).map_err(|_| ProxyRefusal::NoAuth)?;
+    let (mut head, ()) = request.into_parts();
+
+    // The service gets the client's headers, but no body.
+    let map = &mut head.headers;
+    map.clone_from(&original.headers);
+    headers::strip_hop_by_hop(map);
+    headers::join_cookies(map);
+    headers::remove_matching(map, |name| {
+        matches!(*name, header::CONTENT_LENGTH | header::TE | header::TRAILER)
+    });
+
+    // The service needs the credentials, even if it replaces them.
+    let mut copied = auth.copy_headers.clone();
+    copied.retain(|name| !matches!(*name, header::AUTHORIZATION | header::COOKIE));
+    remove_identity(map, &copied);
+
+    let to_value =
+        |value| HeaderValue::from_str(value).map_err(|_| ProxyRefusal::BadRequest("invalid path"));
+    let uri = original.uri.path_and_query().map_or("/", |target| target.as_str());
+    map.insert("x-forwarded-method", to_value(original.method.as_str())?);
+    map.insert("x-forwarded-uri", to_value(uri)?);
+    Ok(head)
 }
 
 impl RequestContext<'_> {
@@ -75,30 +116,8 @@ impl RequestContext<'_> {
         route: &Arc<LiveRoute>,
         asked: &RequestRecord,
     ) -> Result<Response<ResponseBody>, ProxyRefusal> {
-        let (mut head, ()) =
-            Request::get(&auth.path).body(()).map_err(|_| ProxyRefusal::NoAuth)?.into_parts();
-        let map = &mut head.headers;
-        let original = &asked.request;
-        map.clone_from(&original.headers);
-        headers::strip_hop_by_hop(map);
-        headers::join_cookies(map);
-        headers::remove_matching(map, |name| {
-            matches!(*name, header::CONTENT_LENGTH | header::TE | header::TRAILER)
-        });
-        // The service needs the credentials, even if it replaces them.
-        let mut copied = auth.copy_headers.clone();
-        copied.retain(|name| !matches!(*name, header::AUTHORIZATION | header::COOKIE));
-        remove_identity(map, &copied);
-        let uri = original.uri.path_and_query().map_or("/", |target| target.as_str());
-        for (name, value) in
-            [("x-forwarded-method", Method::as_str(&original.method)), ("x-forwarded-uri", uri)]
-        {
-            map.insert(
-                name,
-                HeaderValue::from_str(value)
-                    .map_err(|_| ProxyRefusal::BadRequest("invalid path"))?,
-            );
-        }
+        let mut head = build_auth_request(auth, &asked.request)?;
+
         // Not even a trusted proxy may name another host than the one that has chosen the route.
         let context = ForwardingContext {
             peer: &forwarded::format_address(self.client.address),
@@ -108,10 +127,11 @@ impl RequestContext<'_> {
             prefix: None,
             random: rand::random(),
         };
-        let forwarding_headers = forwarded::write_forwarding_headers(map, &context);
+        let forwarding_headers = forwarded::write_forwarding_headers(&mut head.headers, &context);
         let mut record =
             RequestRecord::new(route, asked.client, Arc::clone(&asked.authority), Box::new(head));
         record.forwarding_headers = forwarding_headers;
+
         let mut outbound = Outbound {
             target: None,
             body: RequestBody::EMPTY,
@@ -123,15 +143,19 @@ impl RequestContext<'_> {
             timers: self.peer.timers.clone(),
         };
         let result = upstream::forward(self.server, route, &mut outbound, &mut record).await;
-        record.status = result.as_ref().map_or_else(|refusal| refusal.status(), Response::status);
+        record.status = match &result {
+            Ok(response) => response.status(),
+            Err(refusal) => refusal.status(),
+        };
         result.map_err(|_| ProxyRefusal::NoAuth)
     }
 }
 
-/// Returns the headers of a response. Reads a body that has already arrived, so that its connection can be reused.
+/// Returns the headers of a response. Reads a body that has already arrived, so that its connection
+/// can be reused.
 pub(super) fn into_headers(response: Response<ResponseBody>) -> HeaderMap {
     let (head, mut body) = response.into_parts();
-    for _ in 0..4 {
+    for _ in 0..MAX_DRAINED_FRAMES {
         let frame = Pin::new(&mut body).poll_frame(&mut Context::from_waker(Waker::noop()));
         if !matches!(frame, Poll::Ready(Some(Ok(_)))) {
             break;

@@ -1,6 +1,7 @@
 //! Checks passwords against hashes of `htpasswd`.
 //!
-//! A hash is slow on purpose. Correct passwords are therefore remembered, and guesses share a single thread.
+//! A hash is slow on purpose. Correct passwords are therefore remembered, and guesses share a
+//! single thread.
 
 use std::{
     collections::HashSet,
@@ -28,6 +29,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct HashVerifier {
     /// Digests of hashes together with the credentials that have matched them.
     verified: Mutex<HashSet<[u8; 32]>>,
+    /// Held while a hash is computed.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -43,22 +45,31 @@ impl HashVerifier {
             .ok_or(refusal)?;
         let colon = given.iter().position(|byte| *byte == b':').ok_or(refusal)?;
         let user = users.iter().find(|known| known.user.as_bytes() == &given[..colon]);
+
         // An unknown name takes as long as a wrong password.
         let hash = user.or(users.first()).ok_or(refusal)?.password.clone();
+
         let key: [u8; 32] = Sha256::new_with_prefix(&*hash).chain_update(&given).finalize().into();
         let is_remembered = || user.is_some() && self.verified.lock_anyway().contains(&key);
         if is_remembered() {
             return Ok(());
         }
+
         let turn = tokio::time::timeout(QUEUE_TIMEOUT, Arc::clone(&self.turn).lock_owned());
         let turn = turn.await.map_err(|_| ProxyRefusal::TooMany)?;
+        // A request with the same credentials may have been verified meanwhile.
         if is_remembered() {
             return Ok(());
         }
+
         // The thread keeps the turn, even if the client disconnects.
         let checked =
             tokio::task::spawn_blocking(move || (verify(&given[colon + 1..], &hash), turn));
-        let (Ok((true, _turn)), Some(_)) = (checked.await, user) else { return Err(refusal) };
+        let (is_correct, _turn) = checked.await.map_err(|_| refusal)?;
+        if !is_correct || user.is_none() {
+            return Err(refusal);
+        }
+
         let mut verified = self.verified.lock_anyway();
         if verified.len() >= MAX_REMEMBERED {
             verified.clear();
@@ -82,30 +93,50 @@ fn verify(password: &[u8], hash: &str) -> bool {
 
 /// Computes MD5-crypt with Apache's prefix, which is the default of `htpasswd`.
 fn hash_apr1(password: &[u8], salt: &str) -> String {
-    const DIGITS: &[u8] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let alternate = Md5::digest([password, salt.as_bytes(), password].concat());
     let mut input = [password, b"$apr1$", salt.as_bytes()].concat();
-    input.extend(
-        Md5::digest([password, salt.as_bytes(), password].concat())
-            .iter()
-            .cycle()
-            .take(password.len()),
-    );
-    let bits = 0..usize::BITS - password.len().leading_zeros();
-    input.extend(bits.map(|bit| if password.len() >> bit & 1 == 1 { 0 } else { password[0] }));
+    input.extend(alternate.iter().cycle().take(password.len()));
+
+    // Each bit of the password's length adds a byte, the lowest bit first.
+    let mut length = password.len();
+    while length > 0 {
+        input.push(if length & 1 == 1 { 0 } else { password[0] });
+        length >>= 1;
+    }
+
     let mut digest = Md5::digest(input);
     for round in 0..1000 {
-        let (first, last) =
-            if round % 2 == 1 { (password, &digest[..]) } else { (&digest[..], password) };
-        let salted = if round % 3 == 0 { &[] } else { salt.as_bytes() };
-        digest = Md5::digest(
-            [first, salted, if round % 7 == 0 { &[] } else { password }, last].concat(),
-        );
+        let is_odd = round % 2 == 1;
+        let mut hasher = Md5::new();
+        hasher.update(if is_odd { password } else { &digest[..] });
+        if round % 3 != 0 {
+            hasher.update(salt);
+        }
+        if round % 7 != 0 {
+            hasher.update(password);
+        }
+        hasher.update(if is_odd { &digest[..] } else { password });
+        digest = hasher.finalize();
     }
-    let mut text = format!("$apr1${salt}$");
-    for group in [0, 6, 12, 1, 7, 13, 2, 8, 14, 3, 9, 15, 4, 10, 5, 11].chunks(3) {
-        let number =
-            group.iter().fold(0, |number, at: &usize| number << 8 | usize::from(digest[*at]));
-        text.extend((0..=group.len()).map(|digit| char::from(DIGITS[number >> (6 * digit) & 63])));
+
+    format!("$apr1${salt}${}", encode_apr1(&digest))
+}
+
+/// Encodes a digest in the Base64 of MD5-crypt, which has its own digits and order of bytes.
+fn encode_apr1(digest: &[u8]) -> String {
+    const DIGITS: &[u8] = b"./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    const BYTE_ORDER: [usize; 16] = [0, 6, 12, 1, 7, 13, 2, 8, 14, 3, 9, 15, 4, 10, 5, 11];
+
+    let mut encoded = String::new();
+    for group in BYTE_ORDER.chunks(3) {
+        let mut bits = 0;
+        for &position in group {
+            bits = bits << 8 | usize::from(digest[position]);
+        }
+        for _ in 0..=group.len() {
+            encoded.push(char::from(DIGITS[bits & 63]));
+            bits >>= 6;
+        }
     }
-    text
+    encoded
 }

@@ -1,4 +1,5 @@
-//! Applies the policy of a route to a request: maintenance, hashed passwords, forward authentication and error pages.
+//! Applies the policy of a route to a request: maintenance, hashed passwords, forward
+//! authentication and error pages.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Response, header};
@@ -9,9 +10,30 @@ use super::{
     RequestContext, auth,
     response::{ProxyRefusal, RequestRecord, ResponseBody},
 };
-use crate::proxy::live::{LivePolicy, LiveRoute};
+use crate::{
+    proxy::live::{LivePolicy, LiveRoute},
+    route::RoutePolicy,
+};
 
 const MAINTENANCE_PAGE: &str = include_str!("maintenance.html");
+
+/// Returns the response for a refusal, with the route's page for it if there is one.
+fn render_refusal(refusal: ProxyRefusal, rules: &RoutePolicy) -> Response<ResponseBody> {
+    let page = if matches!(refusal, ProxyRefusal::Maintenance) {
+        Some(rules.maintenance_page.clone().unwrap_or(Bytes::from(MAINTENANCE_PAGE)))
+    } else {
+        let for_status = rules.error_pages.get(&Some(refusal.status()));
+        for_status.or_else(|| rules.error_pages.get(&None)).cloned()
+    };
+
+    let mut response = refusal.response();
+    if let Some(page) = page {
+        let html = HeaderValue::from_static("text/html; charset=utf-8");
+        response.headers_mut().insert(header::CONTENT_TYPE, html);
+        *response.body_mut() = ResponseBody::from_bytes(page);
+    }
+    response
+}
 
 impl RequestContext<'_> {
     /// Returns the response to a request for a route with a policy.
@@ -22,27 +44,10 @@ impl RequestContext<'_> {
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Response<ResponseBody> {
-        self.enforce(route, policy, body, record).await.unwrap_or_else(|refusal| {
-            let rules = &policy.rules;
-            let mut response = refusal.response();
-            let page = match refusal {
-                ProxyRefusal::Maintenance => {
-                    rules.maintenance_page.clone().or(Some(Bytes::from(MAINTENANCE_PAGE)))
-                }
-                _ => [Some(refusal.status()), None]
-                    .iter()
-                    .find_map(|status| rules.error_pages.get(status))
-                    .cloned(),
-            };
-            if let Some(page) = page {
-                *response.body_mut() = ResponseBody::from_bytes(page);
-                response.headers_mut().insert(
-                    header::CONTENT_TYPE,
-                    HeaderValue::from_static("text/html; charset=utf-8"),
-                );
-            }
-            response
-        })
+        match self.enforce(route, policy, body, record).await {
+            Ok(response) => response,
+            Err(refusal) => render_refusal(refusal, &policy.rules),
+        }
     }
 
     async fn enforce(
@@ -54,14 +59,17 @@ impl RequestContext<'_> {
     ) -> Result<Response<ResponseBody>, ProxyRefusal> {
         let rules = &policy.rules;
         let request = &record.request;
+
+        // Browsers send no credentials with a preflight request.
         let is_preflight = rules.allow_preflight
             && request.method == Method::OPTIONS
             && body.is_end_stream()
-            && [header::ORIGIN, header::ACCESS_CONTROL_REQUEST_METHOD]
-                .iter()
-                .all(|name| request.headers.contains_key(name));
+            && request.headers.contains_key(header::ORIGIN)
+            && request.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+
         match route.access.check(self.client.address, &request.headers) {
             Err(ProxyRefusal::Unauthorized) if is_preflight => {}
+            // The route's own check knows only the users with plain passwords.
             Err(ProxyRefusal::Unauthorized) => {
                 self.server.shared.hashes.check(&rules.hashed_users, &request.headers).await?
             }
@@ -70,26 +78,32 @@ impl RequestContext<'_> {
         if rules.is_closed_to(self.client.address) {
             return Err(ProxyRefusal::Maintenance);
         }
+
         let mut granted = HeaderMap::new();
         let mut identity = HeaderMap::new();
-        if let Some((endpoint, to)) = rules.auth.as_ref().zip(policy.auth.as_ref())
+        if let Some(endpoint) = &rules.auth
+            && let Some(auth_route) = &policy.auth
             && !is_preflight
             && !auth::is_exempt(endpoint, request.uri.path())
         {
-            let response = self.ask_auth(endpoint, to, record).await?;
+            let response = self.ask_auth(endpoint, auth_route, record).await?;
             if !response.status().is_success() {
+                // The client gets the service's refusal, which may lead it to a login page.
                 return Ok(response);
             }
+
             granted = auth::into_headers(response);
             let copied = granted.iter().filter(|(name, _)| endpoint.copy_headers.contains(name));
             identity.extend(copied.map(|(name, value)| (name.clone(), value.clone())));
         }
+
         if let Some(copied) = &policy.identity_headers {
             auth::remove_identity(&mut record.request.headers, copied);
         }
         let plan = self.plan(route, body, record)?;
         // Only now, because the client's `Connection` header could have removed them.
         record.request.headers.extend(identity);
+
         let mut response = self.respond(route, plan, record).await?;
         // The authentication service may have renewed the session.
         for cookie in granted.get_all(header::SET_COOKIE) {

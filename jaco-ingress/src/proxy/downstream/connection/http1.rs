@@ -1,7 +1,8 @@
 //! Serves an HTTP/1.1 connection, and frees its buffers while it is idle.
 //!
-//! hyper keeps 16 KiB of buffers for each connection. Between requests it has no other state, so an idle connection is taken
-//! away from it, and handed to a new instance when the next request begins.
+//! hyper keeps 16 KiB of buffers for each connection. Between requests it has no other state, so an
+//! idle connection is taken away from it, and handed to a new instance when the next request
+//! begins.
 
 use std::{
     convert::Infallible,
@@ -46,6 +47,7 @@ impl HttpServer {
                 return;
             };
             stream = idle;
+
             let since = Instant::now();
             let limit = self.idle_time(&peer);
             let has_request = tokio::select! {
@@ -59,6 +61,7 @@ impl HttpServer {
                 let _ = stream.shutdown().now_or_never();
                 return;
             }
+
             linger = if since.elapsed() < BUSY_INTERVAL {
                 BUSY_INTERVAL.min(limit)
             } else {
@@ -67,7 +70,8 @@ impl HttpServer {
         }
     }
 
-    /// Serves requests until none has begun for `linger`, and returns the stream. `None` if the connection has ended.
+    /// Serves requests until none has begun for `linger`, and returns the stream. `None` if the
+    /// connection has ended.
     async fn serve_requests<S>(
         self: &Arc<Self>,
         mut stream: PrefixedStream<S>,
@@ -84,6 +88,7 @@ impl HttpServer {
             request::handle_request(Arc::clone(self), Arc::clone(peer), None, request)
                 .map(Ok::<_, Infallible>)
         });
+
         let mut builder = http1::Builder::new();
         if limits.headers != DEFAULT_MAX_HEADERS {
             builder.max_headers(limits.headers);
@@ -95,6 +100,7 @@ impl HttpServer {
             .max_buf_size(READ_BUFFER_BYTES.max(limits.head_bytes as usize))
             .serve_connection(TokioIo::new(stream), service)
             .with_upgrades();
+
         let serving = poll_fn(|cx| match connection.poll_unpin(cx) {
             // While writing is blocked, hyper still has the end of the last response.
             Poll::Pending
@@ -118,6 +124,8 @@ impl HttpServer {
             }
             return None;
         }
+
+        // The connection is idle. Bytes that hyper has read ahead belong to the next request.
         let parts = connection.into_parts()?;
         let mut stream = parts.io.into_inner();
         stream.unread(&parts.read_buf);

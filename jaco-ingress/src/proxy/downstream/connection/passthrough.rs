@@ -21,7 +21,8 @@ impl HttpServer {
             .cloned()
     }
 
-    /// Starts a tunnel from a client to a replica of such a route. A client that the route refuses is disconnected.
+    /// Starts a tunnel from a client to a replica of such a route. A client that the route refuses
+    /// is disconnected.
     pub(super) fn pass_through(
         &self,
         route: Arc<LiveRoute>,
@@ -32,18 +33,26 @@ impl HttpServer {
         let stop = self.tunnels.stop.clone();
         self.tunnels.tasks.spawn(async move {
             let address = peer.address.ip().to_canonical();
-            let limits = &shared.limits;
-            let policy =
-                route.policy.as_ref().filter(|policy| !policy.rules.is_closed_to(address))?;
+            let policy = route.policy.as_ref()?;
+            if policy.rules.is_closed_to(address) {
+                return None;
+            }
+            // The requests are encrypted, so only the client's address can be checked.
             route.access.check(address, &HeaderMap::new()).ok()?;
-            let count_error = || _ = route.counters.upstream_errors.fetch_add(1, Relaxed);
-            let connecting =
-                policy.tls_replicas.as_ref()?.connect(limits.connect_time, count_error);
+
+            let limits = &shared.limits;
+            let replicas = policy.tls_replicas.as_ref()?;
+            let count_error = || {
+                route.counters.upstream_errors.fetch_add(1, Relaxed);
+            };
+            let connecting = replicas.connect(limits.connect_time, count_error);
             let (mut upstream, in_flight) = stop.kill.run_until_cancelled(connecting).await??;
             let _tunnel = TunnelGuard::new(in_flight);
+
             if let Some(header) = policy.rules.passthrough.as_ref()?.proxy_header {
                 upstream.write_all(&header.of(peer.address, peer.local_address)).await.ok()?;
             }
+
             // The tunnel may outlive many configurations.
             drop(route);
             run_tunnel(client, upstream, limits.tunnel_idle, false, &stop).await.ok()
