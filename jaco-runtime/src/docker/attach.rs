@@ -17,9 +17,11 @@ impl DockerRuntime {
         let client = self.client().await?;
         let found = client.inspect_container(id, None).await.engine(self, "attach")?;
         let terminal = found.config.and_then(|config| config.tty).unwrap_or_default();
+
         let version = client.client_version();
         let path = format!("/v{version}/containers/{id}/attach?stream=1&stdin=1&stdout=1&stderr=1");
         let stream = hijack(self.socket(), &path, String::new(), "attach").await?;
+
         let (reader, writer) = tokio::io::split(stream);
         let control = Arc::new(MainProcess { runtime: self.clone(), id: id.to_owned(), terminal });
         Ok(Exec { input: Box::pin(writer), output: self.decode_output(reader, terminal), control })
@@ -47,11 +49,9 @@ impl ExecControl for MainProcess {
     async fn signal(&self, signal: Signal) -> Result<(), RuntimeError> {
         let options = KillContainerOptionsBuilder::default().signal(&signal.number().to_string());
         let client = self.runtime.client().await?;
-        match client
-            .kill_container(&self.id, Some(options.build()))
-            .await
-            .engine(&self.runtime, "kill")
-        {
+        let killed = client.kill_container(&self.id, Some(options.build())).await;
+        match killed.engine(&self.runtime, "kill") {
+            // The process has ended already.
             Err(RuntimeError::Conflict { .. } | RuntimeError::NotFound { .. }) => Ok(()),
             result => result,
         }

@@ -1,4 +1,5 @@
-//! Reads a container's counters from the kernel. Asking the engine for them is too expensive to do all the time.
+//! Reads a container's counters from the kernel. Asking the engine for them is too expensive to do
+//! all the time.
 
 use std::{
     fs::{self, File},
@@ -11,6 +12,10 @@ use jaco_model::sync::LockExt as _;
 
 use super::{DockerRuntime, error::EngineResult as _};
 use crate::container::{RuntimeError, Stats};
+
+// The columns of `/proc/net/dev` after the name of a device.
+const RECEIVED_BYTES_COLUMN: usize = 0;
+const SENT_BYTES_COLUMN: usize = 8;
 
 #[derive(Debug)]
 pub(super) struct CounterFiles {
@@ -28,8 +33,20 @@ fn read_file<T>(path: &Path, parse: impl FnOnce(&str) -> Option<T>) -> Option<T>
     parse(str::from_utf8(&buffer[..length]).ok()?)
 }
 
+/// Returns the number after the last occurrence of a key. In version 1 of `memory.stat`, that is
+/// the one with the prefix `total_`.
 fn find_value(text: &str, key: &str) -> Option<u64> {
-    text.rsplit_once(key)?.1.lines().next()?.parse().ok()
+    let (_, rest) = text.rsplit_once(key)?;
+    rest.lines().next()?.parse().ok()
+}
+
+/// Parses the CPU time in nanoseconds: a single number in version 1, and a key with microseconds in
+/// version 2.
+fn parse_cpu_time(text: &str) -> Option<u64> {
+    if let Ok(nanoseconds) = text.trim().parse() {
+        return Some(nanoseconds);
+    }
+    Some(find_value(text, "usage_usec ")? * 1000)
 }
 
 /// Adds up a column of `/proc/net/dev`.
@@ -45,7 +62,8 @@ fn sum_traffic(text: &str, column: usize) -> u64 {
         .sum()
 }
 
-/// Finds the control group of a container from one of its processes, which may be in a child of that group. In version 2, the controller is empty.
+/// Finds the control group of a container from one of its processes, which may be in a child of
+/// that group. In version 2, the controller is empty.
 pub(super) fn find_group(
     root: &Path,
     process: &Path,
@@ -53,6 +71,8 @@ pub(super) fn find_group(
     controller: &str,
 ) -> Option<PathBuf> {
     let groups = fs::read_to_string(process.join("cgroup")).ok()?;
+
+    // A line has a number, controllers and a path: `2:cpu,cpuacct:/docker/ID`.
     let (_, path) = groups
         .lines()
         .filter_map(|line| line.split_once(':')?.1.split_once(":/"))
@@ -67,14 +87,20 @@ impl CounterFiles {
     fn find(root: &Path, id: &str, pid: i64, has_network: bool) -> Option<Self> {
         let process = root.join(format!("proc/{pid}"));
         let locate = |controller| find_group(root, &process, id, controller);
-        let (cpu, memory) = match locate("cpuacct").zip(locate("memory")) {
-            Some((cpu, memory)) => {
-                (cpu.join("cpuacct.usage"), memory.join("memory.usage_in_bytes"))
-            }
-            None => {
-                locate("").map(|group| (group.join("cpu.stat"), group.join("memory.current")))?
-            }
-        };
+
+        let cpu;
+        let memory;
+        if let Some(cpu_group) = locate("cpuacct")
+            && let Some(memory_group) = locate("memory")
+        {
+            cpu = cpu_group.join("cpuacct.usage");
+            memory = memory_group.join("memory.usage_in_bytes");
+        } else {
+            let group = locate("")?;
+            cpu = group.join("cpu.stat");
+            memory = group.join("memory.current");
+        }
+
         Some(Self {
             cpu,
             caches: memory.with_file_name("memory.stat"),
@@ -84,31 +110,36 @@ impl CounterFiles {
     }
 
     fn read(&self) -> Option<Stats> {
-        let cpu_ns = read_file(&self.cpu, |text| {
-            text.trim().parse().ok().or_else(|| Some(find_value(text, "usage_usec ")? * 1000))
-        })?;
+        let cpu_ns = read_file(&self.cpu, parse_cpu_time)?;
+
+        // Like `docker stats`, this leaves out the cache that the kernel can reclaim.
         let used: u64 = read_file(&self.memory, |text| text.trim().parse().ok())?;
-        let memory_bytes = used
-            .saturating_sub(read_file(&self.caches, |text| find_value(text, "inactive_file "))?);
-        let [received_bytes, sent_bytes] = self.network.as_ref().map_or(Some([0; 2]), |path| {
-            read_file(path, |text| Some([0, 8].map(|column| sum_traffic(text, column))))
-        })?;
-        Some(Stats { cpu_ns, memory_bytes, received_bytes, sent_bytes })
+        let cached = read_file(&self.caches, |text| find_value(text, "inactive_file "))?;
+        let memory_bytes = used.saturating_sub(cached);
+
+        let mut stats = Stats { cpu_ns, memory_bytes, received_bytes: 0, sent_bytes: 0 };
+        if let Some(network) = &self.network {
+            read_file(network, |text| {
+                stats.received_bytes = sum_traffic(text, RECEIVED_BYTES_COLUMN);
+                stats.sent_bytes = sum_traffic(text, SENT_BYTES_COLUMN);
+                Some(())
+            })?;
+        }
+        Some(stats)
     }
 }
 
 impl DockerRuntime {
-    /// Measures a container. It asks the engine only if this host does not see the container's processes.
+    /// Measures a container. It asks the engine only if this host does not see the container's
+    /// processes.
     pub(super) async fn measure(&self, id: &str) -> Result<Stats, RuntimeError> {
         if let Some(stats) = self.counters.lock_anyway().get(id).and_then(CounterFiles::read) {
             return Ok(stats);
         }
-        let found = self
-            .client()
-            .await?
-            .inspect_container(id, None::<InspectContainerOptions>)
-            .await
-            .engine(self, "stats")?;
+
+        let client = self.client().await?;
+        let found = client.inspect_container(id, None::<InspectContainerOptions>).await;
+        let found = found.engine(self, "stats")?;
         let has_network = found
             .host_config
             .and_then(|host| host.network_mode)
@@ -116,9 +147,10 @@ impl DockerRuntime {
         let files = found.state.and_then(|state| {
             CounterFiles::find(Path::new("/"), &found.id?, state.pid?, has_network)
         });
-        let Some((stats, files)) = files.and_then(|files| Some((files.read()?, files))) else {
-            return self.read_stats(id).await;
-        };
+        let Some(files) = files else { return self.read_stats(id).await };
+        let Some(stats) = files.read() else { return self.read_stats(id).await };
+
+        // A new container is the occasion to forget those that have ended.
         let mut known = self.counters.lock_anyway();
         known.retain(|_, files| files.cpu.exists());
         known.insert(id.to_owned(), files);

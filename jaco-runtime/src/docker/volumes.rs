@@ -31,8 +31,8 @@ impl DockerRuntime {
         Ok(listed.engine(self, "list")?.into_iter().map(describe).collect())
     }
 
-    /// Returns the volume name or host path of a mount, and whether it is writable. Leaves out the copies of files that
-    /// this driver makes for one container.
+    /// Returns the volume name or host path of a mount, and whether it is writable. Leaves out the
+    /// copies of files that this driver makes for one container.
     fn locate_mount(&self, mount: MountPoint) -> Option<(String, bool)> {
         let location = match mount.typ.as_deref()? {
             "volume" => mount.name?,
@@ -53,7 +53,10 @@ fn describe_volume(found: Volume) -> EngineVolume {
         options: found.options.into_iter().collect(),
         path: None,
     };
+
     let directory = PathBuf::from(found.mountpoint);
-    volume.path = (volume.is_plain_directory() && directory.is_dir()).then_some(directory);
+    if volume.is_plain_directory() && directory.is_dir() {
+        volume.path = Some(directory);
+    }
     volume
 }

@@ -1,6 +1,7 @@
 //! Describes images that containerd has pulled without the layers that it had unpacked already.
 //!
-//! Such an image runs, but Docker 28.0 to 29.1.1 reports neither its platform, its layers nor its volumes (moby#49784).
+//! Such an image runs, but Docker 28.0 to 29.1.1 reports neither its platform, its layers nor its
+//! volumes (moby#49784).
 
 use std::collections::BTreeSet;
 
@@ -22,7 +23,8 @@ pub(super) fn is_incomplete(image: &ImageInspect) -> bool {
 }
 
 impl DockerRuntime {
-    /// Describes an image for no particular platform. The client library rejects the description of an incomplete one.
+    /// Describes an image for no particular platform. The client library rejects the description of
+    /// an incomplete one.
     pub(super) async fn inspect_leniently(&self, name: &str) -> Result<ImageInspect, RuntimeError> {
         let client = self.client().await?;
         let operation = "image";
@@ -30,6 +32,7 @@ impl DockerRuntime {
             Err(RuntimeError::NotUnderstood { .. }) => {}
             described => return described,
         }
+
         let path = format!("/v{}/images/{name}/json", client.client_version());
         let text = hijack::get(self.socket(), &path, operation).await?;
         let parsed = serde_json::from_slice(&text).and_then(|mut fields: Map<String, Value>| {
@@ -39,13 +42,15 @@ impl DockerRuntime {
         parsed.map_err(|error| RuntimeError::NotUnderstood { operation, source: error.into() })
     }
 
-    /// Reads an image's volumes from a container that never starts. Without them, a database would start empty.
+    /// Reads an image's volumes from a container that never starts. Without them, a database would
+    /// start empty.
     pub(super) async fn probe_volumes(
         &self,
         image: Option<String>,
     ) -> Result<BTreeSet<String>, RuntimeError> {
         let client = self.client().await?;
         let operation = "read the volumes of an image";
+
         let host_config =
             Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() });
         let body = ContainerCreateBody {
@@ -54,14 +59,14 @@ impl DockerRuntime {
             host_config,
             ..ContainerCreateBody::default()
         };
-        let id = client
-            .create_container(None::<CreateContainerOptions>, body)
-            .await
-            .engine(self, operation)?
-            .id;
+        let created = client.create_container(None::<CreateContainerOptions>, body).await;
+        let id = created.engine(self, operation)?.id;
+
+        // The container is removed even if its inspection fails.
         let described = client.inspect_container(&id, None::<InspectContainerOptions>).await;
         let with_volumes = RemoveContainerOptionsBuilder::default().v(true).build();
         client.remove_container(&id, Some(with_volumes)).await.engine(self, operation)?;
+
         let volumes = described.engine(self, operation)?.config.and_then(|config| config.volumes);
         Ok(volumes.into_iter().flatten().collect())
     }

@@ -1,12 +1,12 @@
 //! Freezes the containers that write to volumes, and runs their hooks around that.
 //!
-//! A task of its own thaws them, whatever happens to the caller. Each container has a mark on the disk meanwhile, so the next agent
-//! thaws what a killed one has left frozen.
+//! A task of its own thaws them, whatever happens to the caller. Each container has a mark on the
+//! disk meanwhile, so the next agent thaws what a killed one has left frozen.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -56,11 +56,24 @@ pub enum PauseError {
     Disturbed,
 }
 
+/// The state of a container that the agent has included in a pause.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PausedContainer {
+    Held,
+    ThawedAt(Instant),
+}
+
+/// Returns the containers that have a mark in a directory.
+fn read_marks(directory: &Path) -> BTreeMap<String, PausedContainer> {
+    let Ok(marks) = fs::read_dir(directory) else { return BTreeMap::new() };
+    let ids = marks.flatten().map(|mark| mark.file_name().display().to_string());
+    ids.map(|id| (id, PausedContainer::Held)).collect()
+}
+
 /// The pauses of a node.
 pub(in crate::reconcile) struct PauseState {
     directory: Option<PathBuf>,
-    /// The containers that the agent has frozen, each with the time of its thaw.
-    containers: Mutex<BTreeMap<String, Option<Instant>>>,
+    containers: Mutex<BTreeMap<String, PausedContainer>>,
     /// The data whose writers must not start.
     locations: Mutex<BTreeSet<String>>,
     tasks: TaskTracker,
@@ -70,12 +83,10 @@ pub(in crate::reconcile) struct PauseState {
 impl PauseState {
     pub(in crate::reconcile) fn new(directory: Option<PathBuf>) -> Self {
         let directory = directory.map(|directory| directory.join("paused"));
-        let marks = directory.iter().flat_map(fs::read_dir).flatten().flatten();
-        let containers =
-            Mutex::new(marks.map(|mark| (mark.file_name().display().to_string(), None)).collect());
+        let containers = directory.as_deref().map(read_marks).unwrap_or_default();
         Self {
             directory,
-            containers,
+            containers: Mutex::new(containers),
             locations: Mutex::default(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
@@ -85,12 +96,17 @@ impl PauseState {
     /// Shows a container that the agent has frozen as running.
     pub(in crate::reconcile) fn hide(&self, container: &mut Container) {
         let mut own = self.containers.lock_anyway();
-        own.retain(|_, thawed| thawed.is_none_or(|at| at.elapsed() < THAW_GRACE));
+        own.retain(|_, state| match state {
+            PausedContainer::Held => true,
+            PausedContainer::ThawedAt(time) => time.elapsed() < THAW_GRACE,
+        });
+
         if container.status == ContainerStatus::Paused && own.contains_key(&container.id) {
             container.status = ContainerStatus::Running;
         }
     }
 
+    /// Returns whether a pause includes any of these volumes or host paths.
     pub(in crate::reconcile) fn covers(&self, written: &[&str]) -> bool {
         self.locations
             .lock_anyway()
@@ -104,16 +120,27 @@ impl PauseState {
         let _ = timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await;
     }
 
+    /// Records that a container is part of a pause. Fails if it is part of another one.
     fn mark(&self, id: &str) -> Result<(), PauseError> {
-        if self.containers.lock_anyway().get(id) == Some(&None) {
+        if self.containers.lock_anyway().get(id) == Some(&PausedContainer::Held) {
             return Err(PauseError::Disturbed);
         }
-        let written = marks::blocking(|| {
-            self.directory.iter().try_for_each(|directory| marks::write(directory, id, ""))
-        });
-        written.map_err(|source| RuntimeError::Files { operation: "record a pause", source })?;
-        self.containers.lock_anyway().insert(id.to_owned(), None);
+
+        if let Some(directory) = &self.directory {
+            marks::blocking(|| marks::write(directory, id, ""))
+                .map_err(|source| RuntimeError::Files { operation: "record a pause", source })?;
+        }
+        self.containers.lock_anyway().insert(id.to_owned(), PausedContainer::Held);
         Ok(())
+    }
+
+    fn unmark(&self, id: &str) {
+        if let Some(directory) = &self.directory {
+            // A mark that stays makes the next agent repeat the thaw and the hooks.
+            let _ = fs::remove_file(directory.join(id));
+        }
+        let thawed = PausedContainer::ThawedAt(Instant::now());
+        self.containers.lock_anyway().insert(id.to_owned(), thawed);
     }
 }
 
@@ -141,21 +168,40 @@ impl SharedEngine {
     ) -> Result<(T, Duration), PauseError> {
         let (frozen, is_frozen) = oneshot::channel();
         let (working, done) = oneshot::channel();
+        let signals = PauseSignals { frozen, done };
         let engine = Arc::clone(self);
-        let pause = self.pauses.tasks.spawn(async move {
-            let mut marked = Vec::new();
-            let holding =
-                engine.hold(&locations, limit, PauseSignals { frozen, done }, &mut marked);
-            let held = engine.pauses.stop.run_until_cancelled(holding).await;
-            engine.pauses.locations.lock_anyway().retain(|location| !locations.contains(location));
-            engine.storage_changes.send_replace(());
-            let thawed = engine.end_pause(&marked).await;
-            held.ok_or(PauseError::Disturbed)?.and_then(|began| Ok(thawed? - began))
-        });
+        let pause = self
+            .pauses
+            .tasks
+            .spawn(async move { engine.run_pause(&locations, limit, signals).await });
+
         let result = if is_frozen.await.is_ok() { Some(work.await) } else { None };
+        // Dropping the sender ends the pause. That also happens if the caller drops this future.
         drop(working);
+
         let length = pause.await.map_err(|_| PauseError::Disturbed)??;
-        Ok((result.ok_or(PauseError::Disturbed)?, length))
+        let result = result.ok_or(PauseError::Disturbed)?;
+        Ok((result, length))
+    }
+
+    /// Holds the writers, thaws them in any case, and returns the length of the pause.
+    async fn run_pause(
+        &self,
+        locations: &[String],
+        limit: Option<Duration>,
+        signals: PauseSignals,
+    ) -> Result<Duration, PauseError> {
+        let mut marked = Vec::new();
+        let holding = self.hold(locations, limit, signals, &mut marked);
+        let held = self.pauses.stop.run_until_cancelled(holding).await;
+
+        // Replicas that have waited for this data may start.
+        self.pauses.locations.lock_anyway().retain(|location| !locations.contains(location));
+        self.storage_changes.send_replace(());
+        let thawed = self.end_pause(&marked).await;
+
+        let began = held.ok_or(PauseError::Disturbed)??;
+        Ok(thawed? - began)
     }
 
     pub(super) async fn list_writers(
@@ -163,24 +209,25 @@ impl SharedEngine {
         locations: &[String],
     ) -> Result<Vec<Container>, PauseError> {
         let running = self.runtime.running_mounts().await?;
-        let own = self
-            .runtime
-            .list(&cluster_labels(self.newest().ok_or(PauseError::Disturbed)?.cluster))
-            .await?;
+        let cluster = self.newest().ok_or(PauseError::Disturbed)?.cluster;
+        let own = self.runtime.list(&cluster_labels(cluster)).await?;
+
         let mut writers = Vec::new();
-        for ContainerMounts { name, .. } in
-            running.into_iter().filter(|container| writes_to(container, locations))
-        {
-            let found = own
-                .iter()
-                .find(|container| container.name == name)
-                .ok_or(PauseError::ForeignWriter(name))?;
+        for mounts in running {
+            if !writes_to(&mounts, locations) {
+                continue;
+            }
+            let Some(found) = own.iter().find(|container| container.name == mounts.name) else {
+                return Err(PauseError::ForeignWriter(mounts.name));
+            };
             writers.push(self.runtime.inspect(&found.id).await?);
         }
         Ok(writers)
     }
 
     /// Keeps the writers frozen until the work is done, and returns the time at which that began.
+    /// Without a `limit`, it only runs their hooks. The caller must end the pause of the `marked`
+    /// containers.
     async fn hold(
         &self,
         locations: &[String],
@@ -188,33 +235,50 @@ impl SharedEngine {
         signals: PauseSignals,
         marked: &mut Vec<String>,
     ) -> Result<Instant, PauseError> {
-        if limit.is_some() {
+        let freezes = limit.is_some();
+
+        // No more writers may start, and those that are starting must appear in the engine's list.
+        if freezes {
             self.pauses.locations.lock_anyway().extend(locations.iter().cloned());
         }
         while self.starting.lock_anyway().values().any(|container| writes_to(container, locations))
         {
             sleep(POLL_INTERVAL).await;
         }
+
         let writers = self.list_writers(locations).await?;
-        for container in
-            writers.iter().filter(|container| container.status != ContainerStatus::Paused)
-        {
+        for container in &writers {
+            // A container that the operator has paused must stay paused afterwards.
+            if container.status == ContainerStatus::Paused {
+                continue;
+            }
             self.pauses.mark(&container.id)?;
             marked.push(container.id.clone());
             self.run_hooks(CopyHookPoint::Before, container).await?;
         }
+
         let began = Instant::now();
-        let freezing =
-            marked.iter().filter(|_| limit.is_some()).map(|id| self.runtime.set_paused(id, true));
-        join_all(freezing).await.into_iter().collect::<Result<(), _>>()?;
+        if freezes {
+            // All requests must end before a failure leads to the thaw.
+            let requests = marked.iter().map(|id| self.runtime.set_paused(id, true));
+            for result in join_all(requests).await {
+                result?;
+            }
+        }
+
+        // If the caller has gone, `done` is ready immediately.
         let _ = signals.frozen.send(());
-        let _ =
-            timeout(limit.unwrap_or(Duration::MAX).saturating_sub(began.elapsed()), signals.done)
-                .await
-                .map_err(|_| PauseError::Expired)?;
-        for container in writers.iter().filter(|_| limit.is_some()) {
-            if self.runtime.inspect(&container.id).await?.status != ContainerStatus::Paused {
-                return Err(PauseError::Disturbed);
+        let remaining = limit.unwrap_or(Duration::MAX).saturating_sub(began.elapsed());
+        if timeout(remaining, signals.done).await.is_err() {
+            return Err(PauseError::Expired);
+        }
+
+        // A writer that is no longer frozen may have changed the data during the work.
+        if freezes {
+            for container in &writers {
+                if self.runtime.inspect(&container.id).await?.status != ContainerStatus::Paused {
+                    return Err(PauseError::Disturbed);
+                }
             }
         }
         Ok(began)
@@ -223,20 +287,28 @@ impl SharedEngine {
     /// Thaws containers and runs their hooks. Returns the time of the thaw.
     async fn end_pause(&self, ids: &[String]) -> Result<Instant, PauseError> {
         let containers = join_all(ids.iter().map(|id| self.thaw(id))).await;
-        let mut result = Ok(Instant::now());
+        let thawed_at = Instant::now();
+
+        // A hook that fails must not keep the other containers from running theirs.
+        let mut failure = None;
         for (id, container) in ids.iter().zip(containers) {
-            if let Some(container) = container?.filter(|container| container.status.is_alive()) {
-                result = self.run_hooks(CopyHookPoint::After, &container).await.and(result);
+            if let Some(container) = container?
+                && container.status.is_alive()
+                && let Err(error) = self.run_hooks(CopyHookPoint::After, &container).await
+            {
+                failure = Some(error);
             }
-            self.pauses
-                .directory
-                .iter()
-                .for_each(|directory| drop(fs::remove_file(directory.join(id))));
-            self.pauses.containers.lock_anyway().insert(id.clone(), Some(Instant::now()));
+            self.pauses.unmark(id);
         }
-        result.inspect_err(|error| tracing::warn!(%error, "a hook has failed after a copy"))
+
+        if let Some(error) = failure {
+            tracing::warn!(%error, "a hook has failed after a copy");
+            return Err(error);
+        }
+        Ok(thawed_at)
     }
 
+    /// Retries until a container is not paused, and returns it unless it has been removed.
     async fn thaw(&self, id: &str) -> Result<Option<Container>, RuntimeError> {
         loop {
             // This fails for a container that is not paused.

@@ -1,5 +1,5 @@
-//! Decides whether a container must wait for its data: for a volume that has vanished, or for the writer that it succeeds.
-//! Pure.
+//! Decides whether a container must wait for its data: for a volume that has vanished, or for the
+//! writer that it succeeds. Pure.
 
 use std::{path::Path, time::Duration};
 
@@ -14,8 +14,9 @@ use jaco_model::{
 
 use crate::container::{ContainerMounts, label};
 
-/// First and longest delay between two checks. Events and assignments cause earlier ones.
-const CHECK_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// The first delay between two checks. Events and assignments cause earlier ones.
+const MIN_CHECK_DELAY: Duration = Duration::from_secs(1);
+const MAX_CHECK_DELAY: Duration = Duration::from_secs(30);
 /// Host paths that hold no data.
 const KERNEL_DIRECTORIES: [&str; 3] = ["/dev", "/proc", "/sys"];
 
@@ -32,7 +33,7 @@ impl VolumeWait {
     /// Returns the state after a check at `at` has found a reason to wait.
     pub(crate) fn new(previous: Option<&Self>, reason: Reason, at: Duration) -> Self {
         let checks = previous.map_or(0, |previous| previous.checks.saturating_add(1));
-        Self { reason, until: at + backoff(CHECK_DELAYS.0, checks, CHECK_DELAYS.1), checks }
+        Self { reason, until: at + backoff(MIN_CHECK_DELAY, checks, MAX_CHECK_DELAY), checks }
     }
 }
 
@@ -79,16 +80,20 @@ pub(crate) struct Successor<'a> {
     pub(crate) has_run: bool,
 }
 
-/// Returns the replica of a container if the container must be gone before the successor writes to its data.
+/// Returns the replica of a container if the container must be gone before the successor writes to
+/// its data.
 fn identify_predecessor(
     container: &ContainerMounts,
     successor: &Successor<'_>,
     assignment: &Assignment,
 ) -> Option<ReplicaId> {
     let read = |key: &str| container.labels.get(key);
-    read(label::CLUSTER).filter(|cluster| **cluster == assignment.cluster.to_string())?;
+    if *read(label::CLUSTER)? != assignment.cluster.to_string() {
+        return None;
+    }
     let id: ReplicaId = read(label::REPLICA)?.parse().ok()?;
     let generation: u64 = read(label::GENERATION).and_then(|g| g.parse().ok()).unwrap_or(0);
+
     let mut listed = successor.facts.predecessors.iter();
     let is_listed = listed.any(|(other, first)| *other == id && generation < *first);
     // The state may not know the container, for example after a restore.
@@ -99,7 +104,8 @@ fn identify_predecessor(
     (is_listed || is_unknown).then_some(id)
 }
 
-/// Returns the reason to wait if a predecessor among the `running` containers may change the data of the successor.
+/// Returns the reason to wait if a predecessor among the `running` containers may change the data
+/// of the successor.
 pub(crate) fn find_predecessor<'a>(
     successor: &Successor<'_>,
     running: impl IntoIterator<Item = &'a ContainerMounts>,
@@ -107,16 +113,21 @@ pub(crate) fn find_predecessor<'a>(
     is_socket: impl Fn(&str) -> bool,
 ) -> Option<Reason> {
     let Successor { facts, written, .. } = successor;
-    let conflicts = running.into_iter().filter_map(|container| {
-        let id = identify_predecessor(container, successor, assignment)?;
-        let is_shared = |own: &&&str| {
+
+    let mut conflicts = Vec::new();
+    for container in running {
+        let Some(id) = identify_predecessor(container, successor, assignment) else { continue };
+        let is_contested = |own: &str| {
             let mut theirs = container.written.iter().filter(|other| shares_data(own, other));
             theirs.any(|other| holds_data(other) && !is_socket(other) && !is_socket(own))
         };
-        Some((id, *written.iter().find(is_shared)?))
-    });
+        if let Some(location) = written.iter().copied().find(|own| is_contested(own)) {
+            conflicts.push((id, location));
+        }
+    }
+
     // The order of the engine's list must not change the report.
-    let (id, location) = conflicts.min()?;
+    let (id, location) = conflicts.into_iter().min()?;
     let name = facts.recorded.get(location).map_or(location, String::as_str);
     Some(Reason { code: None, message: format!("waiting for {id} to stop writing to {name}") })
 }

@@ -261,7 +261,7 @@ impl Worker {
         if replica.is_none() && assigned.caught_up && containers.is_empty() {
             return Ok(NextPass::Never);
         }
-        self.execute(&assigned, desired, next, (&containers, main_container.as_ref())).await
+        self.execute(&assigned, desired, next, &containers, main_container.as_ref()).await
     }
 
     /// Explains why a replica does not start while the engine cannot even describe its containers.

@@ -37,7 +37,8 @@ impl Worker {
         assigned: &WorkerAssignment,
         desired: Desired<'_>,
         step: WorkerStep,
-        (containers, main_container): (&[Container], Option<&Container>),
+        containers: &[Container],
+        main_container: Option<&Container>,
     ) -> Result<NextPass, RuntimeError> {
         if !matches!(step, WorkerStep::Wait(_)) {
             tracing::debug!(replica = self.key, ?step, "step");
@@ -83,15 +84,16 @@ impl Worker {
                 self.start_fetch(image, policy);
             }
             (WorkerStep::Create, Desired::Running(replica, spec)) => {
-                // The replica's own earlier container is gone by now, so two services can swap their volumes.
-                if let Some(_permit) = self.request_start((replica, spec), false).await? {
+                // The replica's own earlier container is gone by now, so two services can swap
+                // their volumes.
+                if let Some(_permit) = self.request_start(replica, spec, false).await? {
                     self.create(assigned, replica, spec, main_container).await?;
                 }
             }
             (WorkerStep::Start(id), Desired::Running(replica, spec)) => {
                 let again = known(&id).is_some_and(|c| c.status != ContainerStatus::Created);
-                if let Some(_permit) = self.request_start((replica, spec), again).await? {
-                    self.start(assigned, (replica, spec), (&id, again), main_container).await?;
+                if let Some(_permit) = self.request_start(replica, spec, again).await? {
+                    self.start(assigned, replica, spec, &id, again, main_container).await?;
                 }
             }
             (WorkerStep::Stop(id), _) => {
@@ -103,33 +105,8 @@ impl Worker {
                 ignore_missing(runtime.stop_within(&id, limit).await)?;
             }
             (WorkerStep::Remove(id), _) => {
-                self.abort_hooks(&id);
-                if let Some(container) = known(&id) {
-                    let replica = (self.key.as_str(), self.last.as_deref());
-                    let rescue =
-                        self.engine.rescue_changed_copies(assigned.cluster, replica, container);
-                    ignore_missing(rescue.await)?;
-                }
-                // A scheduled run begins without data. Every other container finds the volumes of
-                // the previous one.
-                let is_run =
-                    known(&id).is_some_and(|c| c.labels.contains_key(label::SCHEDULED_RUN));
-                if is_run {
-                    ignore_missing(runtime.remove(&id).await)?;
-                } else {
-                    let mounted = runtime.mounted_volumes(&id).await;
-                    let own =
-                        mounted.map(|all| all.into_iter().filter(|(_, v)| !is_file_volume(v)));
-                    ignore_missing(own.map(|volumes| self.memory().inherited.extend(volumes)))?;
-                    ignore_missing(runtime.remove_keeping_volumes(&id).await)?;
-                }
-                self.engine.freed.notify_one();
-                if self.removed.as_ref() == Some(&id) {
-                    let operation = "removing a container";
-                    let source = "it is still there".into();
-                    return Err(RuntimeError::NotUnderstood { operation, source });
-                }
-                self.removed = Some(id);
+                let container = known(&id);
+                self.remove(assigned, id, container).await?;
             }
             // These steps exist only for a replica that is to run.
             (_, Desired::Gone(_) | Desired::Killed { .. } | Desired::Unknown) => {
@@ -140,8 +117,52 @@ impl Worker {
         Ok(NextPass::Now)
     }
 
-    /// Returns true while sidecars of this replica that are to be removed still run. They are stopped first, within a
-    /// time limit.
+    /// Removes a container, and keeps the data that its successor needs.
+    async fn remove(
+        &mut self,
+        assigned: &WorkerAssignment,
+        id: String,
+        container: Option<&Container>,
+    ) -> Result<(), RuntimeError> {
+        self.abort_hooks(&id);
+        if let Some(container) = container {
+            let replica = self.last.as_deref();
+            let rescue =
+                self.engine.rescue_changed_copies(assigned.cluster, &self.key, replica, container);
+            ignore_missing(rescue.await)?;
+        }
+
+        // A scheduled run begins without data. Every other container finds the volumes of the
+        // previous one.
+        let is_run = container.is_some_and(|c| c.labels.contains_key(label::SCHEDULED_RUN));
+        if is_run {
+            ignore_missing(self.engine.runtime.remove(&id).await)?;
+        } else {
+            ignore_missing(self.inherit_volumes(&id).await)?;
+            ignore_missing(self.engine.runtime.remove_keeping_volumes(&id).await)?;
+        }
+        self.engine.freed.notify_one();
+
+        // An engine that reports success without removing the container would make the worker spin.
+        if self.removed.as_ref() == Some(&id) {
+            let operation = "removing a container";
+            let source = "it is still there".into();
+            return Err(RuntimeError::NotUnderstood { operation, source });
+        }
+        self.removed = Some(id);
+        Ok(())
+    }
+
+    /// Remembers the volumes of a container for the next one.
+    async fn inherit_volumes(&mut self, id: &str) -> Result<(), RuntimeError> {
+        let mut mounted = self.engine.runtime.mounted_volumes(id).await?;
+        mounted.retain(|_, volume| !is_file_volume(volume));
+        self.memory().inherited.extend(mounted);
+        Ok(())
+    }
+
+    /// Returns true while sidecars of this replica that are to be removed still run. They are
+    /// stopped first, within a time limit.
     async fn waits_for_sidecars(
         &mut self,
         assigned: &WorkerAssignment,
@@ -199,7 +220,8 @@ impl Worker {
                 if std::mem::replace(&mut memory.lacked_image, true) {
                     return self.handle_refusal(replica, error, now);
                 }
-                // It was there a moment ago. Fetching it again does not count as a failure of the replica.
+                // It was there a moment ago. Fetching it again does not count as a failure of the
+                // replica.
                 tracing::info!(
                     replica = self.key,
                     %error,
@@ -211,7 +233,8 @@ impl Worker {
         }
     }
 
-    /// Creates the container. Returns its id, and the volumes that have their sent directory already.
+    /// Creates the container. Returns its id, and the volumes that have their sent directory
+    /// already.
     async fn try_create(
         &self,
         assigned: &WorkerAssignment,
@@ -221,19 +244,22 @@ impl Worker {
     ) -> Result<(String, BTreeSet<String>), RuntimeError> {
         self.engine.ensure_networks(assigned.cluster, replica, spec).await?;
         self.engine.wait_for_networks(replica, spec).await?;
+
         let mut spec = self.with_volumes(replica, spec).await?;
         fill::disable_image_copy(&mut spec, &replica.files);
         let cluster = assigned.cluster;
         let facts = read_volume_facts(replica).unwrap_or_default();
         let delivered = self.engine.deliver_directories(cluster, replica, &spec, &facts).await?;
         self.engine.ensure_volumes(cluster, replica, &spec, &facts).await?;
+
         let mut replica = replica.clone();
         add_mount_points_to_copies(&spec, &mut replica.files)?;
         self.engine
-            .deliver_files(cluster, &replica.id, (&mut spec, &mut replica.files), &facts)
+            .deliver_files(cluster, &replica.id, &mut spec, &mut replica.files, &facts)
             .await?;
         let replica = &replica;
         let spec = Arc::new(spec);
+
         let readiness = self.engine.wait_for_network_readiness().await?;
         let mut request = spec::container(assigned.cluster, replica, &spec);
         self.engine.prefer_open_networks(&mut request.networks);
@@ -244,7 +270,9 @@ impl Worker {
             // The engine's own DNS server at 127.0.0.11 forwards queries to the node as well.
             let shares = spec.beside.as_ref().is_some_and(|sharing| sharing.network);
             let resolver = self.engine.resolver_of(replica, &spec);
-            if let Some(resolver) = resolver.filter(|_| !shares) {
+            if let Some(resolver) = resolver
+                && !shares
+            {
                 Arc::make_mut(&mut request.spec).dns = vec![resolver];
             }
             request.files = self.engine.files_of(replica, &spec);
@@ -253,6 +281,7 @@ impl Worker {
             Some(main_container) => spec::attach_to_container(&main_container.id, request),
             None => request,
         };
+
         // The container starts after DNS and firewall rules know the replicas that it depends on.
         let caught_up = async {
             self.engine.wait_for_network_progress().await;
@@ -262,8 +291,8 @@ impl Worker {
         Ok((id, delivered))
     }
 
-    /// Names the volumes that the compose file and the image leave unnamed. The volumes of a scheduled run are removed
-    /// with it.
+    /// Names the volumes that the compose file and the image leave unnamed. The volumes of a
+    /// scheduled run are removed with it.
     pub(super) async fn with_volumes(
         &self,
         replica: &AssignedReplica,
@@ -279,15 +308,19 @@ impl Worker {
         Ok(with_named_volumes(&replica.id, spec, &declared, inherited))
     }
 
-    /// Returns true when the main container was replaced or has stopped. Then the error is not a failure of this
-    /// replica.
+    /// Returns true when the main container was replaced or has stopped. Then the error is not a
+    /// failure of this replica.
     async fn has_lost_main(
         &self,
         assigned: &WorkerAssignment,
         main_container: Option<&Container>,
         error: &RuntimeError,
     ) -> bool {
-        let Some(main) = main_container.filter(|_| !error.is_unreachable()) else { return false };
+        let Some(main) = main_container else { return false };
+        if error.is_unreachable() {
+            return false;
+        }
+
         let same = |c: &Container| {
             c.status.is_alive() && (&c.id, c.started_at) == (&main.id, main.started_at)
         };
@@ -312,29 +345,33 @@ impl Worker {
     async fn start(
         &mut self,
         assigned: &WorkerAssignment,
-        (replica, spec): (&AssignedReplica, &ContainerSpec),
-        (id, again): (&str, bool),
+        replica: &AssignedReplica,
+        spec: &ContainerSpec,
+        id: &str,
+        again: bool,
         main_container: Option<&Container>,
     ) -> Result<(), RuntimeError> {
         // A container that ran before may have lost its networks, and its files after a reboot. A
         // new one has just got them.
-        let ready = match again {
-            true => self.prepare_restart(assigned, (replica, spec), id).await,
-            false => {
-                let delivered = self.memory().delivered.clone();
-                self.engine.fill_volumes(id, spec, &replica.files, &delivered).await
-            }
+        let ready = if again {
+            self.prepare_restart(assigned, replica, spec, id).await
+        } else {
+            let delivered = self.memory().delivered.clone();
+            self.engine.fill_volumes(id, spec, &replica.files, &delivered).await
         };
         let started = match ready {
             Ok(()) => self.engine.runtime.start(id).await,
             Err(error) => Err(error),
         };
+
         let now = self.now().at;
         match started {
             Ok(()) => {
                 let memory = self.memory();
                 memory.made.insert(id.to_owned());
-                memory.restarts += u32::from(again && !memory.ended_with_main);
+                if again && !memory.ended_with_main {
+                    memory.restarts += 1;
+                }
                 Ok(())
             }
             Err(error) if self.has_lost_main(assigned, main_container, &error).await => Ok(()),
@@ -355,11 +392,13 @@ impl Worker {
     async fn prepare_restart(
         &self,
         assigned: &WorkerAssignment,
-        (replica, spec): (&AssignedReplica, &ContainerSpec),
+        replica: &AssignedReplica,
+        spec: &ContainerSpec,
         id: &str,
     ) -> Result<(), RuntimeError> {
         self.engine.ensure_networks(assigned.cluster, replica, spec).await?;
         self.engine.wait_for_networks(replica, spec).await?;
+
         let names = self.engine.wait_for_network_readiness().await?.is_some_and(|u| u.names);
         let mut files =
             if names { self.engine.files_of(replica, spec) } else { replica.files.clone() };
@@ -369,13 +408,14 @@ impl Worker {
             add_mount_points_to_copies(named.as_ref().unwrap_or(spec), &mut files)?;
         }
         self.engine.runtime.restore_files(id, &files).await?;
-        // It may be started because another service has just become healthy, or after a reboot with other addresses.
+        // It may be started because another service has just become healthy, or after a reboot with
+        // other addresses.
         self.engine.wait_for_network_progress().await;
         Ok(())
     }
 
-    /// Counts an error of the engine as a failure of the replica. Returns the error when the engine does not answer or
-    /// the network is not ready, because the replica has not failed then.
+    /// Counts an error of the engine as a failure of the replica. Returns the error when the engine
+    /// does not answer or the network is not ready, because the replica has not failed then.
     fn handle_refusal(
         &mut self,
         replica: &AssignedReplica,
@@ -458,12 +498,9 @@ impl Worker {
 
 /// Returns the pull policy for an image of this replica.
 fn policy_for(replica: &AssignedReplica, image: &ImageRef) -> PullPolicy {
-    let specs = replica.spec.iter().chain(&replica.prepare);
-    specs
-        .filter(|s| ImageRef::all(s).any(|i| i == *image))
-        .map(|s| s.pull_policy)
-        .next()
-        .unwrap_or_default()
+    let mut specs = replica.spec.iter().chain(&replica.prepare);
+    let user = specs.find(|spec| ImageRef::all(spec).any(|other| other == *image));
+    user.map(|spec| spec.pull_policy).unwrap_or_default()
 }
 
 fn ignore_missing(result: Result<(), RuntimeError>) -> Result<(), RuntimeError> {

@@ -17,13 +17,20 @@ use crate::{
     spec,
 };
 
-/// Returns whether a host path is a socket. The name decides for one that this process does not see.
+/// Returns whether a host path is a socket. The name decides for one that this process does not
+/// see.
 fn is_socket(location: &str) -> bool {
-    location.starts_with('/')
-        && fs::metadata(location).map_or(location.ends_with(".sock"), |m| m.file_type().is_socket())
+    if !location.starts_with('/') {
+        return false;
+    }
+    match fs::metadata(location) {
+        Ok(status) => status.file_type().is_socket(),
+        Err(_) => location.ends_with(".sock"),
+    }
 }
 
-/// The permission to create or start a container. While it exists, other replicas treat the container as running.
+/// The permission to create or start a container. While it exists, other replicas treat the
+/// container as running.
 pub(super) struct StartPermit {
     engine: Arc<SharedEngine>,
     key: String,
@@ -39,24 +46,36 @@ impl Worker {
     /// Returns `None` if the replica must wait for its data, and remembers the reason.
     pub(super) async fn request_start(
         &mut self,
-        (replica, spec): (&AssignedReplica, &ContainerSpec),
+        replica: &AssignedReplica,
+        spec: &ContainerSpec,
         has_run: bool,
     ) -> Result<Option<StartPermit>, RuntimeError> {
         self.storage_changes.mark_unchanged();
         let permit = StartPermit { engine: Arc::clone(&self.engine), key: self.key.clone() };
+
+        // The state may know nothing about the data while a container from before the node's
+        // reinstallation still writes to it.
+        let mut facts = read_volume_facts(replica);
+        if facts.is_none() && spec.mounts.iter().any(|mount| !mount.read_only) {
+            facts = Some(AssignedVolumes::default());
+        }
+
         let mut reason = None;
-        // The state may know nothing about the data while a container from before the node's reinstallation still writes to it.
-        let writes = spec.mounts.iter().any(|mount| !mount.read_only);
-        if let Some(facts) = read_volume_facts(replica).or(writes.then(AssignedVolumes::default)) {
-            reason = self.find_missing_volume(&facts).await?;
+        if let Some(facts) = &facts {
+            reason = self.find_missing_volume(facts).await?;
             if reason.is_none() {
-                reason = self.claim_data((replica, spec), &facts, has_run).await?;
+                reason = self.claim_data(replica, spec, facts, has_run).await?;
             }
         }
-        let at = self.now().at;
+
+        let now = self.now().at;
         let wait = &mut self.memory().volume_wait;
-        *wait = reason.map(|reason| VolumeWait::new(wait.as_ref(), reason, at));
-        Ok(wait.is_none().then_some(permit))
+        let Some(reason) = reason else {
+            *wait = None;
+            return Ok(Some(permit));
+        };
+        *wait = Some(VolumeWait::new(wait.as_ref(), reason, now));
+        Ok(None)
     }
 
     async fn find_missing_volume(
@@ -77,17 +96,20 @@ impl Worker {
         Ok(None)
     }
 
-    /// Announces the container as a writer of its data. Returns the reason to wait if it has a predecessor.
+    /// Announces the container as a writer of its data. Returns the reason to wait if it has a
+    /// predecessor.
     async fn claim_data(
         &self,
-        (replica, spec): (&AssignedReplica, &ContainerSpec),
+        replica: &AssignedReplica,
+        spec: &ContainerSpec,
         facts: &AssignedVolumes,
         has_run: bool,
     ) -> Result<Option<Reason>, RuntimeError> {
         let Some(assignment) = self.engine.newest() else { return Ok(None) };
         let spec = match self.with_volumes(replica, spec).await {
             Ok(spec) => spec,
-            // Creating the container handles an image that has vanished, and the check is repeated before the start.
+            // Creating the container handles an image that has vanished, and the check is repeated
+            // before the start.
             Err(error) if error.is_not_found() || error.is_definitive_for_image() => spec.clone(),
             Err(error) => return Err(error),
         };
@@ -95,9 +117,11 @@ impl Worker {
         if written.is_empty() {
             return Ok(None);
         }
+
         let successor = Successor { facts, written: &written, has_run };
         {
-            // Of two rivals that start together, the second one finds the first one here, or else in the engine's list.
+            // Of two rivals that start together, the second one finds the first one here, or else
+            // in the engine's list.
             let mut starting = self.engine.starting.lock_anyway();
             if self.engine.pauses.covers(&written) {
                 return Ok(Some(Reason {
@@ -109,17 +133,20 @@ impl Worker {
             if found.is_some() {
                 return Ok(found);
             }
+
             let mut labels = spec::replica_labels(assignment.cluster, &self.key);
             labels.insert(label::GENERATION.to_owned(), replica.generation.to_string());
             let written = written.iter().map(|location| (*location).to_owned()).collect();
             starting
                 .insert(self.key.clone(), ContainerMounts { name: String::new(), labels, written });
         }
+
         let running = self.engine.runtime.running_mounts().await?;
         Ok(find_predecessor(&successor, &running, &assignment, is_socket))
     }
 
-    /// Records the sent files that the current container may change, whenever the container or their volumes have changed.
+    /// Records the sent files that the current container may change, whenever the container or
+    /// their volumes have changed.
     pub(super) fn record_writable_files(
         &mut self,
         replica: &AssignedReplica,
@@ -127,7 +154,11 @@ impl Worker {
     ) {
         let mut mounts = replica.spec.iter().flat_map(|spec| &spec.mounts);
         let has_any = mounts.any(|mount| !mount.read_only && mount.as_content().is_some());
-        let Some(current) = current.filter(|_| has_any) else { return };
+        if !has_any {
+            return;
+        }
+        let Some(current) = current else { return };
+
         let volumes = read_volume_facts(replica).unwrap_or_default().files;
         let state = Some((current.id.clone(), volumes, replica.files.len()));
         if self.files_recorded_for != state {

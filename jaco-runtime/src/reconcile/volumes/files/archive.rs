@@ -43,11 +43,15 @@ pub(super) struct SentTree {
     pub(super) entries: BTreeMap<PathBuf, SentEntry>,
 }
 
-/// Returns a relative path without `.`, or `None` if the path could leave its directory or is too deep.
+/// Returns a relative path without `.`, or `None` if the path could leave its directory or is too
+/// deep.
 pub(super) fn normalize(path: &Path) -> Option<PathBuf> {
     let parts = path.components().filter(|part| *part != Component::CurDir);
     let is_plain = parts.clone().all(|part| matches!(part, Component::Normal(_)));
-    (is_plain && parts.clone().count() <= MAX_DEPTH).then(|| parts.collect())
+    if !is_plain || parts.clone().count() > MAX_DEPTH {
+        return None;
+    }
+    Some(parts.collect())
 }
 
 /// Returns the directories above a relative path, without the root.
@@ -61,7 +65,8 @@ fn refuse(path: &Path, problem: &str) -> io::Error {
 }
 
 impl SentTree {
-    /// Parses a tar archive. Fails for an entry that is outside the directory, is below a link or is of a special kind.
+    /// Parses a tar archive. Fails for an entry that is outside the directory, is below a link or
+    /// is of a special kind.
     pub(super) fn from_archive(archive: &[u8]) -> io::Result<Self> {
         let mut tree = Self { digest: Digest::of(archive), root: None, entries: BTreeMap::new() };
         for entry in tar::Archive::new(archive).entries()? {
@@ -69,12 +74,14 @@ impl SentTree {
             let name = entry.path()?.into_owned();
             let path = normalize(&name).filter(|path| !path.starts_with(DRAFT_NAME));
             let path = path.ok_or_else(|| refuse(&name, "has a name that is not allowed"))?;
+
             let access = FileAccess::from_header(entry.header())?;
             let mut content = Vec::new();
             let kind = match entry.header().entry_type() {
                 tar::EntryType::Directory => EntryKind::Directory,
                 tar::EntryType::Regular => {
-                    entry.read_to_end(&mut content).map(|_| EntryKind::File)?
+                    entry.read_to_end(&mut content)?;
+                    EntryKind::File
                 }
                 tar::EntryType::Symlink => {
                     content = entry.link_name_bytes().unwrap_or_default().into_owned();
@@ -82,12 +89,17 @@ impl SentTree {
                 }
                 _ => return Err(refuse(&name, "is not a file, a directory or a symbolic link")),
             };
-            match (path.as_os_str().is_empty(), kind) {
-                (true, EntryKind::Directory) => tree.root = Some(access),
-                (true, _) => return Err(refuse(&name, "is not a directory")),
-                (false, _) => drop(tree.entries.insert(path, SentEntry { kind, content, access })),
+
+            let is_root = path.as_os_str().is_empty();
+            if !is_root {
+                tree.entries.insert(path, SentEntry { kind, content, access });
+            } else if kind == EntryKind::Directory {
+                tree.root = Some(access);
+            } else {
+                return Err(refuse(&name, "is not a directory"));
             }
         }
+
         tree.add_missing_parents()?;
         Ok(tree)
     }

@@ -1,10 +1,14 @@
 //! Rescues the changes that a container has made to its own copy of a sent file.
 //!
-//! Containers that were created without file volumes have such copies, which are deleted with them. By the time a container
-//! is replaced, the assignment describes its successor. The agent therefore records what a container was sent while its
-//! generation is still assigned: one line for each writable file, with container, version, volume and path.
+//! Containers that were created without file volumes have such copies, which are deleted with them.
+//! By the time a container is replaced, the assignment describes its successor. The agent therefore
+//! records what a container was sent while its generation is still assigned: one line for each
+//! writable file, with container, version, volume and path.
 
-use std::io::Write as _;
+use std::{
+    fmt,
+    io::{self, Write as _},
+};
 
 use futures::StreamExt as _;
 use jaco_model::model::{AssignedReplica, AssignedVolumes, ClusterId, ReplicaId};
@@ -22,6 +26,32 @@ use crate::{
 
 const RECORD_OPERATION: &str = "access the record of a container's files";
 
+/// A line of a record: a sent file that a container may change.
+struct RecordedFile<'a> {
+    container: &'a str,
+    version: &'a str,
+    /// Empty if the replica had no volume for the file.
+    volume: &'a str,
+    /// The path in the container. It is last, because it may contain spaces.
+    target: &'a str,
+}
+
+impl<'a> RecordedFile<'a> {
+    fn parse(line: &'a str) -> Option<Self> {
+        let (container, rest) = line.split_once(' ')?;
+        let (version, rest) = rest.split_once(' ')?;
+        let (volume, target) = rest.split_once(' ')?;
+        Some(Self { container, version, volume, target })
+    }
+}
+
+impl fmt::Display for RecordedFile<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { container, version, volume, target } = self;
+        write!(f, "{container} {version} {volume} {target}")
+    }
+}
+
 impl SharedEngine {
     /// Records the sent files that the container of a replica's current generation may change.
     pub(in crate::reconcile) fn record_writable_files(
@@ -30,35 +60,45 @@ impl SharedEngine {
         container: &str,
     ) {
         let facts = read_volume_facts(replica).unwrap_or_default();
-        let mounts = replica.spec.iter().flat_map(|spec| &spec.mounts);
-        let writable = mounts.filter(|mount| !mount.read_only && mount.as_content().is_some());
-        let lines = writable.filter_map(|mount| {
+        let mut record = String::new();
+        for mount in replica.spec.iter().flat_map(|spec| &spec.mounts) {
+            if mount.read_only || mount.as_content().is_none() {
+                continue;
+            }
             let target = &mount.target;
-            let file = replica.files.iter().find(|f| f.target == *target && !f.is_directory())?;
+            let file =
+                replica.files.iter().find(|file| file.target == *target && !file.is_directory());
+            let Some(file) = file else { continue };
+
             let volume = facts.files.get(target).map_or("", String::as_str);
-            Some(format!("{container} {} {volume} {target}\n", name_version(file)))
-        });
-        let record: String = lines.collect();
+            let line = RecordedFile { container, version: &name_version(file), volume, target };
+            record.push_str(&format!("{line}\n"));
+        }
+        if record.is_empty() {
+            return;
+        }
+
         let copies = &self.deliveries.copies;
         let key = replica.id.to_string();
-        let save = || match copies.load(&key)? {
-            // A replica that is being removed has no facts any more.
-            Some(old) if facts.files.is_empty() && old.starts_with(container) => Ok(()),
-            _ => copies.save(&key, &record),
+        let save = || -> io::Result<()> {
+            match copies.load(&key)? {
+                // A replica that is being removed has no facts any more.
+                Some(old) if facts.files.is_empty() && old.starts_with(container) => Ok(()),
+                _ => copies.save(&key, &record),
+            }
         };
-        if !record.is_empty()
-            && let Err(error) = access_files(RECORD_OPERATION, save)
-        {
+        if let Err(error) = access_files(RECORD_OPERATION, save) {
             tracing::warn!(replica = %replica.id, %error, "changes to its sent files may be lost");
         }
     }
 
-    /// Moves the changed copies of a container into their volumes before the container is removed. `replica` is the newest
-    /// known version of its replica.
+    /// Moves the changed copies of a container into their volumes before the container is removed.
+    /// `replica` is the newest known version of its replica.
     pub(in crate::reconcile) async fn rescue_changed_copies(
         &self,
         cluster: ClusterId,
-        (key, replica): (&str, Option<&AssignedReplica>),
+        key: &str,
+        replica: Option<&AssignedReplica>,
         container: &Container,
     ) -> Result<(), RuntimeError> {
         let Some(record) = self.load_copies(key)? else { return Ok(()) };
@@ -66,37 +106,42 @@ impl SharedEngine {
         if !record.starts_with(&container.id) {
             return Ok(());
         }
+
         // A container that is removed alive is fenced, and nothing may delay that.
         if !container.status.is_alive() {
             let facts = replica.and_then(read_volume_facts).unwrap_or_default();
-            self.rescue_recorded(cluster, &id, &record, |recorded, target| {
-                let known = [Some(recorded), facts.files.get(target).map(String::as_str)];
-                known.into_iter().flatten().find(|volume| is_file_volume(volume)).map(str::to_owned)
-            })
-            .await?;
+            let select = |file: &RecordedFile<'_>| {
+                if is_file_volume(file.volume) {
+                    return Some(file.volume.to_owned());
+                }
+                facts.files.get(file.target).filter(|volume| is_file_volume(volume)).cloned()
+            };
+            self.rescue_recorded(cluster, &id, &record, select).await?;
         }
         access_files(RECORD_OPERATION, || self.deliveries.copies.remove(key))
     }
 
-    /// Moves the changed copies of other replicas into the volumes that a new container is about to mount. In a start-first
-    /// update, these replicas still run.
+    /// Moves the changed copies of other replicas into the volumes that a new container is about to
+    /// mount. In a start-first update, these replicas still run.
     pub(super) async fn rescue_for_successor(
         &self,
         cluster: ClusterId,
         successor: &ReplicaId,
         facts: &AssignedVolumes,
     ) -> Result<(), RuntimeError> {
-        let Some(assignment) = self.newest().filter(|_| !facts.files.is_empty()) else {
+        if facts.files.is_empty() {
             return Ok(());
-        };
-        for id in assignment
-            .replicas
-            .keys()
-            .filter(|id| id.deployment == successor.deployment && *id != successor)
-        {
+        }
+        let Some(assignment) = self.newest() else { return Ok(()) };
+
+        for id in assignment.replicas.keys() {
+            if id.deployment != successor.deployment || id == successor {
+                continue;
+            }
             let Some(record) = self.load_copies(&id.to_string())? else { continue };
-            let select = |recorded: &str, _: &str| {
-                facts.files.values().find(|volume| *volume == recorded).cloned()
+
+            let select = |file: &RecordedFile<'_>| {
+                facts.files.values().find(|volume| *volume == file.volume).cloned()
             };
             match self.rescue_recorded(cluster, id, &record, select).await {
                 Err(error) if error.is_not_found() => {}
@@ -110,25 +155,27 @@ impl SharedEngine {
         access_files(RECORD_OPERATION, || self.deliveries.copies.load(key))
     }
 
-    /// Rescues the files of a record if its container has copies. `select` returns the volume for a file, from the recorded
-    /// volume and the path.
+    /// Rescues the files of a record if its container has copies. `select` returns the volume for a
+    /// file.
     async fn rescue_recorded(
         &self,
         cluster: ClusterId,
         id: &ReplicaId,
         record: &str,
-        select: impl Fn(&str, &str) -> Option<String>,
+        select: impl Fn(&RecordedFile<'_>) -> Option<String>,
     ) -> Result<(), RuntimeError> {
         for line in record.lines() {
-            let [container, version, volume, target] = line.splitn(4, ' ').collect::<Vec<_>>()[..]
-            else {
-                continue;
-            };
-            let Some(volume) = select(volume, target) else { continue };
-            if self.runtime.mounted_volumes(container).await?.values().any(|v| is_file_volume(v)) {
+            let Some(file) = RecordedFile::parse(line) else { continue };
+            let Some(volume) = select(&file) else { continue };
+
+            // A container that mounts file volumes has no copies.
+            let mounted = self.runtime.mounted_volumes(file.container).await?;
+            if mounted.values().any(|name| is_file_volume(name)) {
                 break;
             }
-            match self.rescue_copy(cluster, (id, container), (target, version), &volume).await {
+
+            let target = file.target;
+            match self.rescue_copy(cluster, id, &file, &volume).await {
                 Err(
                     error @ (RuntimeError::NoSuchPath { .. }
                     | RuntimeError::Refused { .. }
@@ -145,8 +192,8 @@ impl SharedEngine {
     async fn rescue_copy(
         &self,
         cluster: ClusterId,
-        (id, container): (&ReplicaId, &str),
-        (target, version): (&str, &str),
+        id: &ReplicaId,
+        &RecordedFile { container, version, target, .. }: &RecordedFile<'_>,
         volume: &str,
     ) -> Result<(), RuntimeError> {
         const OPERATION: &str = "keep a changed file";
@@ -156,13 +203,15 @@ impl SharedEngine {
             return Ok(());
         };
         let files = FileVolume(access_files(OPERATION, || DirectoryHandle::open(&path))?);
+
         let mut spool = access_files(OPERATION, || files.create_spool())?;
         let mut pieces = self.runtime.copy_out(container, target).await?;
         while let Some(piece) = pieces.next().await.transpose()? {
             access_files(OPERATION, || spool.write_all(&piece))?;
         }
-        if let Some(file) = access_files(OPERATION, || files.keep_copy(spool, version, container))?
-        {
+
+        let kept = access_files(OPERATION, || files.keep_copy(spool, version, container))?;
+        if let Some(file) = kept {
             tracing::info!(replica = %id, target, volume, file, "kept a file that a container has changed");
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Keeps the volume of a sent directory equal to its archive until a container writes to it.
 //!
-//! Only entries that the fingerprint attributes to the agent are ever replaced or removed. The fingerprint is stored before
-//! each change, so that a delivery can be finished after a crash.
+//! Only entries that the fingerprint attributes to the agent are ever replaced or removed. The
+//! fingerprint is stored before each change, so that a delivery can be finished after a crash.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,11 +28,17 @@ pub(super) struct DirectoryVolume<'a> {
     pub(super) mount_points: &'a [MountPoint],
 }
 
+/// An entry of a volume that is from the agent.
+struct OwnEntry {
+    id: EntryId,
+    /// Its metadata at the time of the scan.
+    status: Metadata,
+}
+
 /// The result of comparing a volume with a fingerprint.
 #[derive(Default)]
 struct VolumeScan {
-    /// The entries that are from the agent.
-    own: BTreeMap<PathBuf, (EntryId, Metadata)>,
+    own: BTreeMap<PathBuf, OwnEntry>,
     is_written: bool,
 }
 
@@ -45,7 +51,8 @@ impl DirectoryVolume<'_> {
         }
     }
 
-    /// Makes the volume equal to a tree unless it was written, and creates the mount points of a container in any case.
+    /// Makes the volume equal to a tree unless it was written, and creates the mount points of a
+    /// container in any case.
     pub(super) fn deliver(&self, sent: Option<&SentTree>, needed: &[MountPoint]) -> io::Result<()> {
         let last = match self.load()? {
             Some(last) => Some(last),
@@ -53,11 +60,17 @@ impl DirectoryVolume<'_> {
         };
         if let Some(last) = last {
             self.save(&last)?;
-            if let Some(sent) = sent.filter(|sent| last.archive != Some(sent.digest)) {
+            if let Some(sent) = sent
+                && last.archive != Some(sent.digest)
+            {
                 self.update(&last, sent)?;
             }
         }
-        needed.iter().try_for_each(|point| self.create_mount_point(point))
+
+        for point in needed {
+            self.create_mount_point(point)?;
+        }
+        Ok(())
     }
 
     fn load(&self) -> io::Result<Option<DeliveryFingerprint>> {
@@ -70,12 +83,14 @@ impl DirectoryVolume<'_> {
         self.fingerprints.save(self.name, &fingerprint.to_string())
     }
 
-    /// Returns the fingerprint of a volume that has none, if the volume is empty or equal to `sent`.
+    /// Returns the fingerprint of a volume that has none, if the volume is empty or equal to
+    /// `sent`.
     fn recognize(&self, sent: Option<&SentTree>) -> io::Result<Option<DeliveryFingerprint>> {
         let empty = DeliveryFingerprint::default().with_mount_points(self.mount_points);
         if !self.scan(&empty)?.is_written {
             return Ok(Some(empty));
         }
+
         let Some(filled) = sent.map(|sent| empty.with_delivered(sent)) else { return Ok(None) };
         if self.scan(&filled)?.is_written {
             return Ok(None);
@@ -84,59 +99,98 @@ impl DirectoryVolume<'_> {
         Ok(Some(filled))
     }
 
-    /// Compares the volume with a fingerprint. Stops at the first foreign entry, unless a delivery must be finished. Never
-    /// reads a foreign file or enters a foreign directory.
+    /// Compares the volume with a fingerprint. Stops at the first foreign entry, unless a delivery
+    /// must be finished. Never reads a foreign file or enters a foreign directory.
     fn scan(&self, fingerprint: &DeliveryFingerprint) -> io::Result<VolumeScan> {
         let mut scan = VolumeScan::default();
         scan_directory(&self.root, Path::new(""), fingerprint, &mut scan)?;
-        let present: BTreeSet<EntryId> = scan.own.values().map(|(id, _)| *id).collect();
+        let present: BTreeSet<EntryId> = scan.own.values().map(|own| own.id).collect();
         scan.is_written |= !fingerprint.required.is_subset(&present);
         Ok(scan)
     }
 
+    /// Changes the volume from the `last` delivery to a tree, unless a container has written to it.
     fn update(&self, last: &DeliveryFingerprint, sent: &SentTree) -> io::Result<()> {
         let scan = self.scan(last)?;
         if scan.is_written && !last.is_unfinished {
             return Ok(());
         }
+
         let next = last.with_delivered(sent);
         self.save(&last.with_unfinished(&next))?;
+
         self.root.remove(DRAFT_NAME.as_ref())?;
-        for (path, (id, found)) in scan.own.iter().rev() {
+        self.remove_obsolete(&scan, last, sent)?;
+        self.write_changed(&scan, last, sent)?;
+        if let Some(access) = sent.root {
+            self.root.set_access(access)?;
+        }
+
+        // The fingerprint may require the new entries only once they are durable.
+        self.sync_directories(sent)?;
+        tracing::info!(volume = self.name, "delivered a sent directory");
+        self.save(&next)
+    }
+
+    /// Removes the agent's entries that the tree lacks, or that change between file and directory.
+    fn remove_obsolete(
+        &self,
+        scan: &VolumeScan,
+        last: &DeliveryFingerprint,
+        sent: &SentTree,
+    ) -> io::Result<()> {
+        // In reverse order, the entries of a directory come before it.
+        for (path, own) in scan.own.iter().rev() {
             let stays = match sent.entries.get(path) {
-                Some(entry) => (entry.kind == EntryKind::Directory) == found.is_dir(),
+                Some(entry) => (entry.kind == EntryKind::Directory) == own.status.is_dir(),
                 // Removing a mount point would unmount it in a running container.
-                None => last.mount_points.contains(id) && !sent.is_below_file(path),
+                None => last.mount_points.contains(&own.id) && !sent.is_below_file(path),
             };
             if !stays
                 && let Some((parent, name)) = self.root.open_parent(path)?
-                && parent.stat(name)?.is_some_and(|now| is_unchanged(found, &now))
+                && parent.stat(name)?.is_some_and(|now| is_unchanged(&own.status, &now))
             {
                 parent.remove(name)?;
                 parent.sync()?;
             }
         }
+        Ok(())
+    }
+
+    /// Writes the entries of the tree that the volume lacks, or has in another version.
+    fn write_changed(
+        &self,
+        scan: &VolumeScan,
+        last: &DeliveryFingerprint,
+        sent: &SentTree,
+    ) -> io::Result<()> {
         for (path, entry) in &sent.entries {
             let id = EntryId::from_sent(path, entry);
             let own = scan.own.get(path);
-            let is_current = own.is_some_and(|(own, found)| {
-                *own == id && FileAccess::from_metadata(found) == entry.access
+            let is_current = own.is_some_and(|own| {
+                own.id == id && FileAccess::from_metadata(&own.status) == entry.access
             });
             let is_changed_by_container = own.is_none() && last.required.contains(&id);
             if !is_current && !is_changed_by_container {
-                self.write_entry(path, entry, own.map(|(_, found)| found))?;
+                self.write_entry(path, entry, own.map(|own| &own.status))?;
             }
         }
-        sent.root.iter().try_for_each(|access| self.root.set_access(*access))?;
-        for (path, _) in sent.entries.iter().filter(|(_, e)| e.kind == EntryKind::Directory) {
-            self.root.open_directory(path)?.iter().try_for_each(DirectoryHandle::sync)?;
-        }
-        self.root.sync()?;
-        tracing::info!(volume = self.name, "delivered a sent directory");
-        self.save(&next)
+        Ok(())
     }
 
-    /// Writes an entry atomically, unless something other than the agent's `own` entry has its place.
+    fn sync_directories(&self, sent: &SentTree) -> io::Result<()> {
+        for (path, entry) in &sent.entries {
+            if entry.kind == EntryKind::Directory
+                && let Some(directory) = self.root.open_directory(path)?
+            {
+                directory.sync()?;
+            }
+        }
+        self.root.sync()
+    }
+
+    /// Writes an entry atomically, unless something other than the agent's `own` entry has its
+    /// place.
     fn write_entry(
         &self,
         path: &Path,
@@ -147,13 +201,17 @@ impl DirectoryVolume<'_> {
         let draft = OsStr::new(DRAFT_NAME);
         match entry.kind {
             EntryKind::Directory => {
-                let directory = parent.ensure_directory(name)?;
-                return directory.map_or(Ok(()), |directory| directory.set_access(entry.access));
+                if let Some(directory) = parent.ensure_directory(name)? {
+                    directory.set_access(entry.access)?;
+                }
+                return Ok(());
             }
             EntryKind::File => self.root.write_file(draft, &entry.content[..], entry.access)?,
             EntryKind::Link => self.root.write_link(draft, &entry.content, entry.access)?,
         }
-        // A running container may have written since the scan, so this check comes as late as possible.
+
+        // A running container may have written since the scan, so this check comes as late as
+        // possible.
         let is_own =
             |now: &Metadata| !now.is_dir() && own.is_some_and(|own| is_unchanged(own, now));
         if parent.stat(name)?.as_ref().is_none_or(is_own) {
@@ -167,7 +225,8 @@ impl DirectoryVolume<'_> {
     fn create_mount_point(&self, point: &MountPoint) -> io::Result<()> {
         let Some(kind) = point.kind else { return Ok(()) };
         let mut names: Vec<&OsStr> = point.path.iter().collect();
-        let file = names.pop_if(|_| kind != EntryKind::Directory);
+        let file = if kind == EntryKind::Directory { None } else { names.pop() };
+
         let mut directory = None;
         for name in names {
             directory = directory.as_ref().unwrap_or(&self.root).ensure_directory(name)?;
@@ -175,14 +234,17 @@ impl DirectoryVolume<'_> {
                 return Ok(());
             }
         }
-        match file.map(|name| directory.as_ref().unwrap_or(&self.root).create_file(name)) {
-            Some(Err(error)) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+
+        let Some(file) = file else { return Ok(()) };
+        match directory.as_ref().unwrap_or(&self.root).create_file(file) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
             _ => Ok(()),
         }
     }
 }
 
-/// Returns whether an entry is still the one that was scanned. The entries of a directory do not matter here.
+/// Returns whether an entry is still the one that was scanned. The entries of a directory do not
+/// matter here.
 fn is_unchanged(scanned: &Metadata, now: &Metadata) -> bool {
     (scanned.is_dir() && now.is_dir())
         || ChangeStamp::from_metadata(scanned) == ChangeStamp::from_metadata(now)
@@ -203,17 +265,18 @@ fn scan_directory(
         if fingerprint.is_unfinished && path == Path::new(DRAFT_NAME) {
             continue;
         }
-        let Some((id, found)) = identify_own(directory, &name, &path, fingerprint)? else {
+
+        let Some(own) = identify_own(directory, &name, &path, fingerprint)? else {
             scan.is_written = true;
             continue;
         };
-        if found.is_dir() {
+        if own.status.is_dir() {
             match directory.open_directory(name.as_ref())? {
                 Some(below) => scan_directory(&below, &path, fingerprint, scan)?,
                 None => scan.is_written = true,
             }
         }
-        scan.own.insert(path, (id, found));
+        scan.own.insert(path, own);
     }
     Ok(())
 }
@@ -224,7 +287,7 @@ fn identify_own(
     name: &OsStr,
     path: &Path,
     fingerprint: &DeliveryFingerprint,
-) -> io::Result<Option<(EntryId, Metadata)>> {
+) -> io::Result<Option<OwnEntry>> {
     let Some(found) = directory.stat(name)? else { return Ok(None) };
     let (kind, content) = if found.is_dir() {
         (EntryKind::Directory, Some(Vec::new()))
@@ -235,6 +298,11 @@ fn identify_own(
     } else {
         return Ok(None);
     };
-    let id = content.map(|content| EntryId::new(path, kind, &content));
-    Ok(id.filter(|id| fingerprint.permits(id)).map(|id| (id, found)))
+    let Some(content) = content else { return Ok(None) };
+
+    let id = EntryId::new(path, kind, &content);
+    if !fingerprint.permits(&id) {
+        return Ok(None);
+    }
+    Ok(Some(OwnEntry { id, status: found }))
 }

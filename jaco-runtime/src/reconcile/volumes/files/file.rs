@@ -1,8 +1,8 @@
 //! Keeps a sent file that containers may change in a volume.
 //!
-//! Each sent version is a file that is named after its content, so that an old container keeps its version during an update,
-//! and a write shows without any record. The first version that is found written gets the second name `data`, and all later
-//! containers mount that.
+//! Each sent version is a file that is named after its content, so that an old container keeps its
+//! version during an update, and a write shows without any record. The first version that is found
+//! written gets the second name `data`, and all later containers mount that.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -35,26 +35,37 @@ pub(super) fn name_version(file: &AssignedFile) -> String {
     format!("{}-{}-{uid}-{gid}-{mode:o}", Digest::of(&content.0), content.0.len())
 }
 
-/// Returns the digest and the size that the name of a version specifies.
-fn parse_version(name: &OsStr) -> Option<(Digest, u64)> {
+/// The content with which a version was sent.
+#[derive(Clone, Copy)]
+struct SentContent {
+    digest: Digest,
+    size: u64,
+}
+
+/// Returns the content that the name of a version specifies.
+fn parse_version(name: &OsStr) -> Option<SentContent> {
     let mut parts = name.to_str()?.split('-');
-    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+    let digest = parts.next()?.parse().ok()?;
+    let size = parts.next()?.parse().ok()?;
+    Some(SentContent { digest, size })
 }
 
 /// The volume of a sent file. The caller holds the volume's lock.
 pub(super) struct FileVolume(pub(super) DirectoryHandle);
 
 impl FileVolume {
-    fn has_content(&self, name: &OsStr, (digest, size): (Digest, u64)) -> io::Result<bool> {
-        Ok(self.0.read_file(name, size)?.is_some_and(|content| Digest::of(&content) == digest))
+    fn has_content(&self, name: &OsStr, sent: SentContent) -> io::Result<bool> {
+        let content = self.0.read_file(name, sent.size)?;
+        Ok(content.is_some_and(|content| Digest::of(&content) == sent.digest))
     }
 
-    /// Returns whether a container has written to a version, and makes that permanent. Reads only the versions that have
-    /// changed since they were `verified`.
+    /// Returns whether a container has written to a version, and makes that permanent. Reads only
+    /// the versions that have changed since they were `verified`.
     pub(super) fn detect_write(&self, verified: &mut VerifiedVersions) -> io::Result<bool> {
         if self.0.stat(DATA_NAME.as_ref())?.is_some() {
             return Ok(true);
         }
+
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let settled_before = now.saturating_sub(MIN_STAMP_AGE).as_secs().cast_signed();
         let earlier = std::mem::take(verified);
@@ -63,6 +74,7 @@ impl FileVolume {
             let name = name?;
             let Some(sent) = parse_version(&name) else { continue };
             let Some(found) = self.0.stat(&name)?.filter(|found| found.is_file()) else { continue };
+
             let stamp = ChangeStamp::from_metadata(&found);
             if earlier.get(&name) != Some(&stamp) && !self.has_content(&name, sent)? {
                 written.push((stamp.changed_at, name));
@@ -70,13 +82,16 @@ impl FileVolume {
                 verified.insert(name, stamp);
             }
         }
+
         let Some((_, newest)) = written.into_iter().max() else { return Ok(false) };
         self.0.hard_link(&newest, DATA_NAME.as_ref())?;
-        self.0.sync().map(|()| true)
+        self.0.sync()?;
+        Ok(true)
     }
 
-    /// Returns the name of the file that a new container mounts: the written one, or else the sent version. If the versions
-    /// that other containers mount are known (`in_use`), the remaining unwritten ones are removed.
+    /// Returns the name of the file that a new container mounts: the written one, or else the sent
+    /// version. If the versions that other containers mount are known (`in_use`), the remaining
+    /// unwritten ones are removed.
     pub(super) fn provide(
         &self,
         sent: &AssignedFile,
@@ -94,16 +109,26 @@ impl FileVolume {
                 self.publish_draft(&name)?;
             }
         }
-        let Some(in_use) = in_use.filter(|_| !is_written) else { return Ok(name) };
-        for other in self.0.list()?.collect::<io::Result<Vec<_>>>()? {
-            let is_needed = other.to_str().is_some_and(|o| o == name || in_use.contains(o));
-            if let Some(version) = parse_version(&other).filter(|_| !is_needed)
-                && self.has_content(&other, version)?
-            {
-                self.0.remove(&other)?;
-            }
+
+        if !is_written && let Some(in_use) = in_use {
+            self.remove_unused_versions(&name, in_use)?;
         }
         Ok(name)
+    }
+
+    /// Removes the unwritten versions other than `current` and those `in_use`.
+    fn remove_unused_versions(&self, current: &str, in_use: &BTreeSet<String>) -> io::Result<()> {
+        for name in self.0.list()?.collect::<io::Result<Vec<_>>>()? {
+            let is_needed =
+                name.to_str().is_some_and(|name| name == current || in_use.contains(name));
+            if !is_needed
+                && let Some(sent) = parse_version(&name)
+                && self.has_content(&name, sent)?
+            {
+                self.0.remove(&name)?;
+            }
+        }
+        Ok(())
     }
 
     fn write_draft(&self, content: impl io::Read, access: FileAccess) -> io::Result<()> {
@@ -120,11 +145,13 @@ impl FileVolume {
     pub(super) fn create_spool(&self) -> io::Result<File> {
         self.0.remove(SPOOL_NAME.as_ref())?;
         let spool = self.0.create_file(SPOOL_NAME.as_ref())?;
-        self.0.remove(SPOOL_NAME.as_ref()).map(|()| spool)
+        self.0.remove(SPOOL_NAME.as_ref())?;
+        Ok(spool)
     }
 
-    /// Keeps the copy of a container, from its archive, if it differs from the `version` that the container was given.
-    /// Returns the name under which it is kept: `data`, or another one if the volume has written data already.
+    /// Keeps the copy of a container, from its archive, if it differs from the `version` that the
+    /// container was given. Returns the name under which it is kept: `data`, or another one if the
+    /// volume has written data already.
     pub(super) fn keep_copy(
         &self,
         mut archive: File,
@@ -133,21 +160,25 @@ impl FileVolume {
     ) -> io::Result<Option<String>> {
         archive.rewind()?;
         let mut archive = tar::Archive::new(archive);
-        let entry = archive.entries()?.next().transpose()?;
-        let entry = entry.filter(|entry| entry.header().entry_type().is_file());
-        let Some((entry, sent)) = entry.zip(parse_version(version.as_ref())) else {
+        let Some(entry) = archive.entries()?.next().transpose()? else { return Ok(None) };
+        if !entry.header().entry_type().is_file() {
             return Ok(None);
-        };
+        }
+        let Some(sent) = parse_version(version.as_ref()) else { return Ok(None) };
+
         let access = FileAccess::from_header(entry.header())?;
         self.write_draft(entry, access)?;
         if self.has_content(DRAFT_NAME.as_ref(), sent)? {
-            return self.0.remove(DRAFT_NAME.as_ref()).map(|()| None);
+            self.0.remove(DRAFT_NAME.as_ref())?;
+            return Ok(None);
         }
+
         let name = if self.detect_write(&mut VerifiedVersions::new())? {
             format!("copy-{}", Digest::of(container.as_bytes()).short())
         } else {
             DATA_NAME.to_owned()
         };
-        self.publish_draft(&name).map(|()| Some(name))
+        self.publish_draft(&name)?;
+        Ok(Some(name))
     }
 }

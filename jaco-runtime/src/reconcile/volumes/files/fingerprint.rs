@@ -1,6 +1,7 @@
 //! Describes what the agent has put into the volume of a sent directory. Pure.
 //!
-//! Names, kinds and contents count. Owners, modes and times do not, because entrypoints change them.
+//! Names, kinds and contents count. Owners, modes and times do not, because entrypoints change
+//! them.
 
 use std::{collections::BTreeSet, fmt, os::unix::ffi::OsStrExt as _, path::Path};
 
@@ -14,7 +15,8 @@ use super::{
 /// Identifies an entry of a tree with its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct EntryId {
-    /// The digest of its path, kind and size, by which most foreign files are recognised without reading them.
+    /// The digest of its path, kind and size, by which most foreign files are recognised without
+    /// reading them.
     outline: Digest,
     content: Digest,
 }
@@ -34,7 +36,8 @@ impl EntryId {
     }
 }
 
-/// The entries that a volume has as long as no container has written to it. The default describes an empty volume.
+/// The entries that a volume has as long as no container has written to it. The default describes
+/// an empty volume.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct DeliveryFingerprint {
     /// The archive that was delivered completely.
@@ -136,9 +139,13 @@ impl fmt::Display for DeliveryFingerprint {
         if self.is_unfinished {
             writeln!(f, "unfinished")?;
         }
-        self.archive.iter().try_for_each(|digest| writeln!(f, "archive {digest}"))?;
+        if let Some(digest) = self.archive {
+            writeln!(f, "archive {digest}")?;
+        }
         for (name, set) in self.name_sets() {
-            set.iter().try_for_each(|id| writeln!(f, "{name} {} {}", id.outline, id.content))?;
+            for id in set {
+                writeln!(f, "{name} {} {}", id.outline, id.content)?;
+            }
         }
         Ok(())
     }

@@ -1,8 +1,9 @@
-//! Delivers sent files and directories into their volumes, and finds out whether containers have written to them.
+//! Delivers sent files and directories into their volumes, and finds out whether containers have
+//! written to them.
 //!
-//! A sent file or directory follows the client until a container has written to it; from then on it is data. Containers
-//! control these trees, so all access goes through `handle`. Volumes whose directory this process cannot write are left to
-//! `fill` and to the engine's copies of files.
+//! A sent file or directory follows the client until a container has written to it; from then on it
+//! is data. Containers control these trees, so all access goes through `handle`. Volumes whose
+//! directory this process cannot write are left to `fill` and to the engine's copies of files.
 
 mod archive;
 mod container_copies;
@@ -55,8 +56,8 @@ pub struct VolumeFiles {
     pub(in crate::reconcile) engine: Arc<SharedEngine>,
 }
 
-/// It shares the engine with the workers of replicas, and the agent replaces a worker that panics. A panic therefore breaks
-/// nothing here either.
+/// It shares the engine with the workers of replicas, and the agent replaces a worker that panics.
+/// A panic therefore breaks nothing here either.
 impl RefUnwindSafe for VolumeFiles {}
 
 impl fmt::Debug for VolumeFiles {
@@ -72,12 +73,14 @@ impl VolumeFiles {
 
     /// Returns whether a container has written to the volume of a sent file or directory.
     ///
-    /// `sent` is the tar archive that the current revision has for a directory. It identifies a volume that an earlier
-    /// release has filled. A volume that does not exist is not written. If the node cannot access the files of a volume, a
-    /// directory counts as written, and a file does not.
+    /// `sent` is the tar archive that the current revision has for a directory. It identifies a
+    /// volume that an earlier release has filled. A volume that does not exist is not written. If
+    /// the node cannot access the files of a volume, a directory counts as written, and a file does
+    /// not.
     ///
     /// # Errors
-    /// Returns the error of the engine, or [`RuntimeError::Files`] if the volume or the archive cannot be read.
+    /// Returns the error of the engine, or [`RuntimeError::Files`] if the volume or the archive
+    /// cannot be read.
     pub async fn is_written(
         &self,
         volume: &str,
@@ -88,10 +91,12 @@ impl VolumeFiles {
         if is_file_volume(volume) {
             return engine.is_file_written(volume, &mut cache).await;
         }
+
         if engine.runtime.volume(volume).await?.is_none() || engine.fills.has_begun(volume) {
             return Ok(false);
         }
         let Some(path) = engine.find_writable_path(volume).await? else { return Ok(true) };
+
         let mount_points = &engine.list_assigned_mount_points(volume);
         access_files("inspect a volume", || {
             let root = DirectoryHandle::open(&path)?;
@@ -102,8 +107,9 @@ impl VolumeFiles {
         })
     }
 
-    /// Runs `work` between the hooks of the containers that write to these volumes or host paths. With a `limit`, they are
-    /// frozen meanwhile, but never longer than that. Returns the length of the pause with the result.
+    /// Runs `work` between the hooks of the containers that write to these volumes or host paths.
+    /// With a `limit`, they are frozen meanwhile, but never longer than that. Returns the length of
+    /// the pause with the result.
     ///
     /// # Errors
     /// Fails unless the writers stayed frozen until the work was done, and all hooks succeeded.
@@ -141,8 +147,8 @@ impl VolumeFiles {
 
     /// Returns the disk usage of an engine volume or an absolute host path, in bytes.
     ///
-    /// Returns `None` if the usage is unknown or takes more than three seconds to measure. Follows no links, and stays on one
-    /// file system.
+    /// Returns `None` if the usage is unknown or takes more than three seconds to measure. Follows
+    /// no links, and stays on one file system.
     pub async fn size(&self, location: &str) -> Option<u64> {
         let deadline = Instant::now() + SIZE_TIMEOUT;
         let measure = async {
@@ -220,7 +226,8 @@ impl DeliveryState {
     }
 }
 
-/// Returns the directory of a volume if this process can write it. The daemon's sandbox may make it read-only.
+/// Returns the directory of a volume if this process can write it. The daemon's sandbox may make it
+/// read-only.
 fn into_writable_path(volume: EngineVolume) -> Option<PathBuf> {
     volume.path.filter(|path| access(path, Access::WRITE_OK).is_ok())
 }
@@ -250,6 +257,7 @@ impl SharedEngine {
                 cache.path = self.find_writable_path(volume).await?;
             }
         }
+
         let Some(path) = &cache.path else { return Ok(false) };
         access_files("inspect a volume", || {
             FileVolume(DirectoryHandle::open(path)?).detect_write(&mut cache.verified)

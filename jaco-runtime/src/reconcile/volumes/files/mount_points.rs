@@ -1,7 +1,7 @@
 //! Finds the mount points that a container needs inside its sent directories. Pure.
 //!
-//! The engine cannot create a mount point in a read-only mount, and it refuses a `subpath` that does not exist. Mount points
-//! that it does create must not count as writes.
+//! The engine cannot create a mount point in a read-only mount, and it refuses a `subpath` that
+//! does not exist. Mount points that it does create must not count as writes.
 
 use std::{
     io,
@@ -56,13 +56,14 @@ pub(super) fn find_in_volume(
         // The engine copies the image's files and their owner into a volume only while it is empty.
         let is_copied = matches!(mount.source, MountSource::Volume { nocopy: false, .. });
         let is_left_to_engine = is_copied && !mount.read_only && subpath.is_none();
+
         if !base.as_os_str().is_empty() {
             points.push(MountPoint { path: base.clone(), kind: Some(EntryKind::Directory) });
         }
-        points.extend(find_below(mount, spec, files, host).into_iter().map(|point| MountPoint {
-            path: base.join(point.path),
-            kind: point.kind.filter(|_| !is_left_to_engine),
-        }));
+        for point in find_below(mount, spec, files, host) {
+            let kind = if is_left_to_engine { None } else { point.kind };
+            points.push(MountPoint { path: base.join(point.path), kind });
+        }
     }
     points
 }
@@ -74,22 +75,34 @@ fn find_below(
     files: &[AssignedFile],
     host: HostPathKind<'_>,
 ) -> Vec<MountPoint> {
-    let mounts = spec.mounts.iter().map(|mount| mount.target.as_str());
-    let below: Vec<(&str, PathBuf)> = mounts
-        .chain(files.iter().map(|file| file.target.as_str()))
-        .filter_map(|target| {
-            let path = normalize(Path::new(target).strip_prefix(&outer.target).ok()?)?;
-            (!path.as_os_str().is_empty()).then_some((target, path))
-        })
-        .collect();
-    let is_direct = |path: &Path| list_parents(path).all(|p| below.iter().all(|(_, o)| o != p));
-    let direct = below.iter().filter(|(_, path)| is_direct(path));
-    direct
-        .map(|(target, path)| {
-            let guess = outer.read_only.then_some(EntryKind::Directory);
-            MountPoint { path: path.clone(), kind: find_kind(target, spec, files, host).or(guess) }
-        })
-        .collect()
+    let mount_targets = spec.mounts.iter().map(|mount| mount.target.as_str());
+    let file_targets = files.iter().map(|file| file.target.as_str());
+    let mut below = Vec::new();
+    for target in mount_targets.chain(file_targets) {
+        if let Ok(relative) = Path::new(target).strip_prefix(&outer.target)
+            && let Some(path) = normalize(relative)
+            && !path.as_os_str().is_empty()
+        {
+            below.push((target, path));
+        }
+    }
+
+    let is_mount_point = |path: &Path| below.iter().any(|(_, other)| other == path);
+    let mut points = Vec::new();
+    for (target, path) in &below {
+        // A mount point below another one lies in that other mount.
+        if list_parents(path).any(is_mount_point) {
+            continue;
+        }
+
+        // The engine cannot create it in a read-only mount, so an unknown kind must be guessed.
+        let mut kind = find_kind(target, spec, files, host);
+        if kind.is_none() && outer.read_only {
+            kind = Some(EntryKind::Directory);
+        }
+        points.push(MountPoint { path: path.clone(), kind });
+    }
+    points
 }
 
 /// Returns whether a file or a directory is mounted at a path of the container, if that is known.
@@ -115,7 +128,26 @@ fn find_kind(
     }
 }
 
-/// Adds the missing mount points to the archives of the directories that a container gets as read-only copies.
+/// Appends an empty file or directory with the owner of a sent directory.
+fn append_empty(
+    archive: &mut tar::Builder<Vec<u8>>,
+    path: &Path,
+    kind: EntryKind,
+    owner: &AssignedFile,
+) -> io::Result<()> {
+    let mut header = tar::Header::new_gnu();
+    if kind == EntryKind::Directory {
+        header.set_entry_type(tar::EntryType::Directory);
+    }
+    header.set_uid(owner.uid.into());
+    header.set_gid(owner.gid.into());
+    header.set_mode(0o755);
+    header.set_size(0);
+    archive.append_data(&mut header, path, io::empty())
+}
+
+/// Adds the missing mount points to the archives of the directories that a container gets as
+/// read-only copies.
 pub(super) fn add_to_copies(
     spec: &ContainerSpec,
     files: &mut [AssignedFile],
@@ -123,27 +155,28 @@ pub(super) fn add_to_copies(
 ) -> io::Result<()> {
     for mount in spec.mounts.iter().filter(|mount| mount.as_content().is_some()) {
         let points = find_below(mount, spec, files, host);
+        if points.is_empty() {
+            continue;
+        }
         let copy = files.iter_mut().find(|file| file.is_directory() && file.target == mount.target);
-        let Some(copy) = copy.filter(|_| !points.is_empty()) else { continue };
+        let Some(copy) = copy else { continue };
         let sent = SentTree::from_archive(&copy.content.0)?;
+
         let mut added = tar::Builder::new(Vec::new());
         for MountPoint { path, kind } in &points {
-            let is_missing = !sent.entries.contains_key(path) && !sent.is_below_file(path);
-            let Some(kind) = kind.filter(|_| is_missing) else { continue };
-            let parents = list_parents(path).filter(|parent| !sent.entries.contains_key(*parent));
-            let parents = parents.map(|parent| (parent, EntryKind::Directory));
-            for (path, kind) in parents.chain([(path.as_path(), kind)]) {
-                let mut header = tar::Header::new_gnu();
-                if kind == EntryKind::Directory {
-                    header.set_entry_type(tar::EntryType::Directory);
-                }
-                header.set_uid(copy.uid.into());
-                header.set_gid(copy.gid.into());
-                header.set_mode(0o755);
-                header.set_size(0);
-                added.append_data(&mut header, path, io::empty())?;
+            let Some(kind) = *kind else { continue };
+            if sent.entries.contains_key(path) || sent.is_below_file(path) {
+                continue;
             }
+
+            for parent in list_parents(path) {
+                if !sent.entries.contains_key(parent) {
+                    append_empty(&mut added, parent, EntryKind::Directory, copy)?;
+                }
+            }
+            append_empty(&mut added, path, kind, copy)?;
         }
+
         // The unfinished builder has no end marker, so the original archive continues it.
         copy.content = FileContent([added.get_ref(), &*copy.content.0].concat().into());
     }
