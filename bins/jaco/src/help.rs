@@ -9,20 +9,71 @@ use clap::{
 
 use crate::cli::Cli;
 
-/// The commands of each group. Commands that are not listed join the last group.
-const GROUPS: [(&str, &[&str]); 8] = [
-    ("Deploy", &["up", "down", "apply", "diff", "validate", "pull", "rollback", "delete"]),
-    ("Control services", &["scale", "restart", "stop", "start", "maintenance", "wait"]),
-    ("Observe", &["ls", "ps", "status", "logs", "events", "history", "stats", "top", "get"]),
-    ("Troubleshoot", &["dashboard", "problems", "explain", "notify"]),
-    ("Work in containers", &["run", "exec", "cp", "port-forward"]),
-    ("Manage resources", &["volume", "image", "secret", "config", "registry", "cert"]),
-    (
-        "Operate the cluster",
-        &["cluster", "node", "token", "audit", "doctor", "backup", "restore", "self-upgrade"],
-    ),
-    ("Set up the CLI", &["context", "completion", "man", "version"]),
+/// A heading of the help, with its commands in their order.
+struct CommandGroup {
+    title: &'static str,
+    commands: &'static [&'static str],
+}
+
+/// Commands that are not listed join the last group.
+const GROUPS: [CommandGroup; 8] = [
+    CommandGroup {
+        title: "Deploy",
+        commands: &["up", "down", "apply", "diff", "validate", "pull", "rollback", "delete"],
+    },
+    CommandGroup {
+        title: "Control services",
+        commands: &["scale", "restart", "stop", "start", "maintenance", "wait"],
+    },
+    CommandGroup {
+        title: "Observe",
+        commands: &["ls", "ps", "status", "logs", "events", "history", "stats", "top", "get"],
+    },
+    CommandGroup {
+        title: "Troubleshoot",
+        commands: &["dashboard", "problems", "explain", "notify"],
+    },
+    CommandGroup { title: "Work in containers", commands: &["run", "exec", "cp", "port-forward"] },
+    CommandGroup {
+        title: "Manage resources",
+        commands: &["volume", "image", "secret", "config", "registry", "cert"],
+    },
+    CommandGroup {
+        title: "Operate the cluster",
+        commands: &[
+            "cluster",
+            "node",
+            "token",
+            "audit",
+            "doctor",
+            "backup",
+            "restore",
+            "self-upgrade",
+        ],
+    },
+    CommandGroup {
+        title: "Set up the CLI",
+        commands: &["context", "completion", "man", "version"],
+    },
 ];
+
+/// The place of a command in the help.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HelpPosition {
+    group: usize,
+    line: usize,
+}
+
+impl HelpPosition {
+    fn of(command: &Command) -> Self {
+        for (group, CommandGroup { commands, .. }) in GROUPS.iter().enumerate() {
+            if let Some(line) = commands.iter().position(|name| *name == command.get_name()) {
+                return Self { group, line };
+            }
+        }
+        Self { group: GROUPS.len() - 1, line: usize::MAX }
+    }
+}
 
 /// Compose's commands and options, and their replacements.
 const ALTERNATIVES: [(&[&str], &str); 17] = [
@@ -56,24 +107,21 @@ pub(crate) fn build_parser() -> Command {
     let root = Cli::command();
     let header = root.get_styles().get_header();
     let literal = root.get_styles().get_literal();
-    let position = |command: &Command| {
-        let mut groups = GROUPS.iter().enumerate();
-        let found = groups.find_map(|(group, (_, names))| {
-            Some((group, names.iter().position(|name| *name == command.get_name())?))
-        });
-        found.unwrap_or((GROUPS.len() - 1, usize::MAX))
-    };
+
     let mut commands: Vec<_> = root.get_subcommands().filter(|c| !c.is_hide_set()).collect();
-    commands.sort_by_key(|command| position(command));
+    commands.sort_by_key(|command| HelpPosition::of(command));
+
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for group in commands.chunk_by(|a, b| position(a).0 == position(b).0) {
-        let _ = writeln!(template, "\n{header}{}:{header:#}", GROUPS[position(group[0]).0].0);
+    for group in commands.chunk_by(|a, b| HelpPosition::of(a).group == HelpPosition::of(b).group) {
+        let title = GROUPS[HelpPosition::of(group[0]).group].title;
+        let _ = writeln!(template, "\n{header}{title}:{header:#}");
         for command in group {
             let name = command.get_name();
             let about = command.get_about().unwrap_or_default();
             let _ = writeln!(template, "  {literal}{name:<14}{literal:#}{about}");
         }
     }
+
     // Hiding the commands removes clap's own list.
     root.mut_subcommands(|command| command.hide(true))
         .override_usage("jaco [OPTIONS] <COMMAND>")
@@ -87,10 +135,13 @@ pub(crate) fn suggest_alternative(error: &clap::Error) -> Option<clap::Error> {
         ErrorKind::UnknownArgument => error.get(ContextKind::InvalidArg)?,
         _ => return None,
     };
+
     let matches = Cli::command().ignore_errors(true).try_get_matches().ok()?;
-    let typed = matches
-        .subcommand_name()
-        .map_or_else(|| unknown.to_string(), |parent| format!("{parent} {unknown}"));
+    let typed = match matches.subcommand_name() {
+        Some(parent) => format!("{parent} {unknown}"),
+        None => unknown.to_string(),
+    };
+
     let (_, hint) =
         ALTERNATIVES.iter().find(|(spellings, _)| spellings.contains(&typed.as_str()))?;
     Some(clap::Error::raw(error.kind(), format!("there is no `jaco {typed}`\nhint: {hint}\n")))

@@ -1,7 +1,8 @@
 //! Remembers which warnings `jaco apply` has shown, so that later applies count them in one line.
 //!
-//! The cache has one file for each deployment of each cluster. It holds only digests, because a warning may quote a manifest.
-//! No failure here may fail a command: without the file, every warning is shown.
+//! The cache has one file for each deployment of each cluster. It holds only digests, because a
+//! warning may quote a manifest. No failure here may fail a command: without the file, every
+//! warning is shown.
 
 use std::{
     collections::BTreeSet,
@@ -36,14 +37,14 @@ pub(crate) struct ShownWarnings {
 }
 
 impl ShownWarnings {
-    /// Reads the record of a deployment. It is empty if there is no cache or the cluster cannot be identified.
+    /// Reads the record of a deployment. It is empty if there is no cache or the cluster cannot be
+    /// identified.
     pub(crate) async fn load(deployment: &DeploymentName, client: &Client, out: &Output) -> Self {
         let Some(cache) = &out.cache_directory else { return Self::default() };
         let status = tokio::time::timeout(CLUSTER_ID_TIMEOUT, client.cluster_status()).await;
-        let Some(cluster) = status.ok().and_then(Result::ok).and_then(|status| status.cluster_id)
-        else {
-            return Self::default();
-        };
+        let Ok(Ok(status)) = status else { return Self::default() };
+        let Some(cluster) = status.cluster_id else { return Self::default() };
+
         let name = Digest::of(format!("{cluster}/{deployment}").as_bytes());
         let file = cache.join("warnings").join(name.to_string());
         let text = fs::read_to_string(&file).unwrap_or_default();
@@ -51,7 +52,8 @@ impl ShownWarnings {
         Self { file: Some(file), digests }
     }
 
-    /// Prints the warnings that are new or about data, and counts the others in one line. `-v` prints all of them.
+    /// Prints the warnings that are new or about data, and counts the others in one line. `-v`
+    /// prints all of them.
     pub(crate) fn print(&self, warnings: &[Diagnostic], out: &Output) {
         let (folded, shown): (Vec<_>, Vec<_>) = warnings.iter().cloned().partition(|warning| {
             !out.verbose && !warning.is_about_data() && self.digests.contains(&digest(warning))
@@ -64,14 +66,17 @@ impl ShownWarnings {
         }
     }
 
-    /// Records the warnings of a successful apply, and forgets those that no longer hold. `-q` has shown no new warning.
+    /// Records the warnings of a successful apply, and forgets those that no longer hold. `-q` has
+    /// shown no new warning.
     pub(crate) fn save(self, warnings: &[Diagnostic], out: &Output) {
         let current = warnings.iter().filter(|warning| !warning.is_about_data()).map(digest);
         let shown: BTreeSet<_> =
             current.filter(|digest| !out.quiet || self.digests.contains(digest)).collect();
-        let Some(file) = self.file.filter(|file| shown != self.digests && is_own(file)) else {
+        let Some(file) = self.file else { return };
+        if shown == self.digests || !is_own(&file) {
             return;
-        };
+        }
+
         let lines: Vec<_> = shown.iter().map(ToString::to_string).collect();
         // If this fails, the next apply shows the warnings again.
         let _ = write_private(&file, &lines.join("\n"));
@@ -83,8 +88,8 @@ fn digest(warning: &Diagnostic) -> Digest {
     Digest::of(format!("{}\0{}", warning.path, warning.message).as_bytes())
 }
 
-/// Returns whether a path, or its nearest existing parent, belongs to this user. With `sudo -E`, root must not create
-/// directories in another user's home.
+/// Returns whether a path, or its nearest existing parent, belongs to this user. With `sudo -E`,
+/// root must not create directories in another user's home.
 pub(crate) fn is_own(path: &Path) -> bool {
     let nearest = path.ancestors().find_map(|ancestor| fs::metadata(ancestor).ok());
     nearest.is_some_and(|metadata| metadata.uid() == rustix::process::geteuid().as_raw())

@@ -19,12 +19,13 @@ pub(crate) fn format_option(hazards: &[Hazard]) -> String {
     format!("--allow {}", names.join(","))
 }
 
-/// Applies a manifest. If the cluster refuses it because of hazards and a person agrees to them, sends it again with these
-/// hazards allowed. The manifest is not read again, so the person agrees to exactly what is applied. Also
-/// returns the hazards that the person has confirmed.
+/// Applies a manifest. If the cluster refuses it because of hazards and a person agrees to them,
+/// sends it again with these hazards allowed. The manifest is not read again, so the person agrees
+/// to exactly what is applied. Also returns the hazards that the person has confirmed.
 ///
 /// # Errors
-/// Any refusal by the cluster; `confirmation_required` if nobody can be asked or the person declines.
+/// Any refusal by the cluster; `confirmation_required` if nobody can be asked or the person
+/// declines.
 pub(crate) async fn deploy_or_ask(
     mut manifest: ResolvedManifest,
     client: &Client,
@@ -36,12 +37,14 @@ pub(crate) async fn deploy_or_ask(
             Ok(applied) => return Ok((applied.into_inner(), confirmed)),
             Err(error) => error,
         };
+
         let hazards = error.hazards();
         let has_new_hazard = hazards.iter().any(|hazard| !confirmed.contains(hazard));
         let refusal = match error {
             jaco_client::Error::Api(refusal) if has_new_hazard && out.can_ask() => refusal,
             other => return Err(other.into()),
         };
+
         out.warn(&format!("this apply is hazardous: {}", refusal.message));
         if let Some(hint) = refusal.hint() {
             out.hint(hint);
@@ -53,6 +56,7 @@ pub(crate) async fn deploy_or_ask(
             let declined = ApiError::new(ErrorCode::ConfirmationRequired, message);
             return Err(Error::Client(declined.with("hint", hint).into()));
         }
+
         for hazard in hazards {
             manifest.allow(hazard);
             confirmed.push(hazard);

@@ -24,7 +24,8 @@ pub struct PreviewArgs {
 }
 
 impl PreviewArgs {
-    /// Turns a manifest into the preview, if there is one. Call it before images are built, which are named after the deployment.
+    /// Turns a manifest into the preview, if there is one. Call it before images are built, which
+    /// are named after the deployment.
     pub(crate) fn convert(&self, mut manifest: Manifest) -> Result<Manifest, Error> {
         if let Some(name) = &self.preview {
             manifest.set_preview(name, self.ttl.unwrap_or(PreviewSpec::DEFAULT_TTL.to_std()))?;
@@ -39,14 +40,17 @@ impl PreviewArgs {
         client: &Client,
         out: &Output,
     ) -> Result<(), Error> {
-        let (Some(source), name) = (&self.data_from, manifest.deployment()) else { return Ok(()) };
-        let Some(volumes) = client.clone_into_preview(source, manifest, show_progress(out)).await?
-        else {
+        let Some(source) = &self.data_from else { return Ok(()) };
+        let name = manifest.deployment();
+
+        let volumes = client.clone_into_preview(source, manifest, show_progress(out)).await?;
+        let Some(volumes) = volumes else {
             out.say(&format!(
                 "{name} keeps its data. For new clones, first run `jaco delete {name} --volumes`."
             ));
             return Ok(());
         };
+
         match &volumes.cloned[..] {
             [] => out.warn(&format!("{name} starts empty: it has none of the volumes of {source}")),
             [one] => out.say(&format!("Cloned {one}.")),

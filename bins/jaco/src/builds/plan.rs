@@ -68,7 +68,11 @@ pub(super) fn plan(
     for (name, service) in list_buildable(document) {
         let can_pull = service["image"].is_string() && service["pull_policy"] != "build";
         let pulls = can_pull && (options.pulls || service["pull_policy"] == "always");
-        let kept = current.filter(|_| !pulls).and_then(|current| find_build(current, name));
+        let kept = match current {
+            Some(current) if !pulls => find_build(current, name),
+            _ => None,
+        };
+
         let is_missing = service["pull_policy"] == "build" || (kept.is_none() && !can_pull);
         let is_selected = options.services.is_empty() || options.services.contains(name);
         if is_selected && (options.rebuilds || (options.builds_missing && is_missing)) {
@@ -86,21 +90,25 @@ pub(super) fn plan(
 fn find_build(deployment: &DeploymentStatus, service: &str) -> Option<String> {
     let image = &deployment.services.iter().find(|status| status.name == service)?.image;
     let tag = image.strip_prefix(&repository(&deployment.name, service))?.strip_prefix(':')?;
-    (tag.len() == TAG_DIGITS && tag.bytes().all(|b| b.is_ascii_hexdigit())).then(|| image.clone())
+    let is_built = tag.len() == TAG_DIGITS && tag.bytes().all(|byte| byte.is_ascii_hexdigit());
+    is_built.then(|| image.clone())
 }
 
 /// Lists the services without `build` whose `image` is the one that `builder` builds.
 pub(crate) fn list_image_users(document: &Json, builder: &str) -> Vec<String> {
     let build = &document["services"][builder]["build"];
+    if !build.is_object() {
+        return Vec::new();
+    }
+
     let parse = |name: &str| name.parse::<ImageName>().ok();
     let tags = build["tags"].as_array().into_iter().flatten().filter_map(Json::as_str);
     let names: Vec<_> =
         tags.filter_map(parse).chain(parse(&local_name(document, builder))).collect();
+
     let is_user = |service: &Json| {
         let image = service["image"].as_str().and_then(parse);
-        build.is_object()
-            && service["build"].is_null()
-            && image.is_some_and(|image| names.contains(&image))
+        service["build"].is_null() && image.is_some_and(|image| names.contains(&image))
     };
     let services = document["services"].as_object().into_iter().flatten();
     services.filter(|(_, service)| is_user(service)).map(|(name, _)| name.clone()).collect()

@@ -1,4 +1,5 @@
-//! Implements `jaco down`, which stops the project, and deletes it with its volumes only with `--volumes`.
+//! Implements `jaco down`, which stops the project, and deletes it with its volumes only with
+//! `--volumes`.
 
 use std::collections::BTreeSet;
 
@@ -35,8 +36,8 @@ pub struct DownArgs {
     pub project: ProjectArgs,
 }
 
-/// Stops or deletes the project's deployment, and waits until its containers are gone. As in Compose, a project that was
-/// never deployed is no error.
+/// Stops or deletes the project's deployment, and waits until its containers are gone. As in
+/// Compose, a project that was never deployed is no error.
 ///
 /// # Errors
 /// If there is no project, or the user declines to delete its volumes.
@@ -52,6 +53,7 @@ pub async fn run(
         );
         return Err(Error::usage("`jaco down` takes no names", hint));
     }
+
     let deployment = project.merge(&args.project).deployment(None, client).await?;
     let location = out.locate(&deployment);
     let wait = WaitFlag { wait: Some(DEFAULT_WAIT) };
@@ -60,8 +62,12 @@ pub async fn run(
         delete::run(&DeleteArgs { deployment, volumes: true, wait }, client, out).await
     } else {
         let stopped = stop::stop_deployment(&deployment, &wait, client, out).await;
-        stopped.map(|()| out.say("Volumes and history are kept; `jaco up` starts it again."))
+        if stopped.is_ok() {
+            out.say("Volumes and history are kept; `jaco up` starts it again.");
+        }
+        stopped
     };
+
     match result {
         Err(Error::Client(error)) if error.code() == Some(ErrorCode::DeploymentNotFound) => {
             out.warn(&format!("there is no {location}"));
@@ -71,7 +77,8 @@ pub async fn run(
     }
 }
 
-/// Lists the volumes that will be deleted, and asks on a terminal: for every other command, `-v` means verbose.
+/// Lists the volumes that will be deleted, and asks on a terminal: for every other command, `-v`
+/// means verbose.
 async fn confirm_deletion(
     deployment: &DeploymentName,
     client: &Client,
@@ -83,6 +90,7 @@ async fn confirm_deletion(
     if !ids.is_empty() {
         out.warn(&format!("this deletes all data in {}", Vec::from_iter(ids).join(", ")));
     }
+
     let location = out.locate(deployment);
     if out.can_ask() && !out.confirm(&format!("Delete {location}?")) {
         return Err(Error::refused(

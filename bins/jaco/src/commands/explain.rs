@@ -13,7 +13,8 @@ use crate::{
 /// The arguments of `jaco explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Deployment, service, replica, route or volume, such as shop, shop/web, shop.web.1, shop.example.com or shop/data.
+    /// Deployment, service, replica, route or volume, such as shop, shop/web, shop.web.1,
+    /// shop.example.com or shop/data.
     #[arg(value_name = "NAME", add = complete::targets())]
     name: String,
 }
@@ -48,8 +49,11 @@ pub(super) fn print_section(
     lines: &[String],
     out: &mut Output,
 ) -> Result<(), Error> {
+    // Only the first line shows the heading.
     let mut label = format!("{heading}:");
-    lines.iter().try_for_each(|line| {
-        out.line(&format!("  {:<10}{}", std::mem::take(&mut label), one_line(line)))
-    })
+    for line in lines {
+        out.line(&format!("  {label:<10}{}", one_line(line)))?;
+        label.clear();
+    }
+    Ok(())
 }

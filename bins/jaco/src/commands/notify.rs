@@ -75,18 +75,20 @@ pub struct AddTargetArgs {
 /// # Errors
 /// `permission_denied`, `validation_failed`, or `peer_unreachable` if a test fails.
 pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let (verb, name) = match command {
-        Command::Add(args) => return add(*args, client, out).await,
-        Command::List => return list(client, out).await,
-        Command::Test { name } => client
-            .test_notification_target(&name)
-            .await
-            .map(|()| ("Sent a test message to", name))?,
-        Command::Remove { name } => {
-            client.remove_notification_target(&name).await.map(|()| ("Removed", name))?
+    match command {
+        Command::Add(args) => add(*args, client, out).await,
+        Command::List => list(client, out).await,
+        Command::Test { name } => {
+            client.test_notification_target(&name).await?;
+            out.result(&json!({"name": name}), |out| {
+                out.line(&format!("Sent a test message to {name}"))
+            })
         }
-    };
-    out.result(&json!({"name": name}), |out| out.line(&format!("{verb} {name}")))
+        Command::Remove { name } => {
+            client.remove_notification_target(&name).await?;
+            out.result(&json!({"name": name}), |out| out.line(&format!("Removed {name}")))
+        }
+    }
 }
 
 async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
@@ -99,6 +101,8 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
         (Kind::Email, args.smtp),
     ];
     let name = args.name;
+
+    // The parser requires exactly one kind.
     let mut channel = urls
         .into_iter()
         .find_map(|(kind, url)| Some(NotificationChannel::new(kind, url?)))
@@ -106,17 +110,22 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
     if channel.url == "-" {
         channel.url = read_secret("URL", out)?.to_string();
     }
-    let secret = (channel.kind == Kind::Webhook)
-        .then(|| format!("whsec_{}", BASE64_STANDARD.encode(rand::random::<[u8; 32]>())));
-    channel.secret = secret.clone().unwrap_or_default();
+
+    let mut secret = None;
+    if channel.kind == Kind::Webhook {
+        channel.secret = format!("whsec_{}", BASE64_STANDARD.encode(rand::random::<[u8; 32]>()));
+        secret = Some(channel.secret.clone());
+    }
     channel.sender = args.from.or(args.email.first().cloned()).unwrap_or_default();
     channel.recipients = args.email;
+
     client.add_notification_target(&name, channel).await?;
     out.result(&json!({"name": name, "secret": secret}), |out| {
         out.line(&format!("Added {name}; `jaco notify test {name}` tries it"))?;
-        secret
-            .iter()
-            .try_for_each(|secret| out.line(&format!("Signing secret, shown only now: {secret}")))
+        if let Some(secret) = &secret {
+            out.line(&format!("Signing secret, shown only now: {secret}"))?;
+        }
+        Ok(())
     })
 }
 

@@ -23,18 +23,14 @@ pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
             } else {
                 (style::WARNING, "warning")
             };
-            out.line(Printable::painted(color, severity, out.color).and(&format!(
-                ": {} (for {})",
-                problem.title,
-                style::age(out.now(), problem.since)
-            )))?;
+            let age = style::age(out.now(), problem.since);
+            let title = format!(": {} (for {age})", problem.title);
+            out.line(Printable::painted(color, severity, out.color).and(&title))?;
+
+            let skipped = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
             print_section("Cause", std::slice::from_ref(&problem.cause), out)?;
             print_section("Effects", &problem.effects, out)?;
-            print_section(
-                "Output",
-                problem.last_output.rchunks(MAX_OUTPUT_LINES).next().unwrap_or_default(),
-                out,
-            )?;
+            print_section("Output", &problem.last_output[skipped..], out)?;
             print_section("Run", std::slice::from_ref(&problem.command), out)?;
         }
         if problems.is_empty() { out.line("No problems.") } else { Ok(()) }

@@ -1,4 +1,5 @@
-//! Implements `jaco pull`, which reports the images that the next apply would pull. It changes nothing.
+//! Implements `jaco pull`, which reports the images that the next apply would pull. It changes
+//! nothing.
 
 use clap::Args;
 use jaco_api::model::{Change, Difference, ServiceName};
@@ -36,9 +37,11 @@ pub async fn run(
 ) -> Result<(), Error> {
     let mut manifest = project.merge(&args.project).read(Some(out))?;
     super::up::check_active(&manifest.normalize()?, &args.services)?;
+
     let options =
         BuildOptions { builds_missing: true, stage: BuildStage::Skip, ..BuildOptions::default() };
     provide_images(&mut manifest, &options, client, out).await?;
+
     let mut preview = client.diff(&manifest).await?;
     let is_selected = |difference: &Difference| {
         let service = difference.subject.strip_prefix("service ");
@@ -55,6 +58,7 @@ pub async fn run(
             && !difference.fields.is_empty()
     });
     preview.changed = !preview.differences.is_empty();
+
     out.warnings(&preview.warnings);
     out.result(&preview, |out| {
         if preview.changed {

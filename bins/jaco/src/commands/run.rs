@@ -1,6 +1,6 @@
 //! Implements `jaco run`, which runs a one-off task in a new container of a service.
 
-use std::{convert::Infallible, io::IsTerminal as _, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, io::IsTerminal as _, time::Duration};
 
 use clap::Args;
 use jaco_api::model::{DeploymentName, ExecCommand, NodeName, ReplicaId, ServiceName};
@@ -52,7 +52,8 @@ pub struct RunArgs {
     /// Accept a hazard that puts data at risk (repeatable or comma-separated).
     #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
     pub allow: Vec<Hazard>,
-    /// Accepted out of Compose habit: a task always gets input, starts no dependencies, and is removed.
+    /// Accepted out of Compose habit: a task always gets input, starts no dependencies, and is
+    /// removed.
     #[arg(short = 'i', long = "rm", aliases = ["interactive", "no-deps"], hide = true, overrides_with = "habit")]
     pub habit: bool,
     /// Command to run, followed by its arguments (default: the service's command).
@@ -81,12 +82,13 @@ pub async fn run(
         let hint = "write DEPLOYMENT/SERVICE, or use `jaco exec` for an existing container";
         return Err(Error::usage(format!("{container} is a replica, not a service"), hint));
     };
+
     let mut options = args.to_options()?;
     let has_terminal = options.command.terminal.is_some();
     let mut builds = args.build;
     let task = loop {
         if builds {
-            options.manifest = Some(build(project, (&deployment, &service), client, out).await?);
+            options.manifest = Some(build(project, &deployment, &service, client, out).await?);
         }
         match client.create_task(&deployment, &service, options.clone()).await {
             // An apply does not build the services of inactive profiles.
@@ -100,6 +102,7 @@ pub async fn run(
             result => break result?,
         }
     };
+
     out.warnings(&task.warnings);
     let ReplicaPlace { replica, node } = &task.place.clone();
     out.say(&format!("Running {replica} on {node}, in {}.", out.locate(&deployment)));
@@ -107,6 +110,7 @@ pub async fn run(
         started = task.start() => started?,
         never = report_progress(replica, client, out) => match never {},
     };
+
     if args.detach {
         out.result(&DetachedTask { replica, node }, |out| out.line(&replica.to_string()))?;
         out.hint(&format!(
@@ -114,6 +118,7 @@ pub async fn run(
         ));
         return Ok(());
     }
+
     match connect(process, true, has_terminal, out).await? {
         (0, _) => Ok(()),
         (code, _) => Err(Error::Exited(code)),
@@ -133,6 +138,7 @@ impl RunArgs {
                 Error::usage("--entrypoint has an unclosed quote", "quote its words as in a shell")
             })
         };
+
         let mut options = TaskOptions::default();
         options.command = ExecCommand {
             terminal: has_terminal.then(terminal_size),
@@ -149,7 +155,8 @@ impl RunArgs {
 /// Builds the image of a service, and returns the project's manifest with that image.
 async fn build(
     project: &ProjectArgs,
-    (deployment, service): (&DeploymentName, &ServiceName),
+    deployment: &DeploymentName,
+    service: &ServiceName,
     client: &Client,
     out: &Output,
 ) -> Result<ResolvedManifest, Error> {
@@ -160,12 +167,21 @@ async fn build(
             format!("run it in the directory of {deployment}, or as `jaco -p {deployment} run`");
         return Err(Error::refused(format!("this project is {own}, not {deployment}"), hint));
     }
+
     manifest.enable_for_task(service.clone());
     let document = manifest.normalize()?;
     let name = service.to_string();
-    let all = document["services"].as_object().into_iter().flat_map(|all| all.keys().cloned());
-    let builders = all.filter(|builder| list_image_users(&document, builder).contains(&name));
-    let services = builders.chain([name.clone()]).collect();
+
+    // The service may use an image that another service builds.
+    let mut services = BTreeSet::from([name.clone()]);
+    if let Some(all) = document["services"].as_object() {
+        for builder in all.keys() {
+            if list_image_users(&document, builder).contains(&name) {
+                services.insert(builder.clone());
+            }
+        }
+    }
+
     let options = BuildOptions { rebuilds: true, services, ..BuildOptions::default() };
     provide_images(&mut manifest, &options, client, out).await?;
     Ok(client.resolve(&manifest).await?)
@@ -176,9 +192,14 @@ async fn report_progress(task: &ReplicaId, client: &Client, out: &Output) -> Inf
     let mut shown = None;
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
-        let reason = client.replica(task).await.ok().and_then(|status| status.reason);
-        if let Some(reason) = reason.filter(|reason| shown.as_ref() != Some(reason)) {
-            out.say(&format!("{task}: {}", shown.insert(reason)));
+
+        // A failed request only delays this report. The start of the task reports its own errors.
+        let Ok(status) = client.replica(task).await else { continue };
+        if let Some(reason) = status.reason
+            && shown.as_ref() != Some(&reason)
+        {
+            out.say(&format!("{task}: {reason}"));
+            shown = Some(reason);
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Implements `jaco up`: an apply that builds missing images, waits until the services run, and follows their logs.
+//! Implements `jaco up`: an apply that builds missing images, waits until the services run, and
+//! follows their logs.
 
 use std::collections::BTreeSet;
 
@@ -62,6 +63,7 @@ pub async fn run(
     let UpArgs { options, services, .. } = args;
     let mut manifest = options.preview.convert(project.merge(&args.project).read(Some(out))?)?;
     let deployment = manifest.deployment()?;
+
     let mut builds = BuildOptions {
         builds_missing: !args.no_build,
         ..options.images.to_options(options.dry_run)
@@ -73,12 +75,14 @@ pub async fn run(
     if !services.is_empty() {
         refuse_other_changes(&manifest, &builds.services, client).await?;
     }
+
     let began = out.now();
     let limit = options.wait.limit();
     apply::apply(manifest, options, limit.or(Some(DEFAULT_WAIT)), client, out).await?;
     if args.detach || options.dry_run || limit.is_some() {
         return Ok(());
     }
+
     out.say(&format!(
         "Following the logs. Ctrl-C leaves {deployment} running; `jaco down` stops it."
     ));
@@ -107,17 +111,21 @@ fn select_services(document: &Json, args: &UpArgs) -> Result<BTreeSet<String>, E
     let mut pending: Vec<_> = args.services.iter().map(ToString::to_string).collect();
     let mut selected = BTreeSet::new();
     while let Some(name) = pending.pop() {
-        if selected.insert(name.clone()) {
-            let dependencies = services[&name]["depends_on"].as_object().filter(|_| !args.no_deps);
-            pending.extend(dependencies.into_iter().flat_map(|all| all.keys().cloned()));
-            pending.extend(list_image_users(document, &name));
+        if !selected.insert(name.clone()) {
+            continue;
         }
+        if !args.no_deps
+            && let Some(dependencies) = services[&name]["depends_on"].as_object()
+        {
+            pending.extend(dependencies.keys().cloned());
+        }
+        pending.extend(list_image_users(document, &name));
     }
     Ok(selected)
 }
 
-/// Fails if the apply would change or start other services. A revision covers the whole deployment, so their changes
-/// cannot be held back.
+/// Fails if the apply would change or start other services. A revision covers the whole deployment,
+/// so their changes cannot be held back.
 async fn refuse_other_changes(
     manifest: &Manifest,
     selected: &BTreeSet<String>,
@@ -125,12 +133,17 @@ async fn refuse_other_changes(
 ) -> Result<(), Error> {
     let preview = client.diff(manifest).await?;
     let current = find_deployment(&preview.deployment, true, client).await?;
-    let stopped = current.iter().filter(|current| current.state == DeploymentState::Stopped);
-    let started =
-        stopped.flat_map(|current| &current.services).map(|service| service.name.as_str());
+
     let changed = preview.differences.iter().filter_map(|d| d.subject.strip_prefix("service "));
-    let others: BTreeSet<_> =
-        changed.chain(started).filter(|name| !selected.contains(*name)).collect();
+    let mut others: BTreeSet<_> = changed.collect();
+    // An apply starts all services of a stopped deployment.
+    if let Some(current) = &current
+        && current.state == DeploymentState::Stopped
+    {
+        others.extend(current.services.iter().map(|service| service.name.as_str()));
+    }
+    others.retain(|name| !selected.contains(*name));
+
     if others.is_empty() {
         return Ok(());
     }

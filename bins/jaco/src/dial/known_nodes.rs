@@ -1,7 +1,8 @@
-//! Remembers the other nodes of a context's cluster, so that the context outlives the servers that it was created with.
+//! Remembers the other nodes of a context's cluster, so that the context outlives the servers that
+//! it was created with.
 //!
-//! The addresses are stored beside `contexts.yaml`, which only the user's own commands rewrite. No failure here may fail a
-//! command.
+//! The addresses are stored beside `contexts.yaml`, which only the user's own commands rewrite. No
+//! failure here may fail a command.
 
 use std::{fs, net::SocketAddr, path::PathBuf, time::Duration};
 
@@ -22,17 +23,19 @@ pub(crate) struct KnownNodes {
 }
 
 impl KnownNodes {
-    /// Reads the addresses. Returns `None` if servers are not verified: from this machine, a node's private address may
-    /// lead to a stranger, who must not receive the token.
+    /// Reads the addresses. Returns `None` if servers are not verified: from this machine, a node's
+    /// private address may lead to a stranger, who must not receive the token.
     pub(crate) fn load(context: &str, target: &DialTarget, env: &Environment) -> Option<Self> {
         let DialTarget::Remote { servers, trust: Some(_), .. } = target else { return None };
         // The nodes are not directly reachable.
         if SshDestination::from_server(servers.first()?).is_some() {
             return None;
         }
+
         // With other servers, the same name may stand for another cluster.
         let key = Digest::of(format!("{context} {}", servers.join(",")).as_bytes());
         let file = Contexts::path(env).ok()?.with_file_name("nodes").join(key.short());
+
         let text = fs::read_to_string(&file).unwrap_or_default();
         let learned =
             text.lines().filter(|line| line.parse::<SocketAddr>().is_ok_and(|a| a.port() > 0));
@@ -43,14 +46,15 @@ impl KnownNodes {
         })
     }
 
-    /// Returns a client that also tries the learned addresses. Refreshes them first, because the command may remove the
-    /// only node that is known so far.
+    /// Returns a client that also tries the learned addresses. Refreshes them first, because the
+    /// command may remove the only node that is known so far.
     pub(super) async fn connect(self, builder: Builder) -> Result<Client, Error> {
         let client = builder.clone().servers(&self.learned).lazy().await?;
         let members = match tokio::time::timeout(REFRESH_TIMEOUT, client.cluster_status()).await {
             Ok(Ok(status)) if !status.members.is_empty() => status.members,
             _ => return Ok(client),
         };
+
         let addresses = members.iter().map(|member| member.address.to_string());
         let mut current: Vec<_> =
             addresses.filter(|address| !self.configured.contains(address)).collect();
@@ -61,6 +65,7 @@ impl KnownNodes {
         if current == self.learned {
             return Ok(client);
         }
+
         if is_own(&self.file) {
             let _ = write_private(&self.file, &current.join("\n"));
         }

@@ -1,7 +1,7 @@
 //! Defines the only type of text that reaches standard output and standard error.
 //!
-//! Names, paths, reasons and logs come from other users. Their control characters could forge lines or command the terminal, so
-//! every constructor removes them.
+//! Names, paths, reasons and logs come from other users. Their control characters could forge lines
+//! or command the terminal, so every constructor removes them.
 
 use std::fmt::{self, Write as _};
 
@@ -10,7 +10,8 @@ use anstyle::Style;
 /// The sequence that ends all colours.
 const RESET: &str = "\u{1b}[0m";
 
-/// Text without control characters, except for line breaks and colours where the program has asked for them.
+/// Text without control characters, except for line breaks and colours where the program has asked
+/// for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Printable(String);
 
@@ -28,11 +29,12 @@ impl Printable {
         let mut result = Self::from_lines(parts.next().unwrap_or_default());
         let mut is_colored = false;
         for part in parts {
-            let numbers = part.strip_prefix('[').and_then(|rest| Some(rest.split_once('m')?.0));
-            let color = numbers
-                .filter(|all| all.bytes().all(|b| b.is_ascii_digit() || b == b';' || b == b':'));
-            is_colored = color.map_or(is_colored, |color| !matches!(color, "" | "0" | "39"));
-            result.0.push(if color.is_some() { '\u{1b}' } else { ' ' });
+            if let Some(color) = parse_color(part) {
+                is_colored = !matches!(color, "" | "0" | "39");
+                result.0.push('\u{1b}');
+            } else {
+                result.0.push(' ');
+            }
             result.0.push_str(&Self::from_lines(part).0);
         }
         if is_colored {
@@ -41,7 +43,8 @@ impl Printable {
         result
     }
 
-    /// Keeps the value of a JSON or YAML document. Their writers leave some control characters in quoted strings unescaped.
+    /// Keeps the value of a JSON or YAML document. Their writers leave some control characters in
+    /// quoted strings unescaped.
     #[must_use]
     pub fn from_document(text: &str) -> Self {
         let mut escaped = String::with_capacity(text.len());
@@ -68,6 +71,13 @@ impl Printable {
         self.0.push_str(&more.into().0);
         self
     }
+}
+
+/// Returns the parameters of the sequence after an escape character, if it only sets a colour.
+fn parse_color(sequence: &str) -> Option<&str> {
+    let (parameters, _) = sequence.strip_prefix('[')?.split_once('m')?;
+    let is_numeric = parameters.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b';' | b':'));
+    is_numeric.then_some(parameters)
 }
 
 /// Makes one line of a string.

@@ -39,14 +39,18 @@ impl ManifestArgs {
         let manifest = project
             .read_at(path, options)
             .map_err(|error| project.suggest_up(path).unwrap_or(error))?;
-        match manifest.find_name_conflict() {
-            // A project that was migrated from Compose may keep its old name in `.env` to adopt its volumes.
-            Some(NameConflict { deployment, project, is_from_default_file: true, .. }) => out.warn(&format!(
-                "using deployment {deployment} from jaco.yaml, although .env sets COMPOSE_PROJECT_NAME to {project}; \
-                 choose with -p"
-            )),
-            Some(conflict) => return Err(refuse_conflict(&conflict)),
-            None => {}
+
+        if let Some(conflict) = manifest.find_name_conflict() {
+            // A project that was migrated from Compose may keep its old name in `.env` to adopt its
+            // volumes.
+            if !conflict.is_from_default_file {
+                return Err(refuse_conflict(&conflict));
+            }
+            let NameConflict { deployment, project, .. } = conflict;
+            out.warn(&format!(
+                "using deployment {deployment} from jaco.yaml, \
+         although .env sets COMPOSE_PROJECT_NAME to {project}; choose with -p"
+            ));
         }
         Ok(manifest)
     }
@@ -56,9 +60,10 @@ impl ProjectArgs {
     /// Reads the project's manifest. Reports to `out` which compose files are used.
     pub(crate) fn read(&self, out: Option<&Output>) -> Result<Manifest, Error> {
         let manifest = self.read_at(None, self.options(out))?;
-        manifest
-            .find_name_conflict()
-            .map_or(Ok(manifest), |conflict| Err(refuse_conflict(&conflict)))
+        if let Some(conflict) = manifest.find_name_conflict() {
+            return Err(refuse_conflict(&conflict));
+        }
+        Ok(manifest)
     }
 
     fn options(&self, out: Option<&Output>) -> ManifestOptions {
@@ -76,7 +81,12 @@ impl ProjectArgs {
     }
 
     fn read_at(&self, path: Option<&Path>, options: ManifestOptions) -> Result<Manifest, Error> {
-        let mut manifest = options.read(path.map_or_else(|| self.find_directory(), Ok)?)?;
+        let path = match path {
+            Some(path) => path,
+            None => self.find_directory()?,
+        };
+        let mut manifest = options.read(path)?;
+
         if let Some(name) = &self.project_name {
             manifest.set_deployment(name)?;
         } else if !self.file.is_empty()
@@ -92,6 +102,7 @@ impl ProjectArgs {
                 format!("choose with `-p {project}` or `-p {deployment}`"),
             ));
         }
+
         if !self.profile.is_empty()
             && manifest
                 .variable("COMPOSE_PROFILES")
@@ -112,7 +123,8 @@ impl ProjectArgs {
         let Some(directory) = parent.filter(|parent| parent.is_dir()) else {
             return Ok(Path::new("."));
         };
-        // Using this jaco.yaml could replace its deployment with another project, and ignoring it would drop its routes.
+        // Using this jaco.yaml could replace its deployment with another project, and ignoring it
+        // would drop its routes.
         if Path::new(JACO_FILE).exists() && !directory.join(JACO_FILE).exists() {
             let file = self.file[0].display();
             let directory = directory.display();
@@ -131,7 +143,9 @@ impl ProjectArgs {
     /// Explains a missing path that is the name of a service.
     fn suggest_up(&self, path: Option<&Path>) -> Option<Error> {
         let name = path.filter(|path| !path.exists())?.to_str()?;
-        self.read(None).ok()?.normalize().ok()?["services"].get(name)?;
+        // If the project cannot be read either, the original error is the better one.
+        let document = self.read(None).ok()?.normalize().ok()?;
+        document["services"].get(name)?;
         Some(Error::refused(
             format!("{name} is a service, not a path"),
             format!("to deploy it, run `jaco up -d {name}`"),

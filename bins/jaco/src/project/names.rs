@@ -12,7 +12,8 @@ const NAME_HINT: &str =
     "`jaco status` lists the names; outside a project, write DEPLOYMENT/SERVICE";
 
 impl ProjectArgs {
-    /// Returns the project's deployment, or `None` outside a project. The deployment need not exist.
+    /// Returns the project's deployment, or `None` outside a project. The deployment need not
+    /// exist.
     pub(crate) async fn find_name(&self, client: &Client) -> Result<Option<DeploymentName>, Error> {
         if self.project_name.is_some() {
             return Ok(self.project_name.clone());
@@ -21,16 +22,16 @@ impl ProjectArgs {
             Err(Error::NoCompose { .. }) if !self.is_explicit() => return Ok(None),
             other => other?,
         };
+
         let name = manifest.deployment()?;
         if manifest.is_named_after_directory()
             && let Some(deployment) = find_deployment(&name, false, client).await?
         {
             let services = &manifest.normalize()?["services"];
-            if !deployment
-                .services
-                .iter()
-                .any(|service| services.get(service.name.as_str()).is_some())
-            {
+            let mut deployed = deployment.services.iter();
+            let shares_a_service =
+                deployed.any(|service| services.get(service.name.as_str()).is_some());
+            if !shares_a_service {
                 return Err(Error::refused(
                     format!(
                         "deployment {name} has the name of this directory, but none of its services"
@@ -61,7 +62,8 @@ impl ProjectArgs {
 
     /// Parses a name, which may be a bare service of the project.
     ///
-    /// A deployment with the same name takes precedence, unless an option selects the project or `T` cannot be a deployment.
+    /// A deployment with the same name takes precedence, unless an option selects the project or
+    /// `T` cannot be a deployment.
     pub(crate) async fn resolve<T>(&self, text: &str, client: &Client) -> Result<T, Error>
     where
         T: FromStr<Err: Display>,
@@ -74,6 +76,7 @@ impl ProjectArgs {
         if text.parse::<ServiceName>().is_err() || (literal.is_ok() && text.contains('.')) {
             return literal;
         }
+
         let is_ambiguous = literal.is_ok() && !self.is_explicit();
         let project = match self.find_name(client).await {
             Ok(Some(project)) => project,
@@ -87,6 +90,7 @@ impl ProjectArgs {
             // Broken files in the working directory must not prevent work on other deployments.
             Ok(None) | Err(_) => return literal,
         };
+
         if is_ambiguous {
             let deployment = find_deployment(&project, false, client).await?;
             let is_service = deployment.is_some_and(|d| d.services.iter().any(|s| s.name == text));
@@ -113,7 +117,8 @@ impl ProjectArgs {
         })
     }
 
-    /// Parses a deployment, or services of one deployment. No services means all of them, and no names the project.
+    /// Parses a deployment, or services of one deployment. No services means all of them, and no
+    /// names the project.
     pub(crate) async fn resolve_services(
         &self,
         names: &[String],
@@ -167,7 +172,8 @@ async fn fetch_deployment(
     })
 }
 
-/// Returns the status of a deployment that has all these services, or fails with `service_not_found`.
+/// Returns the status of a deployment that has all these services, or fails with
+/// `service_not_found`.
 pub(crate) async fn check_services(
     name: &DeploymentName,
     services: &[ServiceName],

@@ -52,7 +52,8 @@ async fn download(uri: &Uri, max_bytes: usize) -> Result<Vec<u8>, HttpsError> {
         .read_timeout(IDLE_TIMEOUT)
         .timeout(TRANSFER_TIMEOUT)
         .build()?;
-    read_body(client.get(uri.to_string()).send().await?.error_for_status()?, max_bytes).await
+    let response = client.get(uri.to_string()).send().await?.error_for_status()?;
+    read_body(response, max_bytes).await
 }
 
 #[cfg(test)]

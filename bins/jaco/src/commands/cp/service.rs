@@ -11,8 +11,8 @@ use crate::{
     project::{ProjectArgs, check_services},
 };
 
-/// Returns the source and destination of each copy. As in Compose, files are read from one replica of a service, and
-/// written to all of them.
+/// Returns the source and destination of each copy. As in Compose, files are read from one replica
+/// of a service, and written to all of them.
 pub(super) async fn list_copies(
     args: &CpArgs,
     project: &ProjectArgs,
@@ -25,6 +25,7 @@ pub(super) async fn list_copies(
     if matches!(from, Side::Container(..)) || matches!(to, Side::Container(..)) {
         return Ok(vec![(from, to)]);
     }
+
     let (name, path, is_source) = match (split(&args.source), split(&args.destination)) {
         (Some((name, path)), None) => (name, path, true),
         (None, Some((name, path))) => (name, path, false),
@@ -38,12 +39,20 @@ pub(super) async fn list_copies(
         return Err(Error::usage("standard input cannot be copied to several replicas", hint));
     }
     out.say(&format!("Using {}", replicas.join(", ")));
-    let sides = replicas.iter().map(|replica| Side::parse(&format!("{replica}:{path}")));
-    Ok(sides
-        .map(|side| if is_source { (side, to.clone()) } else { (from.clone(), side) })
-        .collect())
+
+    let mut copies = Vec::new();
+    for replica in &replicas {
+        let side = Side::parse(&format!("{replica}:{path}"));
+        if is_source {
+            copies.push((side, to.clone()));
+        } else {
+            copies.push((from.clone(), side));
+        }
+    }
+    Ok(copies)
 }
 
+/// Splits `SERVICE:PATH`. An argument that begins like a path is local, even if it has a colon.
 fn split(text: &str) -> Option<(&str, &str)> {
     text.split_once(':').filter(|(name, _)| !name.starts_with(['/', '.']))
 }
@@ -54,9 +63,11 @@ async fn list_replicas(container: &Container, client: &Client) -> Result<Vec<Str
         return Ok(vec![container.to_string()]);
     };
     check_services(&deployment, std::slice::from_ref(&service), client).await?;
+
     let query =
         StatusQuery { deployment: Some(deployment), service: Some(service), consistent: false };
     let view = client.status(&query).await?;
+
     let is_gone = |state| {
         matches!(state, ReplicaState::Lost | ReplicaState::Stopping | ReplicaState::Stopped)
     };

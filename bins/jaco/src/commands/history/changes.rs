@@ -27,20 +27,23 @@ pub(super) async fn describe_all(
         Err(error) if error.code() == Some(ErrorCode::PermissionDenied) => fetch(false).await?,
         other => other?,
     };
+
     let mut all = Vec::new();
-    for pair in fetched.windows(2) {
-        let differences = diff(Some(&pair[1].document), &pair[0].document, false);
+    for (newer, older) in fetched.iter().zip(fetched.iter().skip(1)) {
+        let differences = diff(Some(&older.document), &newer.document, false);
         let mut lines: Vec<_> = differences.iter().map(describe).collect();
         if lines.is_empty() {
             lines.push("no visible changes".to_owned());
         }
-        if pair[1].revision + 1 != pair[0].revision {
-            lines.push(format!("(compared with revision {})", pair[1].revision));
+        if older.revision + 1 != newer.revision {
+            lines.push(format!("(compared with revision {})", older.revision));
         }
         all.push(lines);
     }
+
     let is_first = revisions.last().is_some_and(|oldest| oldest.number == 1);
-    all.push(vec![if is_first { "created" } else { "oldest stored revision" }.to_owned()]);
+    let origin = if is_first { "created" } else { "oldest stored revision" };
+    all.push(vec![origin.to_owned()]);
     Ok(all)
 }
 

@@ -10,10 +10,12 @@ use crate::{
     resources::volumes::format_users,
 };
 
-/// Time limit for each request. Operators remove nodes that are down, so the list must not wait for them.
+/// Time limit for each request. Operators remove nodes that are down, so the list must not wait for
+/// them.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Prints the volumes that are bound to a node, followed by `consequence`. Prints nothing if there are none, and never fails.
+/// Prints the volumes that are bound to a node, followed by `consequence`. Prints nothing if there
+/// are none, and never fails.
 pub(super) async fn warn_about_volumes(
     node: &NodeName,
     consequence: &str,
@@ -34,6 +36,8 @@ pub(super) async fn warn_about_volumes(
             return out.warn(Printable::from_lines(&text));
         }
     };
+
+    // Measuring needs the node. If it does not respond, the volumes are listed without sizes.
     let volumes = list(node, true, client).await.unwrap_or(recorded);
     let noun = if volumes.len() == 1 { "volume" } else { "volumes" };
     let mut text = format!("{node} has {} {noun}:\n", volumes.len());
