@@ -1,4 +1,5 @@
-//! Checks the paths in `jacod.yaml` against the private `/tmp` and `/var/tmp` that the systemd unit gives the daemon.
+//! Checks the paths in `jacod.yaml` against the private `/tmp` and `/var/tmp` that the systemd unit
+//! gives the daemon.
 
 use std::path::{Path, PathBuf};
 
@@ -18,8 +19,9 @@ pub(crate) struct PrivatePathError {
     path: PathBuf,
 }
 
-/// Fails if the data directory would be deleted when the daemon stops. Only logs a warning about other paths: they lose no
-/// data, and a node that has run without them must still start after an upgrade.
+/// Fails if the data directory would be deleted when the daemon stops. Only logs a warning about
+/// other paths: they lose no data, and a node that has run without them must still start after an
+/// upgrade.
 pub(crate) fn check_paths(config: &Config, mounts: &MountTable) -> Result<(), PrivatePathError> {
     for error in find_private_paths(config, mounts) {
         if error.key == "data_dir" {
@@ -44,12 +46,16 @@ fn find_private_paths(config: &Config, mounts: &MountTable) -> Vec<PrivatePathEr
         ("acme_eab", config.acme.eab.as_ref().map(|account| account.key_file.as_path())),
         ("acme_dns", dns_file),
     ];
-    let is_private =
-        |path: &Path| mounts.find_restriction(path) == Some(PathRestriction::PrivateTmp);
-    let private = paths.into_iter().filter_map(|(key, path)| {
-        path.filter(|path| is_private(path)).map(|path| PrivatePathError { key, path: path.into() })
-    });
-    private.collect()
+
+    let mut private = Vec::new();
+    for (key, path) in paths {
+        if let Some(path) = path
+            && mounts.find_restriction(path) == Some(PathRestriction::PrivateTmp)
+        {
+            private.push(PrivatePathError { key, path: path.into() });
+        }
+    }
+    private
 }
 
 #[cfg(test)]

@@ -30,12 +30,18 @@ pub(super) type Encode = fn(&Event<'_>, &mut Vec<u8>);
 #[derive(Default)]
 pub(super) struct Batch {
     pub(super) bytes: Vec<u8>,
+    /// The offset after each line.
     ends: Vec<usize>,
 }
 
 impl Batch {
     pub(super) fn lines(&self) -> impl Iterator<Item = &[u8]> {
-        self.ends.iter().scan(0, |start, end| Some(&self.bytes[mem::replace(start, *end)..*end]))
+        let mut start = 0;
+        self.ends.iter().map(move |&end| {
+            let line = &self.bytes[start..end];
+            start = end;
+            line
+        })
     }
 }
 
@@ -55,7 +61,10 @@ pub(super) struct AccessLog {
 }
 
 /// Writes the last lines when it is dropped.
-pub(super) struct AccessLogGuard(Arc<Queue>, Option<JoinHandle<()>>);
+pub(super) struct AccessLogGuard {
+    queue: Arc<Queue>,
+    writer: Option<JoinHandle<()>>,
+}
 
 impl AccessLog {
     pub(super) fn start(
@@ -68,7 +77,7 @@ impl AccessLog {
             .name("access-log".to_owned())
             .spawn(move || shared.write_batches(write))?;
         let layer = Self { queue: Arc::clone(&queue), encode, writer: writer.thread().clone() };
-        Ok((layer, AccessLogGuard(queue, Some(writer))))
+        Ok((layer, AccessLogGuard { queue, writer: Some(writer) }))
     }
 
     fn push(&self, line: &[u8]) {
@@ -89,10 +98,12 @@ impl<S: Subscriber> Layer<S> for AccessLog {
         if event.metadata().target() != ACCESS_LOG {
             return true;
         }
+
         if self.queue.is_full.load(Relaxed) {
             self.queue.dropped.fetch_add(1, Relaxed);
             return false;
         }
+
         // The buffer is gone only while its thread ends.
         let _ = LINE.try_with(|line| {
             let mut line = line.borrow_mut();
@@ -110,14 +121,17 @@ impl Queue {
         let mut warned_at = None::<Instant>;
         loop {
             if !self.is_closed.load(Relaxed) {
+                // The first line of a batch wakes this thread, which then lets more lines arrive.
                 thread::park();
                 thread::park_timeout(BATCH_INTERVAL);
             }
             let is_last = self.is_closed.load(Relaxed);
+
             let mut waiting = self.batch.lock_anyway();
             mem::swap(&mut taken, &mut *waiting);
             self.is_full.store(false, Relaxed);
             drop(waiting);
+
             write(&taken);
             if self.dropped.load(Relaxed) > 0
                 && warned_at.is_none_or(|at| at.elapsed() > WARNING_INTERVAL)
@@ -131,6 +145,8 @@ impl Queue {
             if is_last {
                 return;
             }
+
+            // The buffer is reused, but gives back the memory of a burst.
             taken.bytes.shrink_to(taken.bytes.len() * 4);
             taken.bytes.clear();
             taken.ends.clear();
@@ -140,8 +156,8 @@ impl Queue {
 
 impl Drop for AccessLogGuard {
     fn drop(&mut self) {
-        self.0.is_closed.store(true, Relaxed);
-        if let Some(writer) = self.1.take() {
+        self.queue.is_closed.store(true, Relaxed);
+        if let Some(writer) = self.writer.take() {
             writer.thread().unpark();
             // A failure to log cannot be logged.
             let _ = writer.join();

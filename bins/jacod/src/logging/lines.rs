@@ -1,4 +1,5 @@
-//! Encodes access log lines in the JSON and text formats of `tracing-subscriber`, at a fraction of its cost.
+//! Encodes access log lines in the JSON and text formats of `tracing-subscriber`, at a fraction of
+//! its cost.
 
 use std::{
     cell::RefCell,
@@ -40,21 +41,39 @@ pub(super) fn format_fields(event: &Event<'_>) -> String {
     message
 }
 
+/// The date and time of a whole second, which many lines share.
+struct FormattedSecond {
+    /// In Unix seconds.
+    second: Option<u64>,
+    /// RFC 3339 without the final `Z`.
+    text: [u8; 19],
+}
+
+thread_local! {
+    static LAST_SECOND: RefCell<FormattedSecond> =
+        const { RefCell::new(FormattedSecond { second: None, text: [0; 19] }) };
+}
+
+/// Appends a time in RFC 3339, with microseconds.
 fn append_time(time: SystemTime, line: &mut Vec<u8>) {
-    thread_local!(static SECOND: RefCell<(Option<u64>, [u8; 19])> = const { RefCell::new((None, [0; 19])) });
-    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    SECOND.with_borrow_mut(|(second, text)| {
-        if second.replace(since.as_secs()) != Some(since.as_secs()) {
-            // The final `Z` does not fit.
-            let _ =
-                write!(&mut text[..], "{}", humantime::format_rfc3339_seconds(UNIX_EPOCH + since));
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let second = Some(since_epoch.as_secs());
+
+    LAST_SECOND.with_borrow_mut(|last| {
+        if last.second != second {
+            last.second = second;
+            let formatted = humantime::format_rfc3339_seconds(UNIX_EPOCH + since_epoch);
+            // This fails at the final `Z`, which does not fit.
+            let _ = write!(&mut last.text[..], "{formatted}");
         }
-        line.extend_from_slice(text);
+        line.extend_from_slice(&last.text);
     });
+
+    // Adding a million and skipping its digit yields the leading zeros.
+    let mut digits = itoa::Buffer::new();
+    let micros = digits.format(1_000_000 + since_epoch.subsec_micros());
     line.push(b'.');
-    line.extend_from_slice(
-        &itoa::Buffer::new().format(1_000_000 + since.subsec_micros()).as_bytes()[1..],
-    );
+    line.extend_from_slice(&micros.as_bytes()[1..]);
     line.push(b'Z');
 }
 
@@ -73,7 +92,11 @@ impl JsonFields<'_> {
         self.0.push(b'"');
         let start = self.0.len();
         write(self.0);
-        if self.0[start..].iter().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\')) {
+
+        // Most values need no escaping. The others are taken out again, with their opening quote.
+        let needs_escaping =
+            self.0[start..].iter().any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'));
+        if needs_escaping {
             let text = self.0.split_off(start - 1);
             let _ = serde_json::to_writer(&mut *self.0, &String::from_utf8_lossy(&text[1..]));
         } else {
@@ -95,7 +118,9 @@ impl Visit for JsonFields<'_> {
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.append_string(field, |line| drop(write!(line, "{value:?}")));
+        self.append_string(field, |line| {
+            let _ = write!(line, "{value:?}");
+        });
     }
 }
 
