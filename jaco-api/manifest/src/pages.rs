@@ -1,5 +1,5 @@
-//! The maintenance page and the error pages. `jaco.yaml` names their files, and the client adds their content to the resolved
-//! compose document.
+//! The maintenance page and the error pages. `jaco.yaml` names their files, and the client adds
+//! their content to the resolved compose document.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +27,9 @@ pub(super) fn decode_path(
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) {
-    jaco.pages
-        .extend(values::some_text(node, report).map(|path| (name.to_owned(), (path, node.mark))));
+    if let Some(path) = values::some_text(node, report) {
+        jaco.pages.insert(name.to_owned(), (path, node.mark));
+    }
 }
 
 pub(super) fn decode_errors(jaco: &mut JacoDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
@@ -75,7 +76,7 @@ pub(super) fn read(
     for (name, (path, mark)) in &jaco.pages {
         match root.get(&format!("{KEY_PREFIX}{name}")).and_then(YamlNode::as_text) {
             Some(html) if html.len() <= MAX_PAGE_BYTES => {
-                pages.extend([(name.clone(), html.to_owned())])
+                pages.insert(name.clone(), html.to_owned());
             }
             Some(_) => report.error_hint(
                 *mark,

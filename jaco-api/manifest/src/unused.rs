@@ -1,13 +1,15 @@
 //! Leaves out the declarations that are invalid but unused.
 //!
-//! Compose drops inactive services, and whatever only they refer to, before it creates anything. People therefore keep macvlan
-//! networks, secrets without a file and tools without their variables in files that work.
+//! Compose drops inactive services, and whatever only they refer to, before it creates anything.
+//! People therefore keep macvlan networks, secrets without a file and tools without their variables
+//! in files that work.
 
 use std::collections::BTreeSet;
 
 use crate::{
     Diagnostic, Severity,
     jaco::JacoDraft,
+    report::cut,
     yaml::{Value, YamlNode},
 };
 
@@ -31,35 +33,38 @@ impl UnusedEntries {
         is_active: impl Fn(&YamlNode) -> bool,
     ) {
         let entries = |section| model.get(section).into_iter().flat_map(YamlNode::entries);
-        let replaced = jaco.services.iter().flat_map(|service| service.networks.iter().flatten());
-        let mut used: BTreeSet<_> = replaced.map(|(name, _)| ("networks", name.as_str())).collect();
-        used.insert(("networks", "default"));
-        let named = jaco.list_named_services();
-        for service in
-            entries("services").filter(|s| is_active(&s.value) || named.contains(s.key.as_str()))
-        {
-            used.insert(("services", &service.key));
-            used.extend(
-                service
-                    .value
-                    .get("network_mode")
-                    .and_then(YamlNode::as_text)
-                    .map(|name| ("networks", name)),
-            );
-            for user in service.value.get("build").into_iter().chain([&service.value]) {
-                used.extend(SECTIONS.iter().flat_map(|section| {
-                    user.get(section).into_iter().flat_map(list_names).map(|name| (*section, name))
-                }));
+
+        // Each entry is identified by its section and its key.
+        let mut used = BTreeSet::from([("networks", "default")]);
+        for service in &jaco.services {
+            for (network, _) in service.networks.iter().flatten() {
+                used.insert(("networks", network.as_str()));
             }
         }
-        let all = SECTIONS
-            .into_iter()
-            .chain(["services"])
-            .flat_map(|section| entries(section).map(move |entry| (section, entry.key.as_str())));
-        self.found = all
-            .filter(|entry| !used.contains(entry))
-            .map(|(section, key)| format!("{section}.{key}"))
-            .collect();
+
+        let named = jaco.list_named_services();
+        for service in entries("services") {
+            if !is_active(&service.value) && !named.contains(service.key.as_str()) {
+                continue;
+            }
+            used.insert(("services", &service.key));
+            if let Some(network) = service.value.get("network_mode").and_then(YamlNode::as_text) {
+                used.insert(("networks", network));
+            }
+            add_references(&service.value, &mut used);
+            if let Some(build) = service.value.get("build") {
+                add_references(build, &mut used);
+            }
+        }
+
+        self.found.clear();
+        for section in SECTIONS.into_iter().chain(["services"]) {
+            for entry in entries(section) {
+                if !used.contains(&(section, entry.key.as_str())) {
+                    self.found.insert(format!("{section}.{}", entry.key));
+                }
+            }
+        }
     }
 
     /// Returns the unused entry that a problem belongs to.
@@ -72,6 +77,15 @@ impl UnusedEntries {
     }
 }
 
+/// Adds the networks, secrets and configs that a service or a build refers to.
+fn add_references<'a>(user: &'a YamlNode, used: &mut BTreeSet<(&'a str, &'a str)>) {
+    for section in SECTIONS {
+        if let Some(references) = user.get(section) {
+            used.extend(list_names(references).map(|name| (section, name)));
+        }
+    }
+}
+
 fn list_names(references: &YamlNode) -> impl Iterator<Item = &str> {
     let listed =
         references.items().iter().filter_map(|item| item.get("source").unwrap_or(item).as_text());
@@ -80,12 +94,15 @@ fn list_names(references: &YamlNode) -> impl Iterator<Item = &str> {
 
 /// Removes the entries of a section that are left out.
 pub(super) fn remove(section: &str, node: &mut YamlNode, left_out: &BTreeSet<String>) {
-    if let (Value::Map(entries), false) = (&mut node.value, left_out.is_empty()) {
+    if !left_out.is_empty()
+        && let Value::Map(entries) = &mut node.value
+    {
         entries.retain(|entry| !left_out.contains(&format!("{section}.{}", entry.key)));
     }
 }
 
-/// Reads a manifest, and reads it again without the unused entries that have errors. Returns a warning for each of them.
+/// Reads a manifest, and reads it again without the unused entries that have errors. Returns a
+/// warning for each of them.
 pub(super) fn retry_without<T>(
     mut read: impl FnMut(&mut UnusedEntries) -> Result<T, Vec<Diagnostic>>,
 ) -> Result<(T, Vec<Diagnostic>), Vec<Diagnostic>> {
@@ -93,26 +110,25 @@ pub(super) fn retry_without<T>(
     let mut warnings = Vec::new();
     let mut attempts = 0;
     loop {
-        let (mut problems, before) = match read(&mut unused) {
+        let mut problems = match read(&mut unused) {
             Ok(read) => return Ok((read, warnings)),
-            Err(problems) => (problems, warnings.len()),
+            Err(problems) => problems,
         };
         attempts += 1;
-        for error in problems
-            .iter()
-            .filter(|problem| problem.severity == Severity::Error && attempts < MAX_ATTEMPTS)
-        {
-            if let Some(entry) = unused.find_entry(error).cloned() {
-                let message = format!(
-                    "`{}` is unused, and left out: {}",
-                    crate::report::cut(&entry),
-                    error.message
-                );
+
+        let mut may_retry = false;
+        if attempts < MAX_ATTEMPTS {
+            for error in problems.iter().filter(|problem| problem.severity == Severity::Error) {
+                let Some(entry) = unused.find_entry(error).cloned() else { continue };
+                let message =
+                    format!("`{}` is unused, and left out: {}", cut(&entry), error.message);
                 warnings.push(Diagnostic { severity: Severity::Warning, message, ..error.clone() });
                 unused.left_out.insert(entry);
+                may_retry = true;
             }
         }
-        if warnings.len() == before {
+
+        if !may_retry {
             problems.append(&mut warnings);
             return Err(problems);
         }

@@ -8,33 +8,46 @@ use crate::{
     yaml::{MappingEntry, Value, YamlNode, to_json},
 };
 
-/// Stands for the image of a service that is not built, because it is only checked or its profile is not active.
+/// Stands for the image of a service that is not built, because it is only checked or its profile
+/// is not active.
 pub const UNBUILT_IMAGE: &str = "built-by-apply";
 /// The attributes that say from where a service gets its image.
 const REPLACED: [&str; 4] = ["image", "build", "pull_policy", "pull_refresh_after"];
 
-/// Replaces everything that says from where these services get their images. They come from the nodes, never from a
-/// registry, which may have another image with the same name.
+/// Replaces everything that says from where these services get their images. They come from the
+/// nodes, never from a registry, which may have another image with the same name.
 pub(super) fn set_images(model: &mut YamlNode, options: &ResolveOptions) {
     remove_build_secrets(model, options);
     let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) else {
         return;
     };
-    let builds: BTreeMap<String, &String> = services
-        .iter()
-        .filter_map(|service| {
-            Some((list_sources(&service.value), options.images.get(&service.key)?))
-        })
-        .flat_map(|(sources, image)| sources.map(move |source| (source, image)))
-        .collect();
+
+    let mut images_by_source = BTreeMap::new();
+    for service in services.iter() {
+        let Some(image) = options.images.get(&service.key) else { continue };
+        for source in list_sources(&service.value) {
+            images_by_source.insert(source, image);
+        }
+    }
+
     for MappingEntry { key, mark, value } in services {
-        // An inactive service is not built, but often has the same `build` or `image` as one that is.
+        // An inactive service is not built, but often has the same `build` or `image` as one that
+        // is.
         let is_inactive = !profiles::is_active(value, None);
-        let source = list_sources(value).next().filter(|_| is_inactive);
-        let shared = source.and_then(|source| builds.get(&source).copied());
-        let unbuilt = (options.checks_only || is_inactive) && needs_build(value);
-        let built = options.images.get(key).or(shared).map(String::as_str);
-        let Some(image) = built.or(unbuilt.then_some(UNBUILT_IMAGE)) else { continue };
+        let mut built = options.images.get(key);
+        if built.is_none()
+            && is_inactive
+            && let Some(source) = list_sources(value).next()
+        {
+            built = images_by_source.get(&source).copied();
+        }
+
+        let image = match built {
+            Some(image) => image.as_str(),
+            None if (options.checks_only || is_inactive) && needs_build(value) => UNBUILT_IMAGE,
+            None => continue,
+        };
+
         let Value::Map(attributes) = &mut value.value else { continue };
         attributes.retain(|attribute| !REPLACED.contains(&attribute.key.as_str()));
         let entry = |key: &str, text: &str| MappingEntry {
@@ -52,8 +65,8 @@ fn list_sources(service: &YamlNode) -> impl Iterator<Item = String> {
     ["build", "image"].into_iter().filter_map(describe)
 }
 
-/// Removes the secrets that only the builds of these images use. The cluster does not need them, and a machine that
-/// keeps an earlier build may not have them.
+/// Removes the secrets that only the builds of these images use. The cluster does not need them,
+/// and a machine that keeps an earlier build may not have them.
 fn remove_build_secrets(model: &mut YamlNode, options: &ResolveOptions) {
     let Some(Value::Map(services)) = model.get("services").map(|n| &n.value) else { return };
     let built = services.iter().filter(|service| options.images.contains_key(&service.key));
@@ -62,6 +75,7 @@ fn remove_build_secrets(model: &mut YamlNode, options: &ResolveOptions) {
     for name in services.iter().flat_map(|service| list_secrets(&service.value)) {
         unused.remove(&name);
     }
+
     if let Some(Value::Map(secrets)) = model.get_mut("secrets").map(|n| &mut n.value) {
         secrets.retain(|secret| !unused.contains(&secret.key));
     }

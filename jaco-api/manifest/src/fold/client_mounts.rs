@@ -25,8 +25,23 @@ pub(super) struct ClientMount {
     pub(super) volume: Option<String>,
 }
 
+/// A path or the name of a volume, as the compose file has it.
+#[derive(Clone, Copy)]
+struct WrittenSource<'m> {
+    text: &'m str,
+    mark: Mark,
+}
+
+/// An item of `volumes` of a service, in the short or the long form.
+struct WrittenMount<'m> {
+    source: WrittenSource<'m>,
+    target: &'m str,
+    read_only: bool,
+}
+
 impl Folding<'_> {
-    /// Finds the mounts whose paths refer to this machine: bind mounts, and volumes that bind a directory.
+    /// Finds the mounts whose paths refer to this machine: bind mounts, and volumes that bind a
+    /// directory.
     pub(super) fn client_mounts(&self, model: &YamlNode) -> Vec<ClientMount> {
         let devices = self.client_devices(model);
         let mut mounts = Vec::new();
@@ -35,22 +50,25 @@ impl Folding<'_> {
                 continue;
             };
             for (index, item) in items.iter().enumerate() {
-                let Some((source, mark, target, read_only)) = read_mount(item) else { continue };
-                let volume = devices.get_key_value(source);
-                let (path, path_mark) = volume.map_or((source, mark), |(_, device)| *device);
-                if !self.is_client_path(path_mark, path) {
+                let Some(WrittenMount { source, target, read_only }) = read_mount(item) else {
+                    continue;
+                };
+                let device = devices.get(source.text);
+                let origin = device.unwrap_or(&source);
+                if !self.is_client_path(origin.mark, origin.text) {
                     continue;
                 }
-                let path = path.trim_end_matches('/');
+
+                let path = origin.text.trim_end_matches('/');
                 mounts.push(ClientMount {
                     service: service.key.clone(),
                     index,
-                    mark,
+                    mark: source.mark,
                     path: path.to_owned(),
-                    relative: self.relative_path(path_mark, &super::paths::join("/", path)),
+                    relative: self.relative_path(origin.mark, &super::paths::join("/", path)),
                     target: target.to_owned(),
                     read_only,
-                    volume: volume.map(|(key, _)| (*key).to_owned()),
+                    volume: device.map(|_| source.text.to_owned()),
                 });
             }
         }
@@ -58,13 +76,17 @@ impl Folding<'_> {
     }
 
     /// Returns the directories that volumes bind, by the key of the volume.
-    fn client_devices<'m>(&self, model: &'m YamlNode) -> BTreeMap<&'m str, (&'m str, Mark)> {
+    fn client_devices<'m>(&self, model: &'m YamlNode) -> BTreeMap<&'m str, WrittenSource<'m>> {
         let device = |volume: &'m MappingEntry| {
             let options = volume.value.get("driver_opts")?;
             let flags = options.get("o")?.as_text()?;
             let device = options.get("device")?;
             let binds = binds_host_directory(&[("o".to_owned(), flags.to_owned())].into());
-            binds.then_some((volume.key.as_str(), (device.as_text()?, device.mark)))
+            if !binds {
+                return None;
+            }
+            let source = WrittenSource { text: device.as_text()?, mark: device.mark };
+            Some((volume.key.as_str(), source))
         };
         entries(model, "volumes").iter().filter_map(device).collect()
     }
@@ -73,24 +95,30 @@ impl Folding<'_> {
         path.starts_with('/') && self.interpolation.client_paths.contains(&mark)
     }
 
-    /// Returns a path relative to the home directory if it was written that way, and else to the compose file.
+    /// Returns a path relative to the home directory if it was written that way, and else to the
+    /// compose file.
     fn relative_path(&self, mark: Mark, path: &str) -> String {
         let join =
             |base: &str, rest: &str| format!("{base}/{rest}").trim_end_matches('/').to_owned();
-        let in_home =
-            path_below(path, &self.home).filter(|_| self.interpolation.home_paths.contains(&mark));
-        if let Some(rest) = in_home {
+        if self.interpolation.home_paths.contains(&mark)
+            && let Some(rest) = path_below(path, &self.home)
+        {
             return join("~", rest);
         }
+
+        // Each step up from the directory of the compose file adds `..`.
         let compose = self.files.directory(ManifestFile::Compose).unwrap_or_default();
         let mut directory = super::paths::join("/", &compose);
         let mut base = ".".to_owned();
         loop {
-            match (path_below(path, &directory), super::paths::parent(&directory)) {
-                (Some(rest), _) => return join(&base, rest),
-                (None, parent) if parent == directory => return path.to_owned(),
-                (None, parent) => directory = parent.to_owned(),
+            if let Some(rest) = path_below(path, &directory) {
+                return join(&base, rest);
             }
+            let parent = super::paths::parent(&directory);
+            if parent == directory {
+                return path.to_owned();
+            }
+            directory = parent.to_owned();
             base = if base == "." { "..".to_owned() } else { join(&base, "..") };
         }
     }
@@ -103,19 +131,26 @@ fn entries<'m>(model: &'m YamlNode, section: &str) -> &'m [MappingEntry] {
     }
 }
 
-/// Returns the source of a mount with its position, the target, and whether the mount is read-only.
-fn read_mount(item: &YamlNode) -> Option<(&str, Mark, &str, bool)> {
+/// Returns `None` unless the item mounts a path or a named volume.
+fn read_mount(item: &YamlNode) -> Option<WrittenMount<'_>> {
     if let Some(text) = item.as_text() {
         let mut parts = text.split(':');
-        let source = parts.next()?;
+        let source = WrittenSource { text: parts.next()?, mark: item.mark };
         let target = parts.next()?;
-        let read_only = parts.any(|options| options.split(',').any(|o| o == "ro"));
-        return Some((source, item.mark, target, read_only));
+        let read_only = parts.any(|options| options.split(',').any(|option| option == "ro"));
+        return Some(WrittenMount { source, target, read_only });
     }
+
     let text = |key: &str| item.get(key).and_then(YamlNode::as_text);
-    let source = item.get("source").filter(|_| matches!(text("type"), Some("bind" | "volume")))?;
-    let read_only = text("read_only").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    Some((source.as_text()?, source.mark, text("target")?, read_only))
+    if !matches!(text("type"), Some("bind" | "volume")) {
+        return None;
+    }
+    let source = item.get("source")?;
+    Some(WrittenMount {
+        source: WrittenSource { text: source.as_text()?, mark: source.mark },
+        target: text("target")?,
+        read_only: text("read_only").is_some_and(|value| value.eq_ignore_ascii_case("true")),
+    })
 }
 
 fn text_entries(mark: Mark, attributes: Vec<(&str, String)>) -> Value {
@@ -139,12 +174,16 @@ pub(super) fn replace_mount(
         return;
     };
     let Some(item) = items.get_mut(mount.index) else { return };
+
     attributes.push(("target", mount.target.clone()));
-    attributes.extend(mount.read_only.then(|| ("read_only", "true".to_owned())));
+    if mount.read_only {
+        attributes.push(("read_only", "true".to_owned()));
+    }
     item.value = text_entries(item.mark, attributes);
 }
 
-/// Declares a volume that replaces a directory, with these attributes, unless it is declared already.
+/// Declares a volume that replaces a directory, with these attributes, unless it is declared
+/// already.
 pub(super) fn declare_volume(
     model: &mut YamlNode,
     key: &VolumeName,
@@ -157,6 +196,7 @@ pub(super) fn declare_volume(
         let value = YamlNode::new(mark, Value::Map(Vec::new()));
         sections.push(MappingEntry { key: "volumes".to_owned(), mark, value });
     }
+
     let Some(Value::Map(declared)) = model.get_mut("volumes").map(|n| &mut n.value) else { return };
     if declared.iter().all(|volume| volume.key != key.as_str()) {
         let value = YamlNode::new(mark, text_entries(mark, attributes));

@@ -1,9 +1,9 @@
 //! Replaces mounts of paths of this machine by mounts that work on the nodes of the cluster.
 //!
-//! Files and read-only directories are packed and sent with the manifest. A directory to which containers may write
-//! becomes a volume of the deployment, with the directory's current content. If this machine is a node, such a directory is
-//! mounted itself. All this is only a proposal: each mount also names its relative path, and the cluster keeps the storage
-//! that it has for that path.
+//! Files and read-only directories are packed and sent with the manifest. A directory to which
+//! containers may write becomes a volume of the deployment, with the directory's current content.
+//! If this machine is a node, such a directory is mounted itself. All this is only a proposal: each
+//! mount also names its relative path, and the cluster keeps the storage that it has for that path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,8 @@ use jaco_model::model::{
     match_path_suffix, path_below,
 };
 
-/// Extensions of files that people write. If such a path is missing, creating a directory would hide the mistake.
+/// Extensions of files that people write. If such a path is missing, creating a directory would
+/// hide the mistake.
 const TEXT_FILES: [&str; 27] = [
     "cfg",
     "cnf",
@@ -85,20 +86,72 @@ impl From<PathProposal> for SentPath {
 
 /// Paths that are reported in one warning, at the position of the first.
 #[derive(Default)]
-struct PathNotice(Vec<(String, Mark)>);
+struct PathNotice {
+    paths: Vec<String>,
+    first: Option<Mark>,
+}
 
 impl PathNotice {
+    fn add(&mut self, mount: &ClientMount) {
+        self.paths.push(format!("`{}`", cut(&mount.relative)));
+        self.first.get_or_insert(mount.mark);
+    }
+
     fn report(
         self,
         report: &mut ProblemList<'_>,
         hint: &str,
         message: impl FnOnce(&str) -> String,
     ) {
-        let Some((_, mark)) = self.0.first().cloned() else { return };
-        let paths: Vec<String> =
-            self.0.iter().map(|(path, _)| format!("`{}`", cut(path))).collect();
-        let message = message(&paths.join(", "));
+        let Some(mark) = self.first else { return };
+        let message = message(&self.paths.join(", "));
         report.within("services", |report| report.warn(mark, message, Some(hint.to_owned())));
+    }
+}
+
+/// The warnings about paths that behave differently than in Compose.
+#[derive(Default)]
+struct PathNotices {
+    /// The paths that become empty volumes.
+    empty: PathNotice,
+    /// The paths that become volumes with a copy of their content.
+    filled: PathNotice,
+    /// The paths that stay on this node.
+    kept: PathNotice,
+}
+
+impl PathNotices {
+    fn add(&mut self, mount: &ClientMount, usage: PathUse, sent: &SentPath) {
+        // In these cases the cluster decides, and may not follow the proposal.
+        if usage.stored.is_some() || usage.is_inside_written || sent.has_unsent_files {
+            return;
+        }
+        match &sent.proposal {
+            PathProposal::Volume(_) if sent.content.is_some() => self.filled.add(mount),
+            PathProposal::Volume(_) => self.empty.add(mount),
+            PathProposal::Host(..) => self.kept.add(mount),
+            PathProposal::Copy(_) | PathProposal::Stored => {}
+        }
+    }
+
+    fn report(self, options: &ResolveOptions, report: &mut ProblemList<'_>) {
+        self.empty.report(
+            report,
+            "`jaco cp` copies files into the container",
+            |paths| match options.preview {
+                Some(_) => format!("the preview gets its own volumes for {paths}"),
+                None => format!("empty volumes replace {paths}: this machine has no files there"),
+            },
+        );
+
+        let hint = "every apply delivers changed files until a container has written there";
+        self.filled.report(report, hint, |paths| {
+            format!("containers get a copy of {paths}: what they write there stays in the cluster")
+        });
+
+        self.kept.report(report, "use a named volume instead of a path", |paths| {
+            format!("{paths} stays on this node, and so do the services that write there")
+        });
     }
 }
 
@@ -112,53 +165,34 @@ impl Folding<'_> {
         report: &mut ProblemList<'_>,
     ) {
         let mounts = self.client_mounts(model);
-        let written: BTreeSet<&str> =
-            mounts.iter().filter(|m| !m.read_only).map(|m| m.path.as_str()).collect();
+        let written: BTreeSet<&str> = mounts
+            .iter()
+            .filter(|mount| !mount.read_only)
+            .map(|mount| mount.path.as_str())
+            .collect();
+        let is_node = options.node.is_some() && options.preview.is_none();
+
+        // All mounts of a path get the same storage, so its first mount decides.
         let mut decided: BTreeMap<&str, Option<SentPath>> = BTreeMap::new();
-        let [mut empty, mut filled, mut kept]: [PathNotice; 3] = Default::default();
+        let mut notices = PathNotices::default();
         for mount in &mounts {
             let sent = decided.entry(&mount.path).or_insert_with(|| {
                 let usage = path_use(mount, &written, deployment, options);
                 let at = format!("services.{}.volumes[{}]", mount.service, mount.index);
                 let sent = report.within(&at, |report| self.send(mount, usage, options, report))?;
-                let notice = match &sent.proposal {
-                    _ if usage.stored.is_some()
-                        || usage.is_inside_written
-                        || sent.has_unsent_files =>
-                    {
-                        None
-                    }
-                    PathProposal::Volume(_) if sent.content.is_some() => Some(&mut filled),
-                    PathProposal::Volume(_) => Some(&mut empty),
-                    PathProposal::Host(..) => Some(&mut kept),
-                    PathProposal::Copy(_) | PathProposal::Stored => None,
-                };
-                notice
-                    .into_iter()
-                    .for_each(|notice| notice.0.push((mount.relative.clone(), mount.mark)));
+                notices.add(mount, usage, &sent);
                 Some(sent)
             });
             if let Some(sent) = sent {
-                replace(model, mount, sent, options.node.is_some() && options.preview.is_none());
+                replace(model, mount, sent, is_node);
             }
         }
-        empty.report(report, "`jaco cp` copies files into the container", |paths| {
-            match options.preview {
-                Some(_) => format!("the preview gets its own volumes for {paths}"),
-                None => format!("empty volumes replace {paths}: this machine has no files there"),
-            }
-        });
-        let hint = "every apply delivers changed files until a container has written there";
-        filled.report(report, hint, |paths| {
-            format!("containers get a copy of {paths}: what they write there stays in the cluster")
-        });
-        kept.report(report, "use a named volume instead of a path", |paths| {
-            format!("{paths} stays on this node, and so do the services that write there")
-        });
+
+        notices.report(options, report);
     }
 
-    /// Proposes the storage for a path. Returns `None` if it remains a path of every node, because its content is unknown
-    /// or cannot be sent.
+    /// Proposes the storage for a path. Returns `None` if it remains a path of every node, because
+    /// its content is unknown or cannot be sent.
     fn send(
         &self,
         mount: &ClientMount,
@@ -171,10 +205,13 @@ impl Folding<'_> {
             let extension = path.rsplit('/').next().and_then(|name| name.rsplit_once('.'));
             extension.is_some_and(|(_, extension)| names.contains(&extension))
         };
-        let node = options.node.clone().filter(|_| options.preview.is_none());
-        let on_node = node.map(|node| PathProposal::Host(node, path.clone()));
+        let on_node = match (&options.node, &options.preview) {
+            (Some(node), None) => Some(PathProposal::Host(node.clone(), path.clone())),
+            _ => None,
+        };
         let volume = || PathProposal::Volume(self.volume_key(path));
         let is_data = usage.is_written || usage.contains_written;
+
         let found = match self.files.look_at(path) {
             // On a node, this is the live data of another deployment.
             ClientPath::Directory
@@ -184,6 +221,7 @@ impl Folding<'_> {
             }
             found => found,
         };
+
         let proposal = match (found, on_node) {
             (ClientPath::Unknown, _) | (ClientPath::Special, None) => return None,
             (ClientPath::Special, Some(on_node)) => on_node,
@@ -215,18 +253,22 @@ impl Folding<'_> {
             }
             _ => volume(),
         };
+
         let mut sent = SentPath::from(proposal);
         let needs_content = match usage.stored {
             Some(kind) => kind != VolumeKind::HostPath,
             None => matches!(sent.proposal, PathProposal::Volume(_)),
         };
         if found == ClientPath::Directory {
-            match needs_content.then(|| self.files.pack(path, true)) {
-                Some(Ok(content)) => sent.content = Some(content),
-                Some(Err(problem)) if usage.stored.is_none() => {
-                    refuse(mount, &problem, options, report)
+            if needs_content {
+                match self.files.pack(path, true) {
+                    Ok(content) => sent.content = Some(content),
+                    Err(problem) if usage.stored.is_none() => {
+                        refuse(mount, &problem, options, report)
+                    }
+                    // The cluster has storage for the path, and learns that files were not sent.
+                    Err(_) => {}
                 }
-                Some(Err(_)) | None => {}
             }
             sent.has_unsent_files =
                 sent.content.is_none() && (needs_content || usage.stored.is_some());
@@ -234,7 +276,8 @@ impl Folding<'_> {
         Some(sent)
     }
 
-    /// Sends a copy of a path. If it is too large and this machine is a node, it stays on this node.
+    /// Sends a copy of a path. If it is too large and this machine is a node, it stays on this
+    /// node.
     fn send_copy(
         &self,
         mount: &ClientMount,
@@ -256,8 +299,8 @@ impl Folding<'_> {
         }
     }
 
-    /// Returns the key of the volume that replaces a directory. Daemons before 0.1.2 identify the directory by this key,
-    /// so it must stay the same for the same location.
+    /// Returns the key of the volume that replaces a directory. Daemons before 0.1.2 identify the
+    /// directory by this key, so it must stay the same for the same location.
     fn volume_key(&self, path: &str) -> VolumeName {
         let directory = self.files.directory(ManifestFile::Compose).unwrap_or_default();
         key_of_directory(&match (path_below(path, &directory), path_below(path, &self.home)) {
@@ -269,7 +312,8 @@ impl Folding<'_> {
     }
 }
 
-/// Finds out how the path of a mount is used. `written` contains the paths to which containers may write.
+/// Finds out how the path of a mount is used. `written` contains the paths to which containers may
+/// write.
 fn path_use(
     mount: &ClientMount,
     written: &BTreeSet<&str>,
@@ -278,6 +322,7 @@ fn path_use(
 ) -> PathUse {
     let path = mount.path.as_str();
     let inner = format!("{path}/");
+
     let own =
         options.volumes.iter().filter(|volume| Some(&volume.summary.deployment) == deployment);
     let stored = own.filter_map(|volume| {
@@ -291,6 +336,7 @@ fn path_use(
         };
         matches.then_some((key.len(), volume.kind))
     });
+
     PathUse {
         is_written: written.contains(path),
         is_inside_written: path.match_indices('/').any(|(end, _)| written.contains(&path[..end])),
@@ -314,7 +360,8 @@ fn refuse(
     report_unsendable(mount, message, hint, options, report);
 }
 
-/// Reports an error, or only a warning if nothing is sent now: the manifest may be applied on another machine.
+/// Reports an error, or only a warning if nothing is sent now: the manifest may be applied on
+/// another machine.
 fn report_unsendable(
     mount: &ClientMount,
     message: String,
@@ -336,7 +383,9 @@ fn replace(model: &mut YamlNode, mount: &ClientMount, sent: &SentPath, is_node: 
         (Some(key), _) => {
             // The directory is not on any node.
             let volume = model.get_mut("volumes").and_then(|volumes| volumes.get_mut(key));
-            volume.filter(|_| !is_node).and_then(|volume| volume.take("driver_opts"));
+            if !is_node && let Some(volume) = volume {
+                volume.take("driver_opts");
+            }
             ("volume", key.clone())
         }
         (None, PathProposal::Copy(digest)) => ("bind", format!("{CONTENT_SCHEME}{digest}")),
@@ -347,6 +396,7 @@ fn replace(model: &mut YamlNode, mount: &ClientMount, sent: &SentPath, is_node: 
             ("volume", key.to_string())
         }
     };
+
     let mut attributes = vec![
         ("type", kind.to_owned()),
         ("source", source),
@@ -355,7 +405,11 @@ fn replace(model: &mut YamlNode, mount: &ClientMount, sent: &SentPath, is_node: 
     if let PathProposal::Host(node, _) = &sent.proposal {
         attributes.push(("x-jaco-node", node.to_string()));
     }
-    attributes.extend(content);
-    attributes.extend(sent.has_unsent_files.then(|| ("x-jaco-unsent", "true".to_owned())));
+    if let Some(content) = content {
+        attributes.push(content);
+    }
+    if sent.has_unsent_files {
+        attributes.push(("x-jaco-unsent", "true".to_owned()));
+    }
     replace_mount(model, mount, attributes);
 }
