@@ -1,4 +1,5 @@
-//! Encrypts the parts of an archive of format 2. The key follows from the data keys, which only the recovery keys open.
+//! Encrypts the parts of an archive of format 2. The key follows from the data keys, which only the
+//! recovery keys open.
 
 use std::io::{self, Read as _, Write as _};
 
@@ -21,19 +22,22 @@ impl std::fmt::Debug for ArchiveKey {
 }
 
 impl ArchiveKey {
-    /// Derives the key from all data keys, so that a removed node cannot open an archive that has a newer data key.
+    /// Derives the key from all data keys, so that a removed node cannot open an archive that has a
+    /// newer data key.
     pub(super) fn derive(salt: &Salt, keys: &DataKeys) -> Self {
         let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, salt));
         keys.values().for_each(|key| context.update(&key[..]));
         Self(hmac::Key::new(hmac::HMAC_SHA256, context.sign().as_ref()))
     }
 
-    /// Returns the name of a file of a manifest in the archive. Its digest would confirm a guess of the file.
+    /// Returns the name of a file of a manifest in the archive. Its digest would confirm a guess of
+    /// the file.
     pub(super) fn disguise(&self, content: &Digest) -> Digest {
         Digest::of(hmac::sign(&self.0, &[b"name ", &content.0[..]].concat()).as_ref())
     }
 
-    /// Returns the cipher of one part. Each part has a key of its own and is encrypted once, so the nonce is constant.
+    /// Returns the cipher of one part. Each part has a key of its own and is encrypted once, so the
+    /// nonce is constant.
     fn cipher(&self, part: &str) -> (aead::LessSafeKey, aead::Nonce) {
         let key = hmac::sign(&self.0, format!("part {part}").as_bytes());
         let key = aead::UnboundKey::new(&aead::CHACHA20_POLY1305, key.as_ref());
@@ -50,11 +54,11 @@ impl ArchiveKey {
 
     pub(super) fn decrypt(&self, part: &str, mut bytes: Vec<u8>) -> Result<Vec<u8>, BackupError> {
         let (key, nonce) = self.cipher(part);
-        let opened =
-            key.open_in_place(nonce, aead::Aad::empty(), &mut bytes).map(|plain| plain.len());
-        bytes.truncate(
-            opened.map_err(|_| BackupError::Unexpected { found: format!("another {part}") })?,
-        );
+        let plain = key
+            .open_in_place(nonce, aead::Aad::empty(), &mut bytes)
+            .map_err(|_| BackupError::Unexpected { found: format!("another {part}") })?;
+        let length = plain.len();
+        bytes.truncate(length);
         Ok(bytes)
     }
 }

@@ -1,7 +1,8 @@
 //! Checks that containers reach the containers of other nodes.
 //!
-//! Probes between hosts do not pass the forward chains. So this check sends a datagram from a bridge to a closed port of a real
-//! container, whose kernel responds with an ICMP error. Firewalls often make an exception for pings.
+//! Probes between hosts do not pass the forward chains. So this check sends a datagram from a
+//! bridge to a closed port of a real container, whose kernel responds with an ICMP error. Firewalls
+//! often make an exception for pings.
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddrV4},
@@ -25,7 +26,8 @@ const MAX_CONCURRENT_PEERS: usize = 8;
 /// The kernel may send only one ICMP error per second.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(1200);
 
-/// Returns a finding for each node that has passed its probe in `findings`, and has a replica on one of this node's networks.
+/// Returns a finding for each node that has passed its probe in `findings`, and has a replica on
+/// one of this node's networks.
 pub async fn check_container_traffic(
     desired: &DesiredNetwork,
     findings: &[Finding],
@@ -38,6 +40,7 @@ pub async fn check_container_traffic(
     let checks: Vec<_> = reachable
         .filter_map(|(key, peer)| Some(check_peer(mesh, rules, peer, mesh.config.peers.get(key)?)))
         .collect();
+
     let results: Vec<_> = stream::iter(checks).buffered(MAX_CONCURRENT_PEERS).collect().await;
     results.into_iter().flatten().collect()
 }
@@ -51,37 +54,35 @@ async fn check_peer(
     let subject = format!("containers on {}", peer.name);
     let mut silent = Vec::<Ipv4Addr>::new();
     for address in rules.virtuals.values().flatten() {
-        let shared = rules.bridges.iter().find(|(_, bridge)| {
-            rules
-                .scopes
-                .get(&bridge.scope)
-                .is_some_and(|blocks| blocks.iter().any(|block| block.contains(address)))
-        });
-        let is_there = routed.allowed.iter().any(|block| block.contains(address))
-            && silent.len() < MAX_TARGETS;
-        let (Some((name, bridge)), IpAddr::V4(target), true) = (shared, *address, is_there) else {
+        if silent.len() >= MAX_TARGETS {
+            break;
+        }
+
+        // The target must be on the peer, and in a network that this node has a bridge for.
+        let IpAddr::V4(target) = *address else { continue };
+        if !routed.allowed.iter().any(|block| block.contains(address)) {
             continue;
-        };
+        }
+        let shared = rules.bridges.iter().find(|(_, bridge)| {
+            let blocks = rules.scopes.get(&bridge.scope);
+            blocks.is_some_and(|blocks| blocks.iter().any(|block| block.contains(address)))
+        });
+        let Some((name, bridge)) = shared else { continue };
+
+        let subnet = ipv4_block(bridge)?;
+        let destination = SocketAddrV4::new(target, PROBE_PORT);
         let is_reply = |frame: ReceivedFrame<'_>| frame == ReceivedFrame::Icmp { source: target };
-        match send_as_container(
-            name,
-            ipv4_block(bridge)?,
-            SocketAddrV4::new(target, PROBE_PORT),
-            &[],
-            REPLY_TIMEOUT,
-            is_reply,
-        )
-        .await
-        {
+        match send_as_container(name, subnet, destination, &[], REPLY_TIMEOUT, is_reply).await {
             Ok(Some(true)) => return Some(Finding::ok(Check::Probe, subject)),
             Ok(Some(false)) => silent.push(target),
             Ok(None) | Err(_) => {}
         }
     }
-    let cause = format!(
-        "the hosts reach each other, but containers of this node do not reach {}",
-        silent.first()?
-    );
+
+    // If no probe could be sent, there is nothing to report.
+    let example = silent.first()?;
+    let cause =
+        format!("the hosts reach each other, but containers of this node do not reach {example}");
     let interface = &mesh.interface;
     let fix = format!(
         "unless that container has its own firewall, allow forwarding on both hosts: with nftables, add `iifname {interface} accept` and \
