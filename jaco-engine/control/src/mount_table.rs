@@ -1,14 +1,17 @@
-//! Finds the paths that the sandbox of a service hides from the host, keeps in memory or makes read-only.
+//! Finds the paths that the sandbox of a service hides from the host, keeps in memory or makes
+//! read-only.
 //!
-//! In: the mounts of this process. Out: the restriction of a path. The mounts are the source, not the unit or variables of
-//! systemd: they include the operator's overrides, and a process that only inherits the variables has no sandbox.
+//! In: the mounts of this process. Out: the restriction of a path. The mounts are the source, not
+//! the unit or variables of systemd: they include the operator's overrides, and a process that only
+//! inherits the variables has no sandbox.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// Beginning of the name of the directory that systemd mounts at `/tmp` and `/var/tmp` for `PrivateTmp=yes`.
+/// Beginning of the name of the directory that systemd mounts at `/tmp` and `/var/tmp` for
+/// `PrivateTmp=yes`.
 const PRIVATE_TMP_PREFIX: &str = "/systemd-private-";
 
 /// The reason why a path cannot store files that must outlive the daemon.
@@ -53,7 +56,8 @@ impl MountTable {
         Self(mountinfo.lines().filter_map(parse_entry).collect())
     }
 
-    /// Returns the restriction of an absolute path, which need not exist. Follows symbolic links, so it may block.
+    /// Returns the restriction of an absolute path, which need not exist. Follows symbolic links,
+    /// so it may block.
     #[must_use]
     pub fn find_restriction(&self, path: &Path) -> Option<PathRestriction> {
         let path = resolve_links(path);
@@ -68,19 +72,30 @@ fn parse_entry(line: &str) -> Option<MountEntry> {
     let [_, _, _, root, mount_point, options, ..] = mount.split(' ').collect::<Vec<_>>()[..] else {
         return None;
     };
-    let escapes = [(r"\040", " "), (r"\011", "\t"), (r"\012", "\n"), (r"\134", r"\")];
-    let unescape = |text: String, (from, to): (&str, &str)| text.replace(from, to);
-    let mount_point = PathBuf::from(escapes.into_iter().fold(mount_point.to_owned(), unescape));
+    let mount_point = unescape_path(mount_point);
+
     let is_memory = matches!(file_system.split(' ').next(), Some("tmpfs" | "devtmpfs" | "ramfs"));
     let restriction = if root.contains(PRIVATE_TMP_PREFIX) {
         Some(PathRestriction::PrivateTmp)
     } else if is_memory && (mount_point.starts_with("/run") || mount_point.starts_with("/dev")) {
         // Elsewhere, a tmpfs is the operator's choice, or the temporary directory of a test.
         Some(PathRestriction::Volatile)
+    } else if options.split(',').any(|option| option == "ro") {
+        Some(PathRestriction::ReadOnly)
     } else {
-        options.split(',').any(|option| option == "ro").then_some(PathRestriction::ReadOnly)
+        None
     };
     Some(MountEntry { mount_point, restriction })
+}
+
+/// Reverses the kernel's escapes. The backslash comes last, because it could begin another one.
+fn unescape_path(escaped: &str) -> PathBuf {
+    escaped
+        .replace(r"\040", " ")
+        .replace(r"\011", "\t")
+        .replace(r"\012", "\n")
+        .replace(r"\134", r"\")
+        .into()
 }
 
 /// Resolves the symbolic links in the part of a path that exists.

@@ -24,7 +24,9 @@ impl Task for PreviewExpiry {
         if at > self.clock.now() {
             return Ok(Some(at));
         }
+
         tracing::info!(deployment = %name, "the preview has expired");
-        self.propose.propose(None, UpdateMode::Expire(name.clone(), at).into()).await.map(|_| None)
+        self.propose.propose(None, UpdateMode::Expire(name.clone(), at).into()).await?;
+        Ok(None)
     }
 }

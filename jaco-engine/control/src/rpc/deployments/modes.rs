@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
+use ipnet::IpNet;
 use jaco_api::{
     convert::{InvalidMessage, parse},
     error::ApiError,
@@ -32,11 +33,31 @@ impl ModeService {
         admission::permit_change(who, deployment)?;
         let (membership, state) = self.0.state()?;
         admission::require_feature(&state, Feature::DeploymentModes, "maintenance or previews")?;
+
         membership.submit(who, request_id, change.into()).await?;
         // A script may start a migration next, so every node must already show the page.
         wait_for_port_reports(&self.0, &membership, deployment.as_str()).await;
         Ok(Response::new(pb::SetModeResponse {}))
     }
+}
+
+/// Parses the addresses and CIDR ranges that still reach an application during its maintenance.
+fn parse_allowed(entries: &[String]) -> Result<Vec<IpNet>, ApiError> {
+    let invalid = || {
+        let problem = format!(
+            "must be up to {MAX_ALLOWED_RANGES} addresses or CIDR ranges, such as 10.0.0.0/8"
+        );
+        ApiError::from(InvalidMessage::new("allow", problem))
+    };
+    if entries.len() > MAX_ALLOWED_RANGES {
+        return Err(invalid());
+    }
+
+    let parse_entry = |entry: &String| match entry.parse::<IpAddr>() {
+        Ok(address) => Ok(address.to_canonical().into()),
+        Err(_) => entry.parse().map_err(|_| invalid()),
+    };
+    entries.iter().map(parse_entry).collect()
 }
 
 #[tonic::async_trait]
@@ -49,15 +70,8 @@ impl DeploymentModes for ModeService {
         let message = request.into_inner();
         let name: DeploymentName =
             parse("deployment", &message.deployment).map_err(ApiError::from)?;
-        let ranges = message.allow.iter().map(|text| {
-            text.parse::<IpAddr>()
-                .map(|ip| ip.to_canonical().into())
-                .ok()
-                .or_else(|| text.parse().ok())
-        });
-        let allowed = ranges.collect::<Option<Vec<_>>>().filter(|all| all.len() <= MAX_ALLOWED_RANGES).ok_or_else(|| {
-            ApiError::from(InvalidMessage::new("allow", format!("must be up to {MAX_ALLOWED_RANGES} addresses or CIDR ranges, such as 10.0.0.0/8")))
-        })?;
+        let allowed = parse_allowed(&message.allow)?;
+
         let change = UpdateMode::Maintain(name.clone(), message.on.then_some(allowed));
         self.submit(&who, &name, &message.request_id, change).await
     }
@@ -70,12 +84,8 @@ impl DeploymentModes for ModeService {
         let message = request.into_inner();
         let of = parse("of", &message.of).map_err(ApiError::from)?;
         let preview = PreviewSpec::new(of, &message.name, Span(message.ttl_ms))?;
-        self.submit(
-            &who,
-            &preview.deployment,
-            &message.request_id,
-            UpdateMode::Reserve(preview.clone()),
-        )
-        .await
+
+        let change = UpdateMode::Reserve(preview.clone());
+        self.submit(&who, &preview.deployment, &message.request_id, change).await
     }
 }

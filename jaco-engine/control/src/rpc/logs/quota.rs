@@ -1,4 +1,5 @@
-//! Bounds the containers that one caller follows. Each costs its node and the node's engine an open connection.
+//! Bounds the containers that one caller follows. Each costs its node and the node's engine an open
+//! connection.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +12,8 @@ use jaco_api::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum number of containers of one node that a caller follows through this node, summed over its requests.
+/// Maximum number of containers of one node that a caller follows through this node, summed over
+/// its requests.
 pub(super) const MAX_FOLLOWED: usize = 1_024;
 
 /// The containers that each caller follows on each node.
@@ -22,11 +24,13 @@ impl FollowQuota {
     /// Counts one more container until the result is dropped. Returns `None` at the limit.
     pub(super) fn take(&self, caller: &Identity, node: NodeId) -> Option<OwnedSemaphorePermit> {
         let mut all = self.0.lock_anyway();
+        // Each permit holds a reference, so the other semaphores are unused.
         all.retain(|_, followed| Arc::strong_count(followed) > 1);
-        let followed = all.entry((caller.clone(), node));
-        Arc::clone(followed.or_insert_with(|| Arc::new(Semaphore::new(MAX_FOLLOWED))))
-            .try_acquire_owned()
-            .ok()
+
+        let followed = all
+            .entry((caller.clone(), node))
+            .or_insert_with(|| Arc::new(Semaphore::new(MAX_FOLLOWED)));
+        Arc::clone(followed).try_acquire_owned().ok()
     }
 }
 

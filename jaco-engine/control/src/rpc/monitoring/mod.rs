@@ -28,6 +28,8 @@ use crate::{
 
 /// The time after its schedule at which a backup of the cluster is overdue.
 const BACKUP_GRACE: Duration = Duration::from_mins(10);
+/// The time without a lease after which a node reports that it has no leader.
+const LEADER_GRACE: Duration = Duration::from_secs(2);
 
 /// What a node has recorded, and its way to the targets of notifications.
 #[async_trait]
@@ -57,27 +59,50 @@ pub trait OwnMonitoring: Send + Sync {
 
 /// Lists everything that is wrong according to a state.
 pub fn list_symptoms(membership: &Membership, state: &State, now: Timestamp) -> Vec<Symptom> {
-    let mut all = find_symptoms(state, now);
+    let mut symptoms = find_symptoms(state, now);
+    if let Some(overdue) = find_overdue_backup(membership, state, now) {
+        symptoms.push(overdue);
+    }
+    symptoms
+}
+
+fn find_overdue_backup(membership: &Membership, state: &State, now: Timestamp) -> Option<Symptom> {
     let settings = state.backup_settings();
-    let due = settings
-        .schedule
-        .as_ref()
-        .and_then(|_| ScheduleProgress::of(state).first_missing(settings));
-    all.extend(due.filter(|due| now.since(*due) > BACKUP_GRACE).map(|due| {
-        let cause = membership
-            .board
-            .backups()
-            .and_then(|task| task.error)
-            .map_or(format!("none has succeeded since {due}"), |error| error.message);
-        Symptom::new(
-            ProblemKind::Backup,
-            "cluster/backup".to_owned(),
-            "The backup of the cluster is overdue".to_owned(),
-            due,
-        )
-        .with_advice(cause, "jaco backup --test-target")
-    }));
-    all
+    settings.schedule.as_ref()?;
+    let due = ScheduleProgress::of(state).first_missing(settings)?;
+    if now.since(due) <= BACKUP_GRACE {
+        return None;
+    }
+
+    let cause = match membership.board.backups().and_then(|task| task.error) {
+        Some(error) => error.message,
+        None => format!("none has succeeded since {due}"),
+    };
+    let symptom = Symptom::new(
+        ProblemKind::Backup,
+        "cluster/backup".to_owned(),
+        "The backup of the cluster is overdue".to_owned(),
+        due,
+    );
+    Some(symptom.with_advice(cause, "jaco backup --test-target"))
+}
+
+/// Returns a symptom if this node's lease has ended. The state cannot show that, because the node
+/// no longer receives it.
+fn find_missing_leader(api: &Api, membership: &Membership, now: Timestamp) -> Option<Symptom> {
+    let silence = membership.lease.borrow().fence_at().elapsed();
+    if silence < LEADER_GRACE {
+        return None;
+    }
+
+    let symptom = Symptom::new(
+        ProblemKind::NoLeader,
+        "cluster/leader".to_owned(),
+        format!("{} reaches no leader", api.node),
+        Timestamp(now.0.saturating_sub(silence.as_millis() as u64)),
+    );
+    let cause = "it is cut off, or most voters are down; what it shows may be outdated";
+    Some(symptom.with_advice(cause, "jaco cluster status").with_impact([], true))
 }
 
 pub(crate) struct MonitoringService(pub(crate) Arc<Api>);
@@ -91,36 +116,25 @@ impl Monitoring for MonitoringService {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let (membership, state) = self.0.state()?;
         let now = self.0.clock.now();
-        let mut all = list_symptoms(&membership, &state, now);
-        if let silence @ 2_000.. = membership.lease.borrow().fence_at().elapsed().as_millis() as u64
-        {
-            let symptom = Symptom::new(
-                ProblemKind::NoLeader,
-                "cluster/leader".to_owned(),
-                format!("{} reaches no leader", self.0.node),
-                Timestamp(now.0.saturating_sub(silence)),
-            );
-            all.insert(
-                0,
-                symptom
-                    .with_advice(
-                        "it is cut off, or most voters are down; what it shows may be outdated",
-                        "jaco cluster status",
-                    )
-                    .with_impact([], true),
-            );
+
+        let mut symptoms = list_symptoms(&membership, &state, now);
+        if let Some(no_leader) = find_missing_leader(&self.0, &membership, now) {
+            symptoms.insert(0, no_leader);
         }
-        let problems = fold_symptoms(all, |name| visible.includes(name)).into_iter().map(
-            |Symptom { mut problem, output, .. }| {
-                let output = output
-                    .and_then(|sealed| membership.keyring.open(seal::LOG_TAIL, &sealed).ok())
-                    .unwrap_or_default();
-                problem.last_output =
-                    String::from_utf8_lossy(&output).lines().map(str::to_owned).collect();
-                problem.into()
-            },
-        );
-        Ok(Response::new(pb::ProblemsResponse { problems: problems.collect() }))
+
+        let mut problems = Vec::new();
+        for Symptom { mut problem, output, .. } in
+            fold_symptoms(symptoms, |name| visible.includes(name))
+        {
+            // A problem is reported even if this node cannot decrypt its output.
+            let output = output
+                .and_then(|sealed| membership.keyring.open(seal::LOG_TAIL, &sealed).ok())
+                .unwrap_or_default();
+            problem.last_output =
+                String::from_utf8_lossy(&output).lines().map(str::to_owned).collect();
+            problems.push(problem.into());
+        }
+        Ok(Response::new(pb::ProblemsResponse { problems }))
     }
 
     async fn explain(
@@ -129,15 +143,18 @@ impl Monitoring for MonitoringService {
     ) -> Result<Response<pb::ExplainResponse>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let name = &request.get_ref().name;
-        let found = summary::explain(&self.0.state()?.1, name, self.0.clock.now(), |name| {
-            visible.includes(name)
-        });
+        let (_, state) = self.0.state()?;
+
+        let found =
+            summary::explain(&state, name, self.0.clock.now(), |name| visible.includes(name));
         if found.is_empty() {
             let error = ApiError::new(
                 ErrorCode::DeploymentNotFound,
                 format!("no deployment, service, replica, route or volume is called {name:.200}"),
             );
-            return Err(error.with("hint", "names look like shop, shop/web, shop.web.1, shop.example.com or shop/data; `jaco status` lists them").into());
+            let hint = "names look like shop, shop/web, shop.web.1, shop.example.com or shop/data; \
+                        `jaco status` lists them";
+            return Err(error.with("hint", hint).into());
         }
         Ok(Response::new(pb::ExplainResponse {
             explanations: found.into_iter().map(Into::into).collect(),
@@ -149,7 +166,8 @@ impl Monitoring for MonitoringService {
         request: Request<pb::UsageHistoryRequest>,
     ) -> Result<Response<pb::UsageHistory>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
-        Ok(Response::new(history::collect(&self.0, request.into_inner(), &visible).await?.into()))
+        let history = history::collect(&self.0, request.into_inner(), &visible).await?;
+        Ok(Response::new(history.into()))
     }
 
     async fn identify(

@@ -16,16 +16,20 @@ impl HeaderView {
         Self { who: who.clone(), keyring: keyring.clone() }
     }
 
-    /// Decrypts or masks the values of one route. A value that this node cannot decrypt yet is masked too.
+    /// Decrypts or masks the values of one route. A value that this node cannot decrypt yet is
+    /// masked too.
     pub(in crate::rpc) fn show_route(
         &self,
         deployment: &DeploymentName,
         route: &mut RouteSpec<Hidden>,
     ) {
         for value in route.options.headers.values_mut() {
-            let permitted = permit_change(&self.who, deployment).ok();
-            let plain = permitted.and_then(|()| self.keyring.open_text(value).ok());
-            *value = plain.unwrap_or_else(|| Hidden.into());
+            let is_permitted = permit_change(&self.who, deployment).is_ok();
+            if is_permitted && let Ok(plain) = self.keyring.open_text(value) {
+                *value = plain;
+            } else {
+                *value = Hidden.into();
+            }
         }
     }
 

@@ -26,9 +26,10 @@ const STATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the error for a task that does not exist, with its last problem if that is known.
 pub(super) fn describe_missing(state: &State, id: &ReplicaId) -> ApiError {
-    let reason = state.events_of(id).rev().find_map(|event| event.reason.as_ref());
-    let unknown = || ApiError::new(ErrorCode::ReplicaNotFound, format!("there is no task {id}"));
-    reason.map_or_else(unknown, |reason| describe_failure(id, reason))
+    match state.events_of(id).rev().find_map(|event| event.reason.as_ref()) {
+        Some(reason) => describe_failure(id, reason),
+        None => ApiError::new(ErrorCode::ReplicaNotFound, format!("there is no task {id}")),
+    }
 }
 
 fn describe_failure(id: &ReplicaId, reason: &Reason) -> ApiError {
@@ -48,8 +49,12 @@ pub(in crate::rpc) async fn find_task(
     let is_known =
         |state: &State| state.replica(id).is_some() || state.events_of(id).next().is_some();
     let _ = timeout(STATE_TIMEOUT, states.wait_until(is_known)).await;
+
     let state = states.newest();
-    state.task(id).and(state.replica(id)).cloned().ok_or_else(|| describe_missing(&state, id))
+    match state.replica(id) {
+        Some(replica) if state.task(id).is_some() => Ok(Arc::clone(replica)),
+        _ => Err(describe_missing(&state, id)),
+    }
 }
 
 /// Returns whether a task has started or never will, or `None` while that is open.
@@ -60,6 +65,7 @@ fn judge_start(state: &State, id: &ReplicaId) -> Option<Result<(), ApiError>> {
     if task.observed.container.is_some() {
         return Some(Ok(()));
     }
+
     let reason = task.observed.reason.as_ref()?;
     if let Some(writer) = state.find_writer_ahead_of(task) {
         let message = format!("{} has started, and writes to the data of task {id}", writer.id);
@@ -67,6 +73,7 @@ fn judge_start(state: &State, id: &ReplicaId) -> Option<Result<(), ApiError>> {
             ApiError::new(ErrorCode::Conflict, message).with("hint", "run the task again")
         ));
     }
+
     let is_final = task.has_ended() || reason.code == Some(ErrorCode::VolumeMissing);
     is_final.then(|| Err(describe_failure(id, reason)))
 }
@@ -78,7 +85,8 @@ async fn wait_for_start(membership: &Membership, id: &ReplicaId) -> Result<(), A
     state.ok().and_then(|state| judge_start(&state, id)).unwrap_or_else(stopping)
 }
 
-/// Streams the output and the exit code of a task of this node. For a detached task, the stream only reports the start.
+/// Streams the output and the exit code of a task of this node. For a detached task, the stream
+/// only reports the start.
 pub(in crate::rpc) async fn attach(
     api: &Arc<Api>,
     id: ReplicaId,
@@ -90,6 +98,7 @@ pub(in crate::rpc) async fn attach(
     if is_attached && has_started {
         return Err(ApiError::new(ErrorCode::Conflict, format!("task {id} has another client")));
     }
+
     let own = Arc::clone(api);
     Ok(answers(api, move |client| {
         Box::pin(async move {
@@ -101,15 +110,9 @@ pub(in crate::rpc) async fn attach(
                     Err(error) => Ok(Err(error)),
                 }
             };
+
             if !matches!(served, Ok(Ok(()))) {
-                let actor = Actor::system(Some(membership.name.clone()));
-                let stop = Command::StopTask(StopTask { replica: id });
-                // Without a leader, the node still stops the container, and reports that later.
-                let _ = timeout(
-                    STATE_TIMEOUT,
-                    Box::pin(membership.submitter.submit(actor, None, stop)),
-                )
-                .await;
+                stop_task(&membership, id).await;
             }
             if let Err(error) = served? {
                 client.fail(error).await;
@@ -117,6 +120,14 @@ pub(in crate::rpc) async fn attach(
             Ok(())
         })
     }))
+}
+
+async fn stop_task(membership: &Membership, id: ReplicaId) {
+    let actor = Actor::system(Some(membership.name.clone()));
+    let stop = Command::StopTask(StopTask { replica: id });
+    let submitting = Box::pin(membership.submitter.submit(actor, None, stop));
+    // Without a leader, the node still stops the container, and reports that later.
+    let _ = timeout(STATE_TIMEOUT, submitting).await;
 }
 
 async fn serve(
@@ -136,12 +147,17 @@ async fn serve(
         Ok(running) => send_output(api, id, running, client).await?,
         Err(error) => Err(error),
     };
-    let Ok(code) = exited else { return Ok(exited.map(drop)) };
+    let code = match exited {
+        Ok(code) => code,
+        Err(error) => return Ok(Err(error)),
+    };
+
     // The client's next command must not find the task still running.
     let is_settled = |state: &State| {
         let task = state.deployment(&id.deployment).zip(state.replica(id));
         task.is_none_or(|(row, task)| task.has_ended() && state.is_kept_run(row, task))
     };
     let _ = timeout(STATE_TIMEOUT, membership.state.subscribe().wait_until(is_settled)).await;
-    send_exit_code(code, client).await.map(Ok)
+    send_exit_code(code, client).await?;
+    Ok(Ok(()))
 }

@@ -39,18 +39,15 @@ impl TokenEnd {
         let end = async move {
             loop {
                 let state = states.newest();
-                let who = match admission::authenticate(
-                    &state,
-                    &peer,
-                    Some(header.as_bytes()),
-                    clock.now(),
-                ) {
+                let credentials = Some(header.as_bytes());
+                let who = match admission::authenticate(&state, &peer, credentials, clock.now()) {
                     Ok(who) => who,
                     Err(error) => return Status::from(error),
                 };
                 let token = state.token(&who.identity).cloned();
                 let expires = token.as_ref().is_some_and(|token| token.expires_at.is_some());
                 drop(state);
+
                 tokio::select! {
                     Ok(_) = states.wait_until(|state| state.token(&who.identity) != token.as_ref()) => {}
                     () = tokio::time::sleep(CHECK_INTERVAL), if expires => {}
@@ -62,14 +59,15 @@ impl TokenEnd {
         Self(end.boxed().shared())
     }
 
-    /// Makes the body of a request fail at the end of the token, so that a client which reads no response cannot go on
-    /// writing.
+    /// Makes the body of a request fail at the end of the token, so that a client which reads no
+    /// response cannot go on writing.
     pub(super) fn guard_request(&self, inner: Body) -> Body {
         Body::new(GuardedBody { inner, end: self.clone(), position: Position::Request })
     }
 
-    /// Ends the body of a response at the end of the token. A complete response of one message still arrives: its command has
-    /// taken effect, and may have been the one that replaced the token.
+    /// Ends the body of a response at the end of the token. A complete response of one message
+    /// still arrives: its command has taken effect, and may have been the one that replaced the
+    /// token.
     pub(super) fn guard_response(&self, inner: Body) -> Body {
         Body::new(GuardedBody { inner, end: self.clone(), position: Position::FirstMessage })
     }
@@ -101,6 +99,7 @@ impl http_body::Body for GuardedBody {
         if position == Position::Ended {
             return Poll::Ready(None);
         }
+
         let next = Pin::new(&mut self.inner).poll_frame(cx);
         match &next {
             Poll::Ready(Some(Ok(frame)))
@@ -113,14 +112,18 @@ impl http_body::Body for GuardedBody {
             Poll::Pending => {}
             Poll::Ready(_) => return next,
         }
+
         let Poll::Ready(status) = self.end.0.poll_unpin(cx) else { return next };
         self.inner = Body::empty();
         self.position = Position::Ended;
         if position == Position::Request {
             return Poll::Ready(Some(Err(status)));
         }
+
+        // gRPC reports the status of a response in its trailers.
         let mut trailers = HeaderMap::new();
-        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
+        status.add_header(&mut trailers)?;
+        Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
 
     fn is_end_stream(&self) -> bool {
