@@ -24,13 +24,14 @@ use crate::{
     rpc::{self, Membership},
 };
 
-/// Provides TLS for a web interface, and clients for its visitors.
+/// Provides TLS for a web interface, and clients for its users.
 #[derive(Debug, Clone)]
 pub struct WebAccess {
     pub(super) visitors: mpsc::Sender<(SocketAddr, mpsc::Receiver<DuplexStream>)>,
     pub(super) resolver: Arc<Resolver>,
     pub(super) membership: watch::Receiver<Option<Arc<Membership>>>,
-    /// The file with the self-signed certificate. Browsers do not accept the Ed25519 certificate of a node.
+    /// The file with the self-signed certificate. Browsers do not accept the Ed25519 certificate of
+    /// a node.
     pub(super) certificate: PathBuf,
 }
 
@@ -42,19 +43,22 @@ struct WebCertificates {
 
 impl ResolvesServerCert for WebCertificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let name = hello.server_name().map(str::to_owned);
-        name.and_then(|name| {
-            self.node.resolver.resolve(hello).or_else(|| self.node.find_certificate(&name))
-        })
-        .or_else(|| Some(Arc::clone(&self.self_signed)))
+        if let Some(name) = hello.server_name().map(str::to_owned) {
+            let of_route = self.node.resolver.resolve(hello);
+            if let Some(certificate) = of_route.or_else(|| self.node.find_certificate(&name)) {
+                return Some(certificate);
+            }
+        }
+        Some(Arc::clone(&self.self_signed))
     }
 }
 
+/// Parses a chain and its key from PEM. Returns `None` if they are malformed or do not match.
 fn parse_certificate(chain: &[u8], key: &[u8]) -> Option<Arc<CertifiedKey>> {
     let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<_, _>>().ok()?;
-    CertifiedKey::from_der(chain, PrivateKeyDer::from_pem_slice(key).ok()?, &default_provider())
-        .ok()
-        .map(Arc::new)
+    let key = PrivateKeyDer::from_pem_slice(key).ok()?;
+    let certified = CertifiedKey::from_der(chain, key, &default_provider()).ok()?;
+    Some(Arc::new(certified))
 }
 
 impl WebAccess {
@@ -63,12 +67,33 @@ impl WebAccess {
         let membership = self.membership.borrow().clone()?;
         let state = membership.state.newest();
         let find = |name: &str| state.certificates().find(&name.parse::<Domain>().ok()?);
-        let stored = find(name).or_else(|| find(&format!("*.{}", name.split_once('.')?.1)))?;
+        let stored = find(name).or_else(|| {
+            let (_, parent) = name.split_once('.')?;
+            find(&format!("*.{parent}"))
+        })?;
+
         let opened = open_certificate(stored, &membership.keyring)?;
         parse_certificate(opened.chain.as_bytes(), opened.key.as_bytes())
     }
 
-    /// Returns a client with the permissions of a token. Wrong tokens count against the visitor's address.
+    /// Returns the self-signed certificate. A file that is missing or damaged is replaced, because
+    /// nothing depends on its key.
+    fn provide_self_signed(&self) -> io::Result<Arc<CertifiedKey>> {
+        if let Ok(pem) = fs::read(&self.certificate)
+            && let Some(stored) = parse_certificate(&pem, &pem)
+        {
+            return Ok(stored);
+        }
+
+        let new = rcgen::generate_simple_self_signed(["localhost".to_owned()])
+            .map_err(io::Error::other)?;
+        let pem = new.cert.pem() + &new.signing_key.serialize_pem();
+        durable::write_file(&self.certificate, 0o600, pem.as_bytes())?;
+        parse_certificate(pem.as_bytes(), pem.as_bytes()).ok_or(io::ErrorKind::InvalidData.into())
+    }
+
+    /// Returns a client with the permissions of a token. Wrong tokens count against the visitor's
+    /// address.
     ///
     /// # Errors
     /// Fails if the token is malformed. The node checks it with each call.
@@ -79,7 +104,8 @@ impl WebAccess {
         Client::from_channel_with_token(rpc::client(dial), token)
     }
 
-    /// Accepts TLS connections, with the cluster's certificate for the requested name, or else with a self-signed one.
+    /// Accepts TLS connections, with the cluster's certificate for the requested name, or else with
+    /// a self-signed one.
     ///
     /// # Errors
     /// Fails if the self-signed certificate cannot be stored.
@@ -91,32 +117,23 @@ impl WebAccess {
         + Send
         + use<>,
     > {
-        let read =
-            || fs::read(&self.certificate).ok().and_then(|pem| parse_certificate(&pem, &pem));
-        if read().is_none() {
-            let new = rcgen::generate_simple_self_signed(["localhost".to_owned()])
-                .map_err(io::Error::other)?;
-            durable::write_file(
-                &self.certificate,
-                0o600,
-                (new.cert.pem() + &new.signing_key.serialize_pem()).as_bytes(),
-            )?;
-        }
-        let certificates = WebCertificates {
-            node: self.clone(),
-            self_signed: read().ok_or(io::ErrorKind::InvalidData)?,
-        };
+        let certificates =
+            WebCertificates { node: self.clone(), self_signed: self.provide_self_signed()? };
         let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
             .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?;
-        let incoming = pki::incoming(
-            listener,
-            Arc::new(config.with_no_client_auth().with_cert_resolver(Arc::new(certificates))),
-        );
-        Ok(incoming.filter_map(|tls| {
-            std::future::ready(
-                tls.and_then(|tls| tls.get_ref().0.peer_addr().map(|address| (tls, address))).ok(),
-            )
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(certificates));
+
+        // A connection that fails before it is handed over concerns only its client.
+        let incoming = pki::incoming(listener, Arc::new(config));
+        Ok(incoming.filter_map(|accepted| {
+            let connection = accepted.and_then(|tls| {
+                let (socket, _) = tls.get_ref();
+                let address = socket.peer_addr()?;
+                Ok((tls, address))
+            });
+            std::future::ready(connection.ok())
         }))
     }
 }

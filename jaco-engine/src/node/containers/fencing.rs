@@ -1,8 +1,9 @@
-//! Decides when this node stops what must not run twice, because the other nodes may consider it down.
+//! Decides when this node stops what must not run twice, because the other nodes may consider it
+//! down.
 //!
-//! In: the lease of the node and the newest state. Out: whether its singletons and its jobs must stop. Jobs stop later,
-//! because they have to begin again. A mark on disk tells a restarted daemon that the node was cut off: it does not know
-//! for how long.
+//! In: the lease of the node and the newest state. Out: whether its singletons and its jobs must
+//! stop. Jobs stop later, because they have to begin again. A mark on disk tells a restarted daemon
+//! that the node was cut off: it does not know for how long.
 
 use std::{fs, io, path::PathBuf};
 
@@ -18,7 +19,7 @@ use crate::{
     state::{JOB_FENCE_DELAY, State},
 };
 
-/// Tells what this node must stop.
+/// Decides what this node must stop.
 pub(crate) struct Fencing {
     lease: watch::Receiver<Lease>,
     /// The oldest entry that this node has not applied, as a lease that began then.
@@ -54,24 +55,36 @@ impl Fencing {
     pub(super) fn update(&mut self, state: &State, node: NodeId) {
         let lease = *self.lease.borrow_and_update();
         let now = Instant::now();
-        self.behind = is_behind(self.behind, state.index(), lease.commit, now);
-        let ends = self.behind.map_or(lease.fence_at(), |b| b.fence_at().min(lease.fence_at()));
-        let is_down = state.node(node).is_none_or(|n| n.condition == NodeCondition::Down);
+
+        self.behind = track_lag(self.behind, state.index(), lease.commit, now);
+        let mut fence_at = lease.fence_at();
+        if let Some(behind) = self.behind {
+            fence_at = fence_at.min(behind.fence_at());
+        }
+
         // The lease of a daemon that has just started is an assumption, without a commit index.
-        self.was_cut_off &= lease.commit == 0;
-        // It is certain again what the node owns once it has a lease and has applied all that was committed then.
+        if lease.commit != 0 {
+            self.was_cut_off = false;
+        }
+        // It is certain again what the node owns once it has a lease and has applied all that was
+        // committed then.
         let is_unsure = self.was_cut_off || (self.is_fenced() && state.index() < lease.commit);
-        let fenced = now >= ends || is_down || is_unsure;
+        let is_down = state.node(node).is_none_or(|own| own.condition == NodeCondition::Down);
+        let fenced = now >= fence_at || is_down || is_unsure;
+
         if fenced != self.is_fenced() {
             tracing::info!(fenced, "fencing has changed: a fenced node runs no singletons");
-            self.jobs_end = fenced.then(|| ends.min(now) + JOB_FENCE_DELAY);
+            // The delay of jobs counts from the end of the lease, even if this call comes later.
+            self.jobs_end = if fenced { Some(fence_at.min(now) + JOB_FENCE_DELAY) } else { None };
             if let Err(error) = self.set_mark(fenced) {
                 tracing::warn!(%error, path = %self.mark.display(), "cannot record that fencing has changed");
             }
         }
+
         self.next_change = match self.jobs_end {
-            None => Some(ends),
-            Some(end) => (now < end).then_some(end),
+            None => Some(fence_at),
+            Some(end) if now < end => Some(end),
+            Some(_) => None,
         };
     }
 
@@ -105,12 +118,14 @@ impl Fencing {
     }
 }
 
-/// Returns the time since which this node is behind, as a lease that began then. A node can get one lease after
-/// the other without knowing what it has lost, for example after a start while it does not receive the log.
-fn is_behind(before: Option<Lease>, index: u64, commit: u64, now: Instant) -> Option<Lease> {
+/// Returns the time since which this node is behind, as a lease that began then. A node can get one
+/// lease after the other without knowing what it has lost, for example after a start while it does
+/// not receive the log.
+fn track_lag(before: Option<Lease>, index: u64, commit: u64, now: Instant) -> Option<Lease> {
     match before {
         Some(behind) if index < behind.commit => Some(behind),
-        _ => (index < commit).then_some(Lease { granted: now, commit }),
+        _ if index < commit => Some(Lease { granted: now, commit }),
+        _ => None,
     }
 }
 
@@ -129,16 +144,16 @@ mod tests {
     fn a_lease_is_worth_nothing_to_who_never_catches_up() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
-        assert_eq!(is_behind(None, 7, 7, at(0)), None);
-        let behind = is_behind(None, 7, 9, at(0)).unwrap();
+        assert_eq!(track_lag(None, 7, 7, at(0)), None);
+        let behind = track_lag(None, 7, 9, at(0)).unwrap();
         // More entries are committed all the time. The first missing one counts.
-        let still = is_behind(Some(behind), 8, 40, at(2_900)).unwrap();
+        let still = track_lag(Some(behind), 8, 40, at(2_900)).unwrap();
         assert_eq!(still, behind);
         assert!(at(3_000) >= still.fence_at());
         // A node that applies entries is never behind for long.
-        let follows = is_behind(Some(behind), 9, 12, at(2_900)).unwrap();
+        let follows = track_lag(Some(behind), 9, 12, at(2_900)).unwrap();
         assert!(at(5_000) < follows.fence_at());
-        assert_eq!(is_behind(Some(follows), 12, 12, at(3_000)), None);
+        assert_eq!(track_lag(Some(follows), 12, 12, at(3_000)), None);
     }
 
     /// Returns the decision about singletons and jobs.

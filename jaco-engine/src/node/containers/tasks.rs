@@ -1,6 +1,7 @@
 //! Connects the clients of one-off tasks to their containers.
 //!
-//! The runtime agent creates and starts a task like any replica. This engine attaches the client between those two steps.
+//! The runtime agent creates and starts a task like any replica. This engine attaches the client
+//! between those two steps.
 
 use std::{
     collections::BTreeMap,
@@ -54,9 +55,11 @@ impl TaskEngine {
             clients.retain(|_, client| !client.is_closed());
             clients.entry(task.to_string()).or_insert(client);
         });
+
         let taken = |_| RuntimeError::Conflict { message: format!("{task} has another client") };
         let (process, end) = started.await.map_err(taken)??;
-        // A lost connection must not look like the end of the input: `psql --single-transaction` would commit half a dump.
+        // A lost connection must not look like the end of the input: `psql --single-transaction`
+        // would commit half a dump.
         Ok(connect_process(process, input.chain(stream::pending()).boxed(), end))
     }
 
@@ -64,6 +67,7 @@ impl TaskEngine {
         let mut clients = self.clients.subscribe();
         let arrival = clients.wait_for(|clients| clients.contains_key(task)).map(drop);
         tokio::time::timeout(ATTACH_TIMEOUT, arrival).await.ok()?;
+
         let mut client = None;
         self.clients.send_modify(|clients| client = clients.remove(task));
         client.filter(|client| !client.is_closed())
@@ -79,10 +83,12 @@ impl TaskEngine {
             }
             error => error,
         })?;
+
         // The container may be removed before a slow client has read its output.
         let control = Arc::clone(&process.control);
         let (waiting, exit_code) = async move { control.wait().await }.remote_handle();
         tokio::spawn(waiting);
+
         let engine = Arc::clone(&self.inner);
         let id = id.to_owned();
         let abandon: BoxFuture<'static, _> = Box::pin(async move { engine.stop(&id).await });
@@ -99,7 +105,7 @@ impl jaco_runtime::Delegate for TaskEngine {
     async fn create(&self, request: &ContainerRequest) -> Result<String, RuntimeError> {
         let id = self.inner.create(request).await?;
         let is_attached = ContainerLabels(&request.labels).is_attached();
-        if let Some(task) = request.labels.get(label::REPLICA).filter(|_| is_attached) {
+        if is_attached && let Some(task) = request.labels.get(label::REPLICA) {
             self.created.lock_anyway().insert(id.clone(), task.clone());
         }
         Ok(id)
@@ -108,12 +114,19 @@ impl jaco_runtime::Delegate for TaskEngine {
     async fn start(&self, id: &str) -> Result<(), RuntimeError> {
         let task = self.created.lock_anyway().get(id).cloned();
         let Some(task) = task else { return self.inner.start(id).await };
+
         let refuse = |message| RuntimeError::Refused { status: 409, message };
         let client = self.wait_for_client(&task).await;
         let client = client.ok_or_else(|| refuse("its client is not connected".to_owned()))?;
+
         let started = self.start_attached(id).await;
-        let result = started.as_ref().map(drop).map_err(|error| refuse(error.to_string()));
+        let result = match &started {
+            Ok(_) => Ok(()),
+            Err(error) => Err(refuse(error.to_string())),
+        };
+
         match client.send(started) {
+            // The client has left during the start.
             Err(Ok((_process, end))) => end.abandon.await,
             _ => result,
         }

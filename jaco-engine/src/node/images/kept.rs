@@ -1,7 +1,9 @@
-//! Keeps the layers that this node has received, so that it passes them on without exporting the image from its engine.
+//! Keeps the layers that this node has received, so that it passes them on without exporting the
+//! image from its engine.
 //!
-//! This is a cache: whatever it lacks is read from the engine. Each image has a directory, named after its id in the engine.
-//! Layer files stay for a day at most. The small list of the image's blobs stays as long as the image. All methods block.
+//! This is a cache: whatever it lacks is read from the engine. Each image has a directory, named
+//! after its id in the engine. Layer files stay for a day at most. The small list of the image's
+//! blobs stays as long as the image. All methods block.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,7 +53,8 @@ pub(super) fn describe_blob(path: &Path) -> io::Result<Value> {
 
 pub(super) struct KeptImages {
     directory: PathBuf,
-    /// The directories that have files, the oldest first. Files of earlier processes do not count: they were never synced.
+    /// The directories that have files, the oldest first. Files of earlier processes do not count:
+    /// they were never synced.
     filled: Mutex<Vec<FilledDirectory>>,
 }
 
@@ -78,6 +81,7 @@ impl KeptImages {
     /// Takes over the files of an image that the engine has under this id.
     pub(super) fn keep(&self, id: &str, image: &LoadedImage) -> io::Result<()> {
         let path = self.path(id);
+
         let mut filled = self.filled.lock_anyway();
         if filled.iter().any(|other| other.path == path) {
             return Ok(());
@@ -93,6 +97,7 @@ impl KeptImages {
         }
         fs::write(files.join("config"), &image.config)?;
         fs::write(path.join("blobs.json"), serde_json::to_vec(&image.blobs)?)?;
+
         filled.push(FilledDirectory { path, since: Instant::now(), bytes });
         drop(filled);
         self.trim(LAYER_LIFETIME, None)
@@ -107,11 +112,16 @@ impl KeptImages {
     pub(super) fn open(&self, id: &str, layers: &BTreeSet<Digest>) -> Option<ImageLayers> {
         let path = self.path(id);
         let blobs = self.blobs(id)?;
-        let files =
-            self.filled.lock_anyway().iter().find(|own| own.path == path)?.path.join("files");
+        let is_filled = self.filled.lock_anyway().iter().any(|own| own.path == path);
+        if !is_filled {
+            return None;
+        }
+
+        let files = path.join("files");
         let open = |layer: &Digest| {
             let digest = parse_engine_digest(blobs.get(layer)?["digest"].as_str()?)?;
-            Some((*layer, (digest, Arc::new(File::open(files.join(layer.to_string())).ok()?))))
+            let file = File::open(files.join(layer.to_string())).ok()?;
+            Some((*layer, (digest, Arc::new(file))))
         };
         Some(ImageLayers {
             config: fs::read(files.join("config")).ok()?,
@@ -119,17 +129,21 @@ impl KeptImages {
         })
     }
 
-    /// Deletes the files that are older than `lifetime` or exceed the limit, and everything about images other than `ids`.
+    /// Deletes the files that are older than `lifetime` or exceed the limit, and everything about
+    /// images other than `ids`.
     pub(super) fn trim(&self, lifetime: Duration, ids: Option<Vec<String>>) -> io::Result<()> {
         let existing: Option<BTreeSet<_>> =
             ids.map(|ids| ids.iter().map(|id| self.path(id)).collect());
         let exists = |path: &PathBuf| existing.as_ref().is_none_or(|all| all.contains(path));
+
         let limit = self.free_bytes() / FREE_SPACE_DIVISOR;
         let mut filled = self.filled.lock_anyway();
         filled.retain(|own| own.since.elapsed() < lifetime && exists(&own.path));
         while filled.iter().map(|own| own.bytes).sum::<u64>() > limit {
             filled.remove(0);
         }
+
+        // An image that still exists keeps the list of its blobs.
         for entry in fs::read_dir(&self.directory).into_iter().flatten().flatten() {
             let path = entry.path();
             let is_unused = entry.file_name().to_string_lossy().starts_with(PREFIX)

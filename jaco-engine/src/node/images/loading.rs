@@ -34,15 +34,16 @@ use super::{
 };
 use crate::rpc::{ImagePieces, IncomingImage, MissingParts, OwnImages as _};
 
-/// Stores pieces up to the end of the image. If the disk is full, the files of the transfer are deleted: the image from a
-/// registry takes less space, and may still fit.
+/// Stores pieces up to the end of the image. If the disk is full, the files of the transfer are
+/// deleted: the image from a registry takes less space, and may still fit.
 async fn receive(
     mut files: ReceivedFiles,
     mut pieces: ImagePieces,
 ) -> Result<(ReceivedFiles, pb::ImageEnd), ApiError> {
     while let Some(piece) = pieces.next().await {
         let piece = piece?;
-        // If the transfer is cancelled, the thread still finishes the piece before another attempt begins.
+        // If the transfer is cancelled, the thread still finishes the piece before another attempt
+        // begins.
         let writing = spawn_blocking(move || match files.write(&piece) {
             Ok(()) => Ok((files, piece)),
             Err(error) => {
@@ -75,9 +76,20 @@ fn paths(
     layers.iter().map(path).collect()
 }
 
+/// The suitability of an image as the source of layers. Greater is better, and the fields are
+/// compared in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct BaseRank {
+    has_known_blobs: bool,
+    /// The number of the lowest layers that it provides.
+    layer_count: usize,
+    size: Reverse<u64>,
+}
+
 impl EngineImages {
-    /// Returns the image that provides most of the lowest layers, and their number. If the engine `needs_blobs`, an image whose
-    /// blobs are known wins, because any other one has to be exported as a whole.
+    /// Returns the image that provides most of the lowest layers, and their number. If the engine
+    /// `needs_blobs`, an image whose blobs are known wins, because any other one has to be exported
+    /// as a whole.
     fn choose_base(
         &self,
         mut images: Vec<StoredImage>,
@@ -87,17 +99,26 @@ impl EngineImages {
         let rank = |image: &StoredImage| {
             let common =
                 image.layers.iter().zip(layers).take_while(|(own, other)| own == other).count();
-            let blobs = (needs_blobs && common > 0)
-                .then(|| self.kept.blobs(&image.id))
-                .flatten()
-                .unwrap_or_default();
-            let known =
-                layers[..common].iter().take_while(|layer| blobs.contains_key(layer)).count();
-            (known > 0, if known > 0 { known } else { common }, Reverse(image.size))
+
+            let mut known = 0;
+            if needs_blobs
+                && common > 0
+                && let Some(blobs) = self.kept.blobs(&image.id)
+            {
+                known =
+                    layers[..common].iter().take_while(|layer| blobs.contains_key(layer)).count();
+            }
+
+            BaseRank {
+                has_known_blobs: known > 0,
+                layer_count: if known > 0 { known } else { common },
+                size: Reverse(image.size),
+            }
         };
+
         images.retain(|image| !self.unreadable.lock_anyway().contains(&image.id));
         let base = images.into_iter().max_by_key(rank).unwrap_or_default();
-        let (_, count, _) = rank(&base);
+        let count = rank(&base).layer_count;
         (base, count)
     }
 
@@ -111,14 +132,18 @@ impl EngineImages {
             self.list().await?.into_iter().partition(|own| own.id == image.id);
         if let Some(same) = same.first() {
             let has_space = self.kept.free_bytes() > same.size.saturating_add(2 * RESERVED_BYTES);
-            if !(for_peers && has_space && self.kept.blobs(&same.id).is_none()) {
+            // The engine has the image, but its layers are worth receiving in order to pass them
+            // on.
+            let wants_layers = for_peers && has_space && self.kept.blobs(&same.id).is_none();
+            if !wants_layers {
                 return Ok(MissingParts { has_image: true, ..MissingParts::default() });
             }
             // Other nodes are unlikely to have the builds that were never sent.
             others.retain(|own| self.kept.blobs(&own.id).is_some() || !own.names.is_empty());
         }
-        let (_, count) =
-            self.choose_base(others, layers, same.is_empty() && self.runtime.reuses_blobs());
+
+        let needs_blobs = same.is_empty() && self.runtime.reuses_blobs();
+        let (_, count) = self.choose_base(others, layers, needs_blobs);
         let layers = layers[count..].iter().copied().collect();
         Ok(MissingParts { has_image: false, layers, files: self.received.lengths(&image.transfer) })
     }
@@ -150,6 +175,7 @@ impl EngineImages {
             let message = format!("another transfer of image {} has begun", incoming.name);
             Err(ApiError::new(ErrorCode::Conflict, message))
         })?;
+
         let mut image = LoadedImage {
             name: loaded_name(&incoming.name),
             files: paths(&files, &end.layers)?,
@@ -157,6 +183,7 @@ impl EngineImages {
             is_oci: self.runtime.reuses_blobs(),
             ..LoadedImage::default()
         };
+
         // A sender omits the configuration if it knows that the engine has the image.
         let is_there =
             image.config.is_empty() || (for_peers && self.find(&incoming.id, "").await?.is_some());
@@ -168,9 +195,11 @@ impl EngineImages {
                 return Err(error);
             }
         }
+
         for (layer, path) in &image.files {
             image.blobs.insert(*layer, describe_blob(path).map_err(storage_error)?);
         }
+
         let image = Arc::new(image);
         let (id, source) = if is_there {
             (incoming.id.clone(), &incoming.id)
@@ -181,12 +210,14 @@ impl EngineImages {
                 .map_err(convert_image_error)?;
             (image.id(), &image.name)
         };
+
         // Docker's own image store records the time of a tag, but not of a load.
         match self.runtime.name_image(source, &image.name).await {
             Err(error) if is_there && error.is_not_found() => return Err(lost("the layers")),
             Err(error) if is_there => return Err(convert_image_error(error)),
             _ => {}
         }
+
         let kept = Arc::clone(&self.kept);
         // The image is there, whether this succeeds or not.
         let _ = spawn_blocking(move || {
@@ -210,17 +241,21 @@ impl EngineImages {
         image.layers = layers_in_config(&image.config).ok_or_else(|| {
             ApiError::new(ErrorCode::ValidationFailed, "the configuration of the image is invalid")
         })?;
+
         let (base, count) = self.choose_base(self.list().await?, &image.layers, image.is_oci);
         let (known, new) = image.layers.split_at(count);
         if new.iter().any(|layer| !image.files.contains_key(layer)) {
             return Err(lost("a layer"));
         }
-        // The engine would not compare other files with their layers, so they must not reach other nodes.
+
+        // The engine would not compare other files with their layers, so they must not reach other
+        // nodes.
         image.files.retain(|layer, _| new.contains(layer));
         if image.is_oci {
             image.blobs = self.kept.blobs(&base.id).unwrap_or_default();
             image.blobs.retain(|layer, _| known.contains(layer));
         }
+
         let missing: BTreeSet<_> = known
             .iter()
             .filter(|layer| !new.contains(layer) && !image.blobs.contains_key(layer))
@@ -229,6 +264,7 @@ impl EngineImages {
         if missing.is_empty() || self.runtime.completes_images() {
             return Ok(files);
         }
+
         let transfer = ImageTransfer {
             layers: base.layers,
             missing,
@@ -249,7 +285,8 @@ impl EngineImages {
         Ok(files)
     }
 
-    /// Checks that the engine has space to load layers of this size. It stores the archive with them, and then unpacks it.
+    /// Checks that the engine has space to load layers of this size. It stores the archive with
+    /// them, and then unpacks it.
     async fn check_space(&self, bytes: u64) -> Result<(), ApiError> {
         let needed = bytes.saturating_mul(2);
         match self.runtime.image_disk().await {

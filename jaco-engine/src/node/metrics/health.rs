@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::{
-    model::{NodeCondition, ServiceStatus, UsagePoint},
-    sync::LockExt as _,
-};
+use jaco_api::{model::NodeCondition, sync::LockExt as _};
 use prometheus_client::metrics::MetricType;
 
 use super::{NodeObserver, text::MetricsEncoder};
@@ -19,85 +16,85 @@ use crate::{
     },
 };
 
-type GaugeValues = BTreeMap<Vec<(&'static str, String)>, f64>;
+type GaugeLabels = Vec<(&'static str, String)>;
 
-/// A name, a description, and the values by their labels.
-pub(super) type GaugeFamily = (&'static str, &'static str, GaugeValues);
+/// A metric, with its values by their labels.
+#[derive(Debug, Clone)]
+pub(super) struct GaugeFamily {
+    name: &'static str,
+    help: &'static str,
+    values: BTreeMap<GaugeLabels, f64>,
+}
+
+impl GaugeFamily {
+    fn new(name: &'static str, help: &'static str) -> Self {
+        Self { name, help, values: BTreeMap::new() }
+    }
+
+    fn set(&mut self, labels: GaugeLabels, value: impl Into<f64>) {
+        self.values.insert(labels, value.into());
+    }
+}
+
+fn label_service(deployment: &str, service: &str) -> GaugeLabels {
+    vec![("deployment", deployment.to_owned()), ("service", service.to_owned())]
+}
+
+fn count_problems(symptoms: Vec<Symptom>) -> GaugeFamily {
+    let mut problems = GaugeFamily::new("problems", "Current problems of the cluster");
+    for Symptom { problem, .. } in fold_symptoms(symptoms, |_| true) {
+        let owner = match problem.deployments.first() {
+            Some(only) if problem.deployments.len() == 1 => only.to_string(),
+            _ => String::new(),
+        };
+        let labels = vec![("kind", problem.kind.to_string()), ("deployment", owner)];
+        *problems.values.entry(labels).or_default() += 1.0;
+    }
+    problems
+}
 
 pub(super) fn list_gauges(
     state: &State,
     symptoms: Vec<Symptom>,
     usage: &LatestUsage,
 ) -> Vec<GaugeFamily> {
-    let mut problems = GaugeValues::new();
-    let deployments = summary::deployments(state);
-    for Symptom { problem, .. } in fold_symptoms(symptoms, |_| true) {
-        let owner = problem
-            .deployments
-            .first()
-            .filter(|_| problem.deployments.len() == 1)
-            .map(ToString::to_string);
-        *problems
-            .entry(vec![
-                ("kind", problem.kind.to_string()),
-                ("deployment", owner.unwrap_or_default()),
-            ])
-            .or_default() += 1.0;
+    let mut members =
+        GaugeFamily::new("member_up", "1 if a member of the cluster can run containers");
+    for node in state.nodes() {
+        members.set(vec![("node", node.name.to_string())], node.condition == NodeCondition::Ready);
     }
-    let label = |deployment: &str, service: &str| {
-        vec![("deployment", deployment.to_owned()), ("service", service.to_owned())]
-    };
-    let count = |value: fn(&ServiceStatus) -> u32| {
-        deployments
-            .iter()
-            .flat_map(|d| {
-                d.services
-                    .iter()
-                    .map(|s| (label(d.name.as_str(), s.name.as_str()), value(s).into()))
-            })
-            .collect()
-    };
-    let measure = |value: fn(&UsagePoint) -> f32| {
-        usage
-            .points
-            .iter()
-            .filter_map(|(name, point)| {
-                name.split_once('/').map(|(d, s)| (label(d, s), value(point).into()))
-            })
-            .collect()
-    };
-    let members = state.nodes().map(|node| {
-        (vec![("node", node.name.to_string())], (node.condition == NodeCondition::Ready).into())
-    });
-    vec![
-        ("problems", "Current problems of the cluster", problems),
-        ("member_up", "1 if a member of the cluster can run containers", members.collect()),
-        (
-            "service_desired_replicas",
-            "Replicas that a service should have in the cluster",
-            count(|service| service.desired),
-        ),
-        (
-            "service_running_replicas",
-            "Healthy or completed replicas of a service in the cluster",
-            count(|service| service.running),
-        ),
-        ("service_cpu_cores", "CPU usage of a service on this node", measure(|point| point.cpu)),
-        (
-            "service_memory_bytes",
-            "Memory usage of a service on this node",
-            measure(|point| point.memory),
-        ),
-        (
-            "disk_used_ratio",
-            "Used share of a disk of this node",
-            usage
-                .disks
-                .iter()
-                .map(|(disk, share)| (vec![("disk", (*disk).to_owned())], (*share).into()))
-                .collect(),
-        ),
-    ]
+
+    let mut desired = GaugeFamily::new(
+        "service_desired_replicas",
+        "Replicas that a service should have in the cluster",
+    );
+    let mut running = GaugeFamily::new(
+        "service_running_replicas",
+        "Healthy or completed replicas of a service in the cluster",
+    );
+    for deployment in summary::deployments(state) {
+        for service in &deployment.services {
+            let labels = label_service(deployment.name.as_str(), service.name.as_str());
+            desired.set(labels.clone(), service.desired);
+            running.set(labels, service.running);
+        }
+    }
+
+    let mut cpu = GaugeFamily::new("service_cpu_cores", "CPU usage of a service on this node");
+    let mut memory =
+        GaugeFamily::new("service_memory_bytes", "Memory usage of a service on this node");
+    for (name, point) in &usage.points {
+        let Some((deployment, service)) = name.split_once('/') else { continue };
+        cpu.set(label_service(deployment, service), point.cpu);
+        memory.set(label_service(deployment, service), point.memory);
+    }
+
+    let mut disks = GaugeFamily::new("disk_used_ratio", "Used share of a disk of this node");
+    for (disk, share) in &usage.disks {
+        disks.set(vec![("disk", (*disk).to_owned())], *share);
+    }
+
+    vec![count_problems(symptoms), members, desired, running, cpu, memory, disks]
 }
 
 impl NodeObserver {
@@ -111,11 +108,12 @@ impl NodeObserver {
 
 impl MetricsEncoder<'_> {
     pub(super) fn health(&mut self, families: &[GaugeFamily]) -> fmt::Result {
-        families.iter().try_for_each(|(name, help, values)| {
+        for GaugeFamily { name, help, values } in families {
             let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
-            values
-                .iter()
-                .try_for_each(|(labels, value)| family.encode_family(labels)?.encode_gauge(value))
-        })
+            for (labels, value) in values {
+                family.encode_family(labels)?.encode_gauge(value)?;
+            }
+        }
+        Ok(())
     }
 }

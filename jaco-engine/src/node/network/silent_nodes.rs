@@ -1,6 +1,7 @@
 //! Keeps traffic away from nodes that have gone silent, long before the cluster declares them down.
 //!
-//! Each node decides this for its own traffic. Nothing is written to the state, and no replica moves because of it.
+//! Each node decides this for its own traffic. Nothing is written to the state, and no replica
+//! moves because of it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,6 +16,13 @@ use jaco_api::{
 use jaco_net::doctor::{PROBE_PORT, SilenceDetector};
 use tokio::{sync::watch, time::sleep};
 
+/// The mesh addresses of this node and of another one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MeshPath {
+    own: IpAddr,
+    peer: IpAddr,
+}
+
 /// Publishes the silent nodes until this node stops.
 pub(super) async fn detect_silent_nodes(
     mut configs: watch::Receiver<Option<Arc<NodeNetworkConfig>>>,
@@ -28,20 +36,24 @@ pub(super) async fn detect_silent_nodes(
             peers = configs.borrow_and_update().as_deref().map(list_avoidable).unwrap_or_default();
             detectors.retain(|path, _| peers.contains_key(path));
         }
+
         let mut silent = BTreeSet::new();
-        for (&(own, peer), name) in &peers {
-            let detector: &mut Option<SilenceDetector> = detectors.entry((own, peer)).or_default();
-            *detector = detector
-                .take()
-                .or_else(|| SilenceDetector::open(own, (peer, PROBE_PORT).into()).ok());
+        for (&path, name) in &peers {
+            let detector: &mut Option<SilenceDetector> = detectors.entry(path).or_default();
+            if detector.is_none() {
+                // This fails until the mesh has its address and route, so each round tries again.
+                *detector = SilenceDetector::open(path.own, (path.peer, PROBE_PORT).into()).ok();
+            }
             if detector.as_mut().is_some_and(SilenceDetector::check) {
                 silent.insert(name.clone());
             }
         }
+
         for node in silent.difference(&silent_nodes.borrow()) {
             tracing::info!(%node, "avoiding the replicas of a node that is not responding");
         }
         silent_nodes.send_if_modified(|current| replace_if_different(current, silent));
+
         if !peers.is_empty() {
             sleep(SilenceDetector::INTERVAL).await;
         } else if configs.changed().await.is_err() {
@@ -50,30 +62,44 @@ pub(super) async fn detect_silent_nodes(
     }
 }
 
-/// Lists the other nodes that run a service which also runs elsewhere, by the mesh addresses of both ends.
-fn list_avoidable(config: &NodeNetworkConfig) -> BTreeMap<(IpAddr, IpAddr), NodeName> {
-    let services = config.networks.values().flat_map(|network| network.services.values());
-    let nodes = services.map(|service| {
-        service.replicas.values().map(|replica| &replica.node).collect::<BTreeSet<_>>()
-    });
-    let others =
-        nodes.filter(|nodes| nodes.len() > 1).flatten().filter(|node| **node != config.node);
-    others
-        .filter_map(|node| {
-            Some(((config.mesh_address?, config.members.get(node)?.mesh_address?), node.clone()))
-        })
-        .collect()
+/// Lists the other nodes that run a service which also runs elsewhere.
+fn list_avoidable(config: &NodeNetworkConfig) -> BTreeMap<MeshPath, NodeName> {
+    let mut avoidable = BTreeMap::new();
+    let Some(own) = config.mesh_address else { return avoidable };
+
+    for service in config.networks.values().flat_map(|network| network.services.values()) {
+        let nodes: BTreeSet<_> = service.replicas.values().map(|replica| &replica.node).collect();
+        if nodes.len() < 2 {
+            continue;
+        }
+        for node in nodes {
+            if *node != config.node
+                && let Some(member) = config.members.get(node)
+                && let Some(peer) = member.mesh_address
+            {
+                avoidable.insert(MeshPath { own, peer }, node.clone());
+            }
+        }
+    }
+    avoidable
 }
 
-/// Treats the replicas on silent nodes as unhealthy, in services that have a healthy replica elsewhere.
+/// Treats the replicas on silent nodes as unhealthy, in services that have a healthy replica
+/// elsewhere.
 pub(super) fn avoid_nodes(config: &mut NodeNetworkConfig, silent: &BTreeSet<NodeName>) {
     for service in config.networks.values_mut().flat_map(|network| network.services.values_mut()) {
         let replicas = &mut service.replicas;
-        if replicas.values().any(|r| r.healthy && r.address.is_some() && !silent.contains(&r.node))
-        {
-            replicas
-                .values_mut()
-                .for_each(|replica| replica.healthy &= !silent.contains(&replica.node));
+        let has_alternative = replicas.values().any(|replica| {
+            replica.healthy && replica.address.is_some() && !silent.contains(&replica.node)
+        });
+        if !has_alternative {
+            continue;
+        }
+
+        for replica in replicas.values_mut() {
+            if silent.contains(&replica.node) {
+                replica.healthy = false;
+            }
         }
     }
 }
