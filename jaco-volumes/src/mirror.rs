@@ -270,7 +270,11 @@ impl Mirror {
             // The journal stays for an attempt with more free space.
             Err(error) if error.is_disk_full() => return replayed,
             // Another attempt would fail again. The next copy repairs the tree instead.
-            Err(_) => self.set_complete(false)?,
+            Err(error) => {
+                let mirror = self.path.display();
+                tracing::warn!(%mirror, %error, "cannot apply a commit; the copy is incomplete");
+                self.set_complete(false)?;
+            }
             Ok(()) => self.journal_bytes = 0,
         }
 

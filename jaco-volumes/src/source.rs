@@ -113,12 +113,17 @@ impl CopySource {
             return Err(CopyError::Protocol("a capture must follow a pass"));
         }
 
-        if let Ok(diff) = self.clone_changed_files(deadline) {
-            self.pass = Some(PassState::Reading(PassKind::Final, Box::new(diff)));
-            return Ok(());
+        match self.clone_changed_files(deadline) {
+            Ok(diff) => {
+                self.pass = Some(PassState::Reading(PassKind::Final, Box::new(diff)));
+                return Ok(());
+            }
+            // Cloning fails on a file system without reflinks.
+            Err(error) => {
+                tracing::debug!(%error, "cannot clone changed files; reading them instead")
+            }
         }
 
-        // Cloning fails on a file system without reflinks.
         let mut spool = tempfile::tempfile_in(&self.cache)?;
         self.begin_pass(PassKind::Final);
         while let Some(CopyMessage { bytes, .. }) = self.continue_pass(Some(deadline))? {
@@ -179,6 +184,7 @@ impl CopySource {
                 self.handshake = if index::verify(&index)? == *digest {
                     Handshake::Done
                 } else {
+                    tracing::debug!("fetching the index of the mirror");
                     Handshake::FetchingIndex(File::create(index)?)
                 };
             }

@@ -46,6 +46,7 @@ impl Repository {
         for file_id in self.list("index")?.into_keys() {
             let path = format!("index/{file_id}");
             let Some(file) = tolerate_damage(self.read_json::<IndexFile>(&path))? else {
+                tracing::warn!(path, "an index of the backup repository is damaged");
                 survey.needs_rewrite = true;
                 continue;
             };

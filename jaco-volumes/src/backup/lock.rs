@@ -53,6 +53,7 @@ impl RepositoryLock {
                 return Err(CopyError::Locked(holder.to_owned()));
             }
 
+            tracing::info!(holder, "removing a stale lock of the backup repository");
             // If the lock cannot be removed, the next writer ignores it too.
             let _ = repository.store.remove(&path);
         }

@@ -68,6 +68,15 @@ impl RepositoryWriter {
             self.lock.keep()?;
             self.repository.store.remove(&pack_path(*id))?;
         }
+
+        if !forgotten.is_empty() || !obsolete.is_empty() {
+            tracing::info!(
+                deleted_snapshots = forgotten.len(),
+                kept_snapshots = kept.len(),
+                deleted_packs = obsolete.len(),
+                "pruned the backup repository"
+            );
+        }
         Ok(())
     }
 

@@ -137,7 +137,9 @@ impl Repository {
         // Sealing draws a random nonce, so this id is random.
         let id = ContentId::of(&self.key.seal(&[]));
         let config = json!({"version": 2, "id": id, "chunker_polynomial": CHUNKER_POLYNOMIAL});
-        self.write_checked("config", &self.key.seal(config.to_string().as_bytes()))
+        self.write_checked("config", &self.key.seal(config.to_string().as_bytes()))?;
+        tracing::info!(repository = %id, "created a backup repository");
+        Ok(())
     }
 
     /// Returns the ids and sizes of the files in a directory. Files with other names are ignored.
@@ -204,6 +206,7 @@ impl Repository {
     pub(super) fn set_aside(&self, path: &str, bytes: &[u8]) -> Result<()> {
         self.write_checked(&format!("damaged/{path}"), bytes)?;
         self.store.remove(path)?;
+        tracing::warn!(path, "moved a file of the backup repository to its directory `damaged`");
         Ok(())
     }
 }

@@ -35,6 +35,9 @@ impl RepositoryWriter {
             }
         }
 
+        if !survey.unlisted.is_empty() {
+            tracing::info!(packs = survey.unlisted.len(), "checking packs that no index lists");
+        }
         // Adopting unlisted packs lets a backup continue where an interrupted one has stopped.
         for &id in survey.unlisted.keys() {
             let bytes = self.read_pack(id)?;
@@ -72,6 +75,7 @@ impl RepositoryWriter {
         }
 
         let path = pack_path(pack.id);
+        tracing::warn!(path, "a pack of the backup repository is damaged or missing");
         self.salvage(pack.position, bytes)?;
         if !bytes.is_empty() {
             self.repository.set_aside(&path, bytes)?;

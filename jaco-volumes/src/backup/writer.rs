@@ -236,6 +236,7 @@ impl RepositoryWriter {
         // Once the lock has expired, another writer may have pruned the staged blobs.
         self.lock.keep()?;
         let id = self.repository.write_json("snapshots", &snapshot)?;
+        tracing::info!(snapshot = %id, added_bytes = self.added_bytes, "stored a snapshot");
         Ok(BackupSnapshot { id: id.to_string(), description, tree })
     }
 
