@@ -89,6 +89,8 @@ impl WebAccess {
             .map_err(io::Error::other)?;
         let pem = new.cert.pem() + &new.signing_key.serialize_pem();
         durable::write_file(&self.certificate, 0o600, pem.as_bytes())?;
+        let path = self.certificate.display();
+        tracing::info!(%path, "created a self-signed certificate for the web interface");
         parse_certificate(pem.as_bytes(), pem.as_bytes()).ok_or(io::ErrorKind::InvalidData.into())
     }
 

@@ -116,7 +116,10 @@ impl PropagatedDns {
         // A server that this host cannot reach, for example over IPv6, does not count.
         let mut response = match ask(server, name, RecordType::TXT).await {
             Some(response) if response.authoritative => response,
-            _ => return true,
+            _ => {
+                tracing::debug!(%server, %name, "skipping a name server that gives no authoritative answer");
+                return true;
+            }
         };
 
         while !has_text(&response, value) {
@@ -144,6 +147,7 @@ impl DnsProvider for PropagatedDns {
         let target = format_name(&name);
         self.provider.publish_at(&target, record).await?;
 
+        tracing::info!(%name, "waiting until the name servers have the challenge");
         let began = Instant::now();
         for server in self.find_name_servers(&name).await {
             if self.wait_for_record(server, &name, &record.value, began).await {
@@ -151,7 +155,10 @@ impl DnsProvider for PropagatedDns {
             }
             return match self.timeout {
                 Some(waited) => Err(DnsError::NotPropagated { name: target, server, waited }),
-                None => Ok(()),
+                None => {
+                    tracing::warn!(%server, %name, "a name server still lacks the challenge; asking the CA anyway");
+                    Ok(())
+                }
             };
         }
         Ok(())

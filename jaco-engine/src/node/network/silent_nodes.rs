@@ -52,6 +52,9 @@ pub(super) async fn detect_silent_nodes(
         for node in silent.difference(&silent_nodes.borrow()) {
             tracing::info!(%node, "avoiding the replicas of a node that is not responding");
         }
+        for node in silent_nodes.borrow().difference(&silent) {
+            tracing::info!(%node, "no longer avoiding the replicas of a node");
+        }
         silent_nodes.send_if_modified(|current| replace_if_different(current, silent));
 
         if !peers.is_empty() {

@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -65,7 +65,17 @@ enum PausedContainer {
 
 /// Returns the containers that have a mark in a directory.
 fn read_marks(directory: &Path) -> BTreeMap<String, PausedContainer> {
-    let Ok(marks) = fs::read_dir(directory) else { return BTreeMap::new() };
+    let marks = match fs::read_dir(directory) {
+        Ok(marks) => marks,
+        Err(error) => {
+            if error.kind() != io::ErrorKind::NotFound {
+                let path = directory.display();
+                tracing::warn!(%path, %error, "cannot find out whether containers were left paused");
+            }
+            return BTreeMap::new();
+        }
+    };
+
     let ids = marks.flatten().map(|mark| mark.file_name().display().to_string());
     ids.map(|id| (id, PausedContainer::Held)).collect()
 }
@@ -156,6 +166,7 @@ impl SharedEngine {
         let engine = Arc::clone(self);
         let ids = Vec::from_iter(self.pauses.containers.lock_anyway().keys().cloned());
         if !ids.is_empty() {
+            tracing::info!(containers = ?ids, "resuming containers that an earlier daemon has paused");
             self.pauses.tasks.spawn(async move { engine.end_pause(&ids).await });
         }
     }
@@ -201,7 +212,12 @@ impl SharedEngine {
         let thawed = self.end_pause(&marked).await;
 
         let began = held.ok_or(PauseError::Disturbed)??;
-        Ok(thawed? - began)
+        let length = thawed? - began;
+        if limit.is_some() && !marked.is_empty() {
+            // Logging waits until the thaw, so that it cannot lengthen the pause.
+            tracing::info!(?locations, ?length, "paused containers for a copy of their data");
+        }
+        Ok(length)
     }
 
     pub(super) async fn list_writers(

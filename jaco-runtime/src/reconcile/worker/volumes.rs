@@ -69,12 +69,22 @@ impl Worker {
         }
 
         let now = self.now().at;
-        let wait = &mut self.memory().volume_wait;
+        let previous = self.memory().volume_wait.take();
         let Some(reason) = reason else {
-            *wait = None;
+            if previous.is_some() {
+                tracing::info!(replica = self.key, "the replica's data is available");
+            }
             return Ok(Some(permit));
         };
-        *wait = Some(VolumeWait::new(wait.as_ref(), reason, now));
+
+        if previous.as_ref().is_none_or(|previous| previous.reason != reason) {
+            tracing::info!(
+                replica = self.key,
+                reason = reason.message,
+                "the replica waits for its data"
+            );
+        }
+        self.memory().volume_wait = Some(VolumeWait::new(previous.as_ref(), reason, now));
         Ok(None)
     }
 

@@ -74,9 +74,13 @@ impl DirectoryVolume<'_> {
     }
 
     fn load(&self) -> io::Result<Option<DeliveryFingerprint>> {
-        let record = self.fingerprints.load(self.name)?;
-        let stored = record.as_deref().and_then(DeliveryFingerprint::from_record);
-        Ok(stored.map(|stored| stored.with_mount_points(self.mount_points)))
+        let Some(record) = self.fingerprints.load(self.name)? else { return Ok(None) };
+        let Some(stored) = DeliveryFingerprint::from_record(&record) else {
+            // Without it, everything that differs from the sent directory counts as data.
+            tracing::warn!(volume = self.name, "the fingerprint of a sent directory is damaged");
+            return Ok(None);
+        };
+        Ok(Some(stored.with_mount_points(self.mount_points)))
     }
 
     fn save(&self, fingerprint: &DeliveryFingerprint) -> io::Result<()> {
@@ -113,6 +117,10 @@ impl DirectoryVolume<'_> {
     fn update(&self, last: &DeliveryFingerprint, sent: &SentTree) -> io::Result<()> {
         let scan = self.scan(last)?;
         if scan.is_written && !last.is_unfinished {
+            tracing::info!(
+                volume = self.name,
+                "not updating a sent directory that a container has changed"
+            );
             return Ok(());
         }
 
