@@ -78,7 +78,7 @@ impl TreeWriter {
                 Some(parent) => parent.entry.path.join(name),
                 None => EntryPath(name.into()),
             };
-            let record = match self.describe_child(&path) {
+            let record = match self.describe_child(&path)? {
                 Some(existing) => CopyRecord::Put { entry: existing, is_new: false },
                 None => {
                     CopyRecord::Put { entry: TreeEntry { path, ..template.clone() }, is_new: true }
@@ -89,14 +89,21 @@ impl TreeWriter {
 
         // A directory may arrive after its content, which recreating it would delete.
         let is_kept = entry.kind == EntryKind::Directory
-            && self.describe_child(&entry.path).is_some_and(|old| old.kind == entry.kind);
+            && self.describe_child(&entry.path)?.is_some_and(|old| old.kind == entry.kind);
         self.apply(&CopyRecord::Put { entry, is_new: !is_kept })
     }
 
-    fn describe_child(&self, path: &EntryPath) -> Option<TreeEntry> {
-        let inode = self.parent().open_child(path.name()).ok()?;
-        let status = inode.0.metadata().ok()?;
-        inode.describe(path.clone(), &status).ok()
+    /// Describes an entry of the current directory. Only an entry that does not exist is `None`,
+    /// because the caller replaces what it takes for missing.
+    fn describe_child(&self, path: &EntryPath) -> Result<Option<TreeEntry>> {
+        let inode = match self.parent().open_child(path.name()) {
+            Ok(inode) => inode,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(CopyError::at(path)(error)),
+        };
+        let status = inode.0.metadata().map_err(CopyError::at(path))?;
+        let entry = inode.describe(path.clone(), &status).map_err(CopyError::at(path))?;
+        Ok(Some(entry))
     }
 
     fn parent(&self) -> &Inode {
@@ -218,5 +225,23 @@ impl TreeWriter {
             self.written = offset..offset;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_that_cannot_be_examined_is_not_taken_for_missing() {
+        let top = tempfile::tempdir().unwrap();
+        let writer = TreeWriter::open(top.path()).unwrap();
+
+        let missing = EntryPath(b"missing".to_vec());
+        assert_eq!(writer.describe_child(&missing).unwrap(), None);
+
+        // This is an error that even root gets.
+        let too_long = EntryPath(vec![b'x'; 300]);
+        assert!(matches!(writer.describe_child(&too_long), Err(CopyError::File { .. })));
     }
 }
