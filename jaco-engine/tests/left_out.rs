@@ -18,6 +18,7 @@ use jaco_engine::{
     client::{Error, NewRegistryLogin, UsageQuery},
     runtime::testing::FakeRuntime,
 };
+use jaco_test_machine::reserve_address;
 
 #[track_caller]
 fn assert_names_feature<T: Debug>(result: Result<T, Error>, feature: &str) {
@@ -32,7 +33,7 @@ async fn a_node_reports_each_part_that_it_lacks() {
     let node = Node::builder(config).runtime(FakeRuntime::new()).start().await.unwrap();
     node.init(&"admin".parse().unwrap()).await.unwrap();
     let client = node.client();
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let server = TcpListener::bind(reserve_address()).unwrap();
     let address = server.local_addr().unwrap();
 
     let channel = NotificationChannel::new(NotificationKind::Slack, format!("http://{address}/"));

@@ -19,6 +19,7 @@ use jaco_client::{
     StatusQuery,
     testing::{FakeCluster, pb},
 };
+use jaco_test_machine::reserve_address;
 use tokio::{net::TcpListener, task::JoinHandle};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -80,7 +81,7 @@ impl TwoServers {
         let mut addresses = Vec::new();
         let mut tasks = Vec::new();
         for _ in 0..2 {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let listener = TcpListener::bind(reserve_address()).await.unwrap();
             addresses.push(listener.local_addr().unwrap().to_string());
             tasks.push(fake.serve_tls(listener, Arc::clone(&config)));
         }

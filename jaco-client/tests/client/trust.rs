@@ -7,6 +7,7 @@ use jaco_client::{
     context::{Context, Contexts, DialOptions, DialTarget, Environment},
     testing::FakeCluster,
 };
+use jaco_test_machine::reserve_address;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, KeyUsagePurpose,
     SanType,
@@ -62,7 +63,7 @@ impl Ca {
 const NODE: &str = "jaco://0f0e0d0c-0b0a-4009-8807-060504030201/node/node-a";
 
 async fn listen() -> (TcpListener, SocketAddr) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
     let addr = listener.local_addr().unwrap();
     (listener, addr)
 }

@@ -28,6 +28,7 @@ use jaco_engine::{
     watch::{StatePublisher, channel},
 };
 use jaco_ingress::{Certificate, MemoryCertStore, acme::AcmeClient};
+use jaco_test_machine::reserve_address;
 use rcgen::{CertificateParams, KeyPair};
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use tokio::{
@@ -64,7 +65,7 @@ impl FakeCa {
             )
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(tls));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
         let ca = Arc::new(Self { url, root: own.pem(), is_limited, requests: Mutex::default() });
         let served = Arc::clone(&ca);

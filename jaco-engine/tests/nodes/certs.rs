@@ -3,6 +3,7 @@
 use jaco_api::model::{CertificatePhase, Listener, NodeRoutes, RouteDetail, RouteMatch};
 use jaco_client::{Apply, ImportCert};
 use jaco_engine::node::IngressOptions;
+use jaco_test_machine::reserve_address;
 use rcgen::{CertificateParams, KeyPair};
 
 use super::{deploying::stack, *};
@@ -11,10 +12,11 @@ const DOMAIN: &str = "shop.example.com";
 
 pub(super) async fn start_node(dir: &Path, name: &str) -> Node {
     let config = NodeConfig::new(dir.join("data")).named(name.parse().unwrap());
-    let any = Some("127.0.0.1:0".parse().unwrap());
+    let http = Some(reserve_address());
+    let https = Some(reserve_address());
     Node::builder(config)
         .runtime(Arc::new(FakeRuntime::new()))
-        .ingress(IngressOptions { http: any, https: any, ..IngressOptions::default() })
+        .ingress(IngressOptions { http, https, ..IngressOptions::default() })
         .start()
         .await
         .unwrap()

@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use jaco_api::model::{Digest, NodeStatus, RaftRole, ReplicaState};
 use jaco_client::{Apply, NodeSummary};
 use jaco_runtime::ContainerRuntime as _;
+use jaco_test_machine::reserve_address;
 
 use super::*;
 
@@ -34,7 +35,7 @@ impl TestNode {
 }
 
 pub(super) async fn start_node(data: PathBuf, name: &str, runtime: &Arc<FakeRuntime>) -> Node {
-    let config = NodeConfig::new(data).named(name.parse().unwrap());
+    let config = config_with_reserved_ports(&data).named(name.parse().unwrap());
     Node::builder(config).runtime(runtime.clone()).start().await.unwrap()
 }
 
@@ -127,7 +128,7 @@ async fn join_tokens_work_once_for_one_name_and_only_against_their_ca() {
     let forged = format!("{}{}", "0".repeat(64), &good[64..]);
     assert_eq!(code(fresh.client().join(&peer, &forged).await), ErrorCode::JoinTokenInvalid);
     assert_eq!(code(fresh.client().join(&peer, "nonsense").await), ErrorCode::JoinTokenInvalid);
-    let nobody = fresh.client().join("127.0.0.1:1", &good).await;
+    let nobody = fresh.client().join(&reserve_address().to_string(), &good).await;
     assert_eq!(code(nobody), ErrorCode::PeerUnreachable);
 
     let twin = TestNode::start("b").await;

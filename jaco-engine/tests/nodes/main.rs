@@ -42,6 +42,7 @@ use jaco_api::error::ErrorCode;
 use jaco_client::{Client, Error};
 use jaco_engine::{Node, NodeConfig};
 use jaco_runtime::testing::FakeRuntime;
+use jaco_test_machine::reserve_address;
 
 /// Maximum time for anything that a test waits for.
 const TEST_TIMEOUT: Duration = Duration::from_secs(40);
@@ -49,6 +50,14 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(40);
 fn config(dir: &Path) -> NodeConfig {
     let mut config = NodeConfig::new(dir.join("data")).named("node-a".parse().unwrap());
     config.unix_socket = Some(dir.join("jaco.sock"));
+    config
+}
+
+/// Returns the configuration of a node whose ports nobody else gets, even while it is stopped.
+fn config_with_reserved_ports(data: &Path) -> NodeConfig {
+    let mut config = NodeConfig::new(data);
+    config.listen_addr = reserve_address();
+    config.cluster_addr = reserve_address();
     config
 }
 

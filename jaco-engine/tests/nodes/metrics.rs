@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jaco_engine::node::{Mesh, Node, NodeConfig, NodeError};
 use jaco_net::testing::{FakeFirewall, FakeMesh};
 use jaco_runtime::testing::FakeRuntime;
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -49,7 +50,7 @@ async fn a_node_is_looked_at_from_outside() {
     let runtime = FakeRuntime::new();
     let firewall = Arc::new(FakeFirewall::default());
     let mut config = NodeConfig::new(dir.path()).named("node-a".parse().unwrap());
-    config.metrics_addr = Some("127.0.0.1:0".parse().unwrap());
+    config.metrics_addr = Some(reserve_address());
     let node = Node::builder(config)
         .runtime(runtime.clone())
         .firewall(firewall.clone())
@@ -98,8 +99,18 @@ async fn a_node_is_looked_at_from_outside() {
 }
 
 #[tokio::test]
+async fn a_node_tells_the_port_that_the_system_has_chosen() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = NodeConfig::new(dir.path()).named("node-a".parse().unwrap());
+    config.metrics_addr = Some((std::net::Ipv4Addr::LOCALHOST, 0).into());
+    let node = Node::builder(config).runtime(FakeRuntime::new()).start().await.unwrap();
+    until(&node, "/metrics", |status, _| status == 200).await;
+    node.shutdown().await.unwrap();
+}
+
+#[tokio::test]
 async fn an_address_that_cannot_be_had_names_its_key() {
-    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = std::net::TcpListener::bind(reserve_address()).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let mut config = NodeConfig::new(dir.path()).named("node-a".parse().unwrap());
     config.metrics_addr = Some(taken.local_addr().unwrap());

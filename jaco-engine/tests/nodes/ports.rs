@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use jaco_client::{Apply, Goal, Wait, WaitResult};
+use jaco_test_machine::reserve_address;
 
 use super::{
     certs::start_node,
@@ -19,7 +20,7 @@ async fn a_change_of_ports_alone_is_waited_for_until_the_node_has_tried_them() {
     client.apply(stack("hello", 1)).await.unwrap();
     reach(&client, Goal::Running, Some(1)).await;
 
-    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = TcpListener::bind(reserve_address()).unwrap();
     let port = taken.local_addr().unwrap().port();
     let former = stack("hello", 1);
     let published = format!("image: web:1\n    ports: ['{port}:80']\n");

@@ -14,6 +14,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use futures::TryStreamExt as _;
 use jaco_api::model::{AuditKind, FileKind, Role};
 use jaco_client::{Apply, AuditFilter, Goal, NewRegistryLogin, StatusQuery, Wait, WaitResult};
+use jaco_test_machine::reserve_address;
 use tokio::net::TcpListener;
 
 use super::{
@@ -36,7 +37,7 @@ async fn answer(
 
 /// Starts a registry that knows only `bob`, with this password. Returns its address.
 async fn start_registry(password: Arc<Mutex<String>>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let router = Router::new().fallback(answer).with_state(password);
     tokio::spawn(async move { axum::serve(listener, router).await });

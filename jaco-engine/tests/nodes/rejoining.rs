@@ -1,11 +1,6 @@
 //! Tests hosts that join a restored cluster with the data directory and the containers of the former one.
 
-use std::{
-    collections::BTreeMap,
-    fs::File,
-    net::{SocketAddr, TcpListener},
-    path::PathBuf,
-};
+use std::{collections::BTreeMap, fs::File, net::SocketAddr, path::PathBuf};
 
 use jaco_api::model::{NodeStatus, Timestamp};
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore};
@@ -14,6 +9,7 @@ use jaco_engine::node::{
     IngressOptions,
     testing::{MemorySocketStore, interrupt_rejoin},
 };
+use jaco_test_machine::reserve_address;
 use tokio::net::TcpStream;
 
 use super::{
@@ -152,7 +148,7 @@ async fn a_port_that_the_restored_cluster_does_not_publish_is_closed() {
     node.init(&"admin".parse().unwrap()).await.unwrap();
     let key = RecoveryKey::generate();
     let backup = back_up(&node, &key, dir.path());
-    let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let free = reserve_address();
     let stack = stack_on("b", "shop", "first");
     let published = format!("image: web:1\n    ports: ['{}:80']\n", free.port());
     let compose = stack.compose.replace("image: web:1\n", &published);
@@ -177,7 +173,7 @@ async fn interrupt(
     issued: &JoinToken,
     is_decided: bool,
 ) -> (SocketAddr, SocketAddr) {
-    let config = NodeConfig::new(data).named("b".parse().unwrap());
+    let config = config_with_reserved_ports(&data).named("b".parse().unwrap());
     let builder = Node::builder(config).runtime(runtime.clone());
     let token = issued.token.parse().unwrap();
     interrupt_rejoin(builder, &issued.peer, &token, is_decided).await

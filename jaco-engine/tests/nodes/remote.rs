@@ -1,5 +1,6 @@
 use jaco_api::model::{Identity, Role};
 use jaco_client::{Initialized, IssueToken, Trust};
+use jaco_test_machine::reserve_address;
 
 use super::*;
 
@@ -124,7 +125,7 @@ async fn an_apply_continues_when_its_connection_breaks_during_an_upload() {
     };
 
     let remote = RemoteTestNode::start().await;
-    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = TcpListener::bind(reserve_address()).await.unwrap();
     let address = proxy.local_addr().unwrap();
     let server = remote.initialized.api_addr.clone();
     let forwarding = tokio::spawn(async move {

@@ -1,4 +1,4 @@
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 
 use async_trait::async_trait;
 use jaco_client::{Apply, Goal, StatusQuery, Trust};
@@ -9,6 +9,7 @@ use jaco_engine::{
     testing::SimulatedDisk,
 };
 use jaco_runtime::{ContainerRuntime, Delegate, RuntimeError, container::Container, testing::Op};
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -65,10 +66,13 @@ struct HostWithStore {
 
 impl HostWithStore {
     fn new() -> Self {
-        let free = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [http, api] = free.map(|listener| listener.local_addr().unwrap());
-        let dir = tempfile::tempdir().unwrap();
-        Self { dir, runtime: Arc::default(), store: Arc::default(), http, api }
+        Self {
+            dir: tempfile::tempdir().unwrap(),
+            runtime: Arc::default(),
+            store: Arc::default(),
+            http: reserve_address(),
+            api: reserve_address(),
+        }
     }
 
     async fn start(&self) -> Node {
@@ -137,9 +141,9 @@ async fn send_request(node: SocketAddr, host: &str) -> Option<TcpStream> {
 #[tokio::test]
 async fn a_node_that_stops_finishes_open_requests() {
     let dir = tempfile::tempdir().unwrap();
-    let program = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let program = tokio::net::TcpListener::bind(reserve_address()).await.unwrap();
     let port = program.local_addr().unwrap().port();
-    let http = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let http = reserve_address();
     let options = IngressOptions { http: Some(http), ..IngressOptions::default() };
     let engine = LocalContainers(Arc::default());
     let builder = Node::builder(config(dir.path())).runtime(engine).ingress(options);

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use jaco_test_machine::reserve_address;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -38,7 +39,7 @@ async fn serve(name: &str, last_year: i32) -> (SocketAddr, CertificateDer<'stati
         .with_no_client_auth()
         .with_single_cert(vec![certificate.clone()], key.into());
     let tls = tokio_rustls::TlsAcceptor::from(Arc::new(tls.unwrap()));
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {

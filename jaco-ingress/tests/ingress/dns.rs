@@ -10,7 +10,6 @@ use std::{
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
     time::{Duration, Instant},
 };
 
@@ -24,6 +23,7 @@ use jaco_ingress::{
     testing::dns_provider_suite,
 };
 use jaco_model::model::TxtRecord;
+use jaco_test_machine::{reserve_address, reserve_port};
 
 const NAMED: &str = "/usr/sbin/named";
 const SECRET: &[u8; 32] = b"0123456789abcdef0123456789abcdef";
@@ -42,13 +42,6 @@ impl Drop for Bind {
             let _ = child.wait();
         }
     }
-}
-
-/// Returns a port that only this process uses. It is below the range from which the system assigns ports.
-fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let n = std::process::id() % 2000 * 10 + NEXT.fetch_add(1, Ordering::Relaxed) % 10;
-    u16::try_from(10_000 + n).unwrap()
 }
 
 fn start_server(directory: PathBuf, port: u16, zone: &str) -> Child {
@@ -85,8 +78,8 @@ impl Bind {
             return None;
         }
         let files = tempfile::tempdir().unwrap();
-        let first = free_port();
-        let second = free_port();
+        let first = reserve_port();
+        let second = reserve_port();
         let primary = format!(
             r#"zone "example" {{ type primary; file "zone"; allow-update {{ key "update-key"; }};
                 also-notify {{ 127.0.0.1 port {second}; }}; }};"#
@@ -128,7 +121,7 @@ impl Bind {
 
 /// Returns the answers of a server, TXT records as text. Empty if it does not answer.
 fn lookup(server: SocketAddr, name: &str, kind: RecordType) -> Vec<String> {
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let socket = UdpSocket::bind(reserve_address()).unwrap();
     socket.set_read_timeout(Some(Duration::from_millis(300))).unwrap();
     let mut question = Message::new(7, MessageType::Query, OpCode::Query);
     question.add_query(Query::query(Name::from_ascii(format!("{name}.")).unwrap(), kind));
@@ -192,12 +185,14 @@ async fn a_server_that_refuses_is_quoted() {
     let not_ours = with(|s| s.zones = vec!["example.org".to_owned(), "mple".to_owned()]);
     let error = not_ours.publish(&record()).await.unwrap_err();
     assert!(matches!(error, DnsError::NoZone { .. }), "{error:?}");
-    let lag = with(|s| {
-        s.secondaries = vec![SocketAddr::from(([127, 0, 0, 1], 9))];
-        s.timeout = Duration::from_secs(1);
-    });
-    let error = publish_error(&lag).await;
-    assert!(matches!(error, Rfc2136Error::TimedOut { server } if server.port() == 9), "{error:?}");
+    let absent = reserve_address();
+    let lagging = Rfc2136Settings {
+        secondaries: vec![absent],
+        timeout: Duration::from_secs(1),
+        ..settings.clone()
+    };
+    let error = publish_error(&Rfc2136Dns::new(lagging).unwrap()).await;
+    assert!(matches!(error, Rfc2136Error::TimedOut { server } if server == absent), "{error:?}");
 }
 
 fn unreachable_settings(server: SocketAddr) -> Rfc2136Settings {
@@ -212,10 +207,10 @@ fn unreachable_settings(server: SocketAddr) -> Rfc2136Settings {
 
 #[tokio::test]
 async fn a_server_that_is_not_there_or_hangs_is_not_waited_for() {
-    let closed = SocketAddr::from(([127, 0, 0, 1], free_port()));
+    let closed = reserve_address();
     let error = publish_error(&Rfc2136Dns::new(unreachable_settings(closed)).unwrap()).await;
     assert!(matches!(error, Rfc2136Error::Io { .. }), "{error:?}");
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = TcpListener::bind(reserve_address()).unwrap();
     let settings = unreachable_settings(silent.local_addr().unwrap());
     let error = publish_error(&Rfc2136Dns::new(settings).unwrap()).await;
     assert!(matches!(error, Rfc2136Error::TimedOut { .. }), "{error:?}");

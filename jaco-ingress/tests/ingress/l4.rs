@@ -12,6 +12,7 @@ use jaco_ingress::{
     route::Upstream,
 };
 use jaco_model::model::{ReplicaId, Slot};
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream, UdpSocket},
@@ -48,7 +49,7 @@ struct TestPort {
 }
 
 async fn serve_tcp(target: Target, bounds: Bounds) -> TestPort {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     let port = Port::new(target, bounds);
     let stop = CancellationToken::new();
@@ -59,7 +60,7 @@ async fn serve_tcp(target: Target, bounds: Bounds) -> TestPort {
 }
 
 async fn serve_udp(target: Target) -> TestPort {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
+    let socket = UdpSocket::bind(reserve_address()).await.expect("a free port");
     let address = socket.local_addr().expect("bound");
     let port = Port::new(target, Bounds::default());
     let stop = CancellationToken::new();
@@ -75,7 +76,7 @@ where
     F: Fn(TcpStream) -> R + Send + 'static,
     R: Future<Output = ()> + Send + 'static,
 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -101,11 +102,6 @@ async fn echo_with_name(name: &'static str) -> SocketAddr {
         let _ = tokio::io::copy(&mut read, &mut write).await;
     })
     .await
-}
-
-async fn closed_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    listener.local_addr().expect("bound")
 }
 
 async fn read_text(stream: &mut TcpStream, length: usize) -> String {
@@ -154,13 +150,13 @@ async fn bytes_pass_and_a_half_close_is_one() {
 
 #[tokio::test]
 async fn another_replica_is_asked_when_one_does_not_take_the_connection() {
-    let both = [closed_address().await, echo_with_name("two").await];
+    let both = [reserve_address(), echo_with_name("two").await];
     let served = serve_tcp(target(&both), Bounds::default()).await;
     for _ in 0..10 {
         let mut stream = TcpStream::connect(served.address).await.expect("open");
         assert_eq!(read_text(&mut stream, 3).await, "two");
     }
-    served.port.set(target(&[closed_address().await]));
+    served.port.set(target(&[reserve_address()]));
     let mut stream = TcpStream::connect(served.address).await.expect("open");
     assert!(read_to_end(&mut stream).await.is_err(), "it is reset");
     assert_eq!(served.port.stats().refused, 1);
@@ -245,7 +241,7 @@ async fn connections_of_a_port_can_be_closed_at_a_pause() {
 
 /// Starts a UDP server that answers each datagram with its name, the client's port and the datagram.
 async fn udp_echo(name: &'static str) -> SocketAddr {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
+    let socket = UdpSocket::bind(reserve_address()).await.expect("a free port");
     let address = socket.local_addr().expect("bound");
     tokio::spawn(async move {
         let mut buffer = vec![0; 65_535];
@@ -261,7 +257,7 @@ async fn udp_echo(name: &'static str) -> SocketAddr {
 }
 
 async fn client(served: &TestPort) -> UdpSocket {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
+    let socket = UdpSocket::bind(reserve_address()).await.expect("a free port");
     socket.connect(served.address).await.expect("connected");
     socket
 }
@@ -318,9 +314,7 @@ async fn a_flow_moves_when_its_replica_is_gone() {
 
 #[tokio::test]
 async fn a_replica_that_refuses_datagrams_is_left() {
-    let deaf = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
-    let refusing = deaf.local_addr().expect("bound");
-    drop(deaf);
+    let refusing = reserve_address();
     let served = serve_udp(target(&[refusing, udp_echo("two ").await])).await;
     let client = client(&served).await;
     let began = Instant::now();

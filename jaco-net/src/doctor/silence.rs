@@ -52,11 +52,13 @@ impl SilenceDetector {
 
 #[cfg(test)]
 mod tests {
+    use jaco_test_machine::reserve_address;
+
     use super::*;
 
     #[test]
     fn a_node_is_silent_from_its_third_missed_ping_until_it_responds_or_refuses() {
-        let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let peer = UdpSocket::bind(reserve_address()).unwrap();
         let address = peer.local_addr().unwrap();
         let mut detector = SilenceDetector::open(address.ip(), address).unwrap();
         for _ in 0..2 {

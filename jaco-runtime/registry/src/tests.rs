@@ -16,6 +16,7 @@ use jaco_model::{
     model::RegistryPath,
 };
 use jaco_runtime::container::Credential;
+use jaco_test_machine::reserve_address;
 use tokio::net::TcpListener;
 
 use crate::{RegistryError, check_login, error::RegistryFailure};
@@ -46,7 +47,7 @@ struct FakeRegistry {
 
 impl FakeRegistry {
     async fn start(kind: Kind) -> Arc<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let registry = Arc::new(Self { kind, address, requests: Mutex::default() });
         let router = Router::new().fallback(answer).with_state(Arc::clone(&registry));
@@ -157,7 +158,7 @@ async fn what_is_no_registry_gets_no_password() {
 
 #[tokio::test]
 async fn a_server_of_tokens_that_does_not_answer_is_named() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let closing = tokio::spawn(async move {
         while let Ok((connection, _)) = listener.accept().await {

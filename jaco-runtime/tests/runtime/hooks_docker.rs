@@ -21,6 +21,7 @@ use jaco_runtime::{
     container::{ExecCommand, ImageRef},
     testing::sample,
 };
+use jaco_test_machine::reserve_address;
 use node::Node;
 use tokio::{io::AsyncWriteExt as _, net::TcpListener};
 
@@ -235,7 +236,7 @@ command: [sh, -c, \"trap 'echo told >> /data/log; exit 0' TERM; while :; do slee
 
 /// Starts a registry without images that counts its requests.
 async fn registry() -> (String, Arc<AtomicUsize>) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let asked = Arc::new(AtomicUsize::new(0));
     let count = asked.clone();

@@ -130,14 +130,17 @@ fn relay(client: &TcpStream, host: &TcpStream) {
 mod tests {
     use std::io::Read as _;
 
+    use jaco_test_machine::reserve_port;
+
     use super::*;
 
     #[test]
     fn a_disabled_host_gets_no_connection() {
         let host = Ipv4Addr::LOCALHOST;
-        let server = TcpListener::bind((host, 0)).unwrap();
-        let port = server.local_addr().unwrap().port();
-        let balancer = Balancer::start((host, 0).into(), vec![host, host], port).unwrap();
+        let port = reserve_port();
+        let server = TcpListener::bind((host, port)).unwrap();
+        let balancer =
+            Balancer::start((host, reserve_port()).into(), vec![host, host], port).unwrap();
         let connect_twice = || {
             for _ in 0..2 {
                 let mut client = TcpStream::connect(balancer.at).unwrap();

@@ -141,13 +141,15 @@ fn handle_notification(text: &str, sockets: Vec<OwnedFd>, stored: &mut StoredSoc
 mod tests {
     use std::{net::TcpListener, os::fd::AsFd as _};
 
+    use jaco_test_machine::reserve_address;
+
     use super::*;
 
     #[test]
     fn a_service_gets_the_sockets_that_it_has_stored() {
         let directory = tempfile::tempdir().unwrap();
         let manager = ServiceManager::start(&directory.path().join("notify")).unwrap();
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = TcpListener::bind(reserve_address()).unwrap();
         for (notification, names) in [
             ("FDSTORE=1\nFDNAME=first\nFDPOLL=0\n", "first"),
             ("READY=1\n", "first"),

@@ -59,6 +59,7 @@ async fn download(uri: &Uri, max_bytes: usize) -> Result<Vec<u8>, HttpsError> {
 #[cfg(test)]
 mod tests {
     use base64::prelude::*;
+    use jaco_test_machine::reserve_address;
     use tokio::{
         io::{AsyncReadExt as _, AsyncWriteExt as _},
         net::TcpListener,
@@ -68,7 +69,7 @@ mod tests {
 
     /// Serves one answer per connection, and returns the requests.
     async fn serve(answers: Vec<String>) -> (String, tokio::task::JoinHandle<Vec<String>>) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let url = format!("http://me:se%40cret@{}/jaco.tar.gz", listener.local_addr().unwrap());
         let served = tokio::spawn(async move {
             let mut requests = Vec::new();

@@ -115,6 +115,7 @@ impl PortReservation {
 
 #[cfg(test)]
 mod tests {
+    use jaco_test_machine::reserve_address;
     use tokio::net::TcpStream;
 
     use super::*;
@@ -132,7 +133,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_port_in_use_names_its_key() {
-        let other = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let other = TcpListener::bind(reserve_address()).await.unwrap();
         let mut config = NodeConfig::new("/nowhere");
         config.cluster_addr = other.local_addr().unwrap();
         let error = PortReservation::reserve(&config, &NodeSockets::default()).await.unwrap_err();

@@ -1,3 +1,4 @@
+use jaco_test_machine::{reserve_address, reserve_port};
 use tokio::{io::AsyncWriteExt as _, net::TcpStream};
 
 use super::*;
@@ -15,12 +16,6 @@ async fn start(store: &Arc<MemorySocketStore>) -> NodeSockets {
     let (_ready, readiness) = watch::channel(Readiness::Ready);
     sockets.clone().store_when_ready(readiness).await;
     sockets
-}
-
-/// Returns an address with a port that is free.
-fn free_address() -> SocketAddr {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap()
 }
 
 #[tokio::test]
@@ -51,7 +46,7 @@ async fn clients_are_served_over_ipv4_and_ipv6() {
 
 #[tokio::test]
 async fn a_port_of_another_program_is_an_error() {
-    let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let other = std::net::TcpListener::bind(reserve_address()).unwrap();
     let port = other.local_addr().unwrap().port();
     let error = NodeSockets::default().listen_tcp(tcp(all_addresses(port))).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
@@ -60,7 +55,7 @@ async fn a_port_of_another_program_is_an_error() {
 #[tokio::test]
 async fn the_next_process_accepts_the_clients_that_came_meanwhile() {
     let store = Arc::<MemorySocketStore>::default();
-    let address = free_address();
+    let address = reserve_address();
     let former = start(&store).await;
     drop(former.listen_tcp(tcp(address)).unwrap());
     let datagrams = SocketKey::dns(Protocol::Udp, address);
@@ -69,7 +64,7 @@ async fn the_next_process_accepts_the_clients_that_came_meanwhile() {
 
     let mut client = TcpStream::connect(address).await.expect("the port stays open");
     client.write_all(b"x").await.unwrap();
-    let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let sender = UdpSocket::bind(reserve_address()).await.unwrap();
     sender.send_to(b"hello", address).await.unwrap();
 
     let sockets = NodeSockets::new(Some(store));
@@ -84,7 +79,7 @@ async fn the_next_process_accepts_the_clients_that_came_meanwhile() {
 #[tokio::test]
 async fn a_process_that_stops_lets_clients_wait_only_for_the_next_one() {
     let store = Arc::<MemorySocketStore>::default();
-    let addresses = [free_address(), free_address()];
+    let addresses = [reserve_address(), reserve_address()];
     let sockets = start(&store).await;
     let listeners = addresses.map(|address| sockets.listen_tcp(tcp(address)).unwrap());
     // The service manager has closed its copy, or had no space for one.
@@ -98,7 +93,7 @@ async fn a_process_that_stops_lets_clients_wait_only_for_the_next_one() {
 #[tokio::test]
 async fn a_port_that_is_no_longer_needed_is_closed() {
     let store = Arc::<MemorySocketStore>::default();
-    let addresses = [free_address(), free_address()];
+    let addresses = [reserve_address(), reserve_address()];
     let former = start(&store).await;
     for address in addresses {
         drop(former.listen_tcp(tcp(address)).unwrap());
@@ -118,7 +113,7 @@ async fn a_port_that_is_no_longer_needed_is_closed() {
 async fn a_published_port_does_not_get_the_clients_of_routes() {
     let store = Arc::<MemorySocketStore>::default();
     let sockets = start(&store).await;
-    let port = free_address().port();
+    let port = reserve_port();
     let _routes = sockets.listen_tcp(tcp(all_addresses(port))).unwrap();
     let error = sockets.listen_tcp(SocketKey::published((port, Protocol::Tcp))).unwrap_err();
     assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
@@ -127,8 +122,8 @@ async fn a_published_port_does_not_get_the_clients_of_routes() {
 #[tokio::test]
 async fn a_socket_that_is_something_else_than_its_name_says_is_replaced() {
     let store = Arc::<MemorySocketStore>::default();
-    let address = free_address();
-    let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = reserve_address();
+    let other = std::net::TcpListener::bind(reserve_address()).unwrap();
     store.store(&tcp(address).name(), other.as_fd());
     let sockets = NodeSockets::new(Some(store));
     assert_eq!(sockets.listen_tcp(tcp(address)).unwrap().local_addr().unwrap(), address);
@@ -137,7 +132,7 @@ async fn a_socket_that_is_something_else_than_its_name_says_is_replaced() {
 #[tokio::test]
 async fn a_listener_can_move_to_another_address_with_the_same_port() {
     let store = Arc::<MemorySocketStore>::default();
-    let address = free_address();
+    let address = reserve_address();
     drop(start(&store).await.listen_tcp(tcp(address)).unwrap());
     assert_eq!(store.names().len(), 1);
     let sockets = NodeSockets::new(Some(store));
@@ -150,7 +145,7 @@ async fn a_process_that_is_never_ready_stores_nothing() {
     let sockets = NodeSockets::new(Some(Arc::clone(&store) as Arc<dyn SocketStore>));
     let (progress, readiness) = watch::channel(Readiness::Waiting("others".to_owned()));
     let storing = tokio::spawn(sockets.clone().store_when_ready(readiness));
-    let _listener = sockets.listen_tcp(tcp(free_address())).unwrap();
+    let _listener = sockets.listen_tcp(tcp(reserve_address())).unwrap();
     assert_eq!(store.names().len(), 0);
     progress.send_replace(Readiness::Ready);
     storing.await.unwrap();

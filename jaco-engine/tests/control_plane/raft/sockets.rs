@@ -23,6 +23,7 @@ use jaco_engine::{
         Raft, RaftTiming, TransportError,
     },
 };
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpStream},
@@ -108,7 +109,7 @@ impl Host {
             cluster(),
             Arc::new(|e| e.get::<Option<PeerIdentity>>().cloned().flatten()),
         );
-        let listen = || TcpListener::bind("127.0.0.1:0");
+        let listen = || TcpListener::bind(reserve_address());
         let raft_port = listen().await.unwrap();
         let api_port = listen().await.unwrap();
         let member = Member {

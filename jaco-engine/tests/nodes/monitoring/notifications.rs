@@ -3,6 +3,7 @@
 use axum::{Router, extract::Request, http::StatusCode};
 use base64::prelude::*;
 use jaco_api::model::{NotificationChannel, NotificationKind as Kind};
+use jaco_test_machine::reserve_address;
 use serde_json::{Value, json};
 
 use super::*;
@@ -61,7 +62,7 @@ fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_target_gets_its_format_and_keeps_its_url_secret() {
     let hosts = cluster(&["a"]).await;
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = tokio::net::TcpListener::bind(reserve_address()).await.unwrap();
     let client = hosts[0].client();
     let url = format!("http://me:pw@{}/hidden", listener.local_addr().unwrap());
     let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();

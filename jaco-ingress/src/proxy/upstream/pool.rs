@@ -220,6 +220,7 @@ pub(crate) fn configure_socket(stream: &TcpStream) {
 
 #[cfg(test)]
 mod tests {
+    use jaco_test_machine::reserve_address;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -228,7 +229,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_the_upstream_has_closed_is_let_go() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let protocol = UpstreamProtocol::Http1;
         let fresh = ConnectionRequirements { protocol, fresh: true, verify_open: false };
@@ -259,7 +260,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_is_not_used_when_the_upstream_may_be_closing_it() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let cases = [(None, 4), (Some(2), 1), (Some(65), 55)];
         let mut opened = Vec::new();
@@ -285,7 +286,7 @@ mod tests {
     #[tokio::test]
     async fn a_connection_of_http2_is_shared_as_far_as_the_upstream_allows_and_closed_when_idle() {
         // It never sends its limit, so each connection takes one request.
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let protocol = UpstreamProtocol::H2c;
         let any = ConnectionRequirements { protocol, fresh: false, verify_open: false };

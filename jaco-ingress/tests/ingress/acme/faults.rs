@@ -10,6 +10,7 @@ use std::{
 
 use jaco_ingress::acme::{AcmeClient, AcmeError, Limits, OrderRequest, phase::IssuanceFailureKind};
 use jaco_model::model::{ChallengeKind, RenewalWindow, Timestamp};
+use jaco_test_machine::reserve_address;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -70,7 +71,7 @@ impl FakeCa {
             .with_single_cert(chain, key)
             .unwrap();
         let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let ca = format!("https://localhost:{}", listener.local_addr().unwrap().port());
         let requests: Arc<Mutex<Vec<String>>> = Arc::default();
         let directory = format!("{ca}/dir");

@@ -5,10 +5,7 @@ use std::{
     net::SocketAddr,
     path::Path,
     process::{Child, Command, Stdio},
-    sync::{
-        Arc, Mutex,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::{Arc, Mutex, atomic::Ordering},
     time::{Duration, Instant, SystemTime},
 };
 
@@ -23,6 +20,7 @@ use jaco_ingress::{
     tls::{self, Resolver},
 };
 use jaco_model::model::{Challenge, Domain, Timestamp};
+use jaco_test_machine::{reserve_address, reserve_port};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     net::TcpListener,
@@ -85,13 +83,6 @@ impl Drop for TestCa {
     }
 }
 
-/// Returns a port that only this process uses. It is below the range from which the system assigns ports.
-fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let n = std::process::id() % 2000 * 10 + NEXT.fetch_add(1, Ordering::Relaxed) % 10;
-    u16::try_from(10_000 + n).unwrap()
-}
-
 impl TestCa {
     /// Starts the CA and the node. Returns `None` if `pebble` is not installed.
     pub(crate) async fn start(options: Options) -> Option<Self> {
@@ -108,8 +99,8 @@ impl TestCa {
         let path = |name: &str| files.path().join(name).display().to_string();
         fs::write(path("cert.pem"), &pki.chain).unwrap();
         fs::write(path("key.pem"), &pki.key).unwrap();
-        let port = free_port();
-        let management = free_port();
+        let port = reserve_port();
+        let management = reserve_port();
         let config = format!(
             r#"{{"pebble": {{"listenAddress": "127.0.0.1:{port}", "managementListenAddress": "127.0.0.1:{management}",
                 "certificate": "{}", "privateKey": "{}", "httpPort": {}, "tlsPort": {},
@@ -212,7 +203,7 @@ impl TestNode {
     }
 
     async fn serve_http(self: &Arc<Self>) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let at = listener.local_addr().unwrap();
         let node = Arc::clone(self);
         tokio::spawn(async move {
@@ -239,7 +230,7 @@ impl TestNode {
     }
 
     async fn serve_tls(self: &Arc<Self>) -> SocketAddr {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let at = listener.local_addr().unwrap();
         let config = tls::server_config(Arc::clone(&self.resolver) as Arc<_>).unwrap();
         tokio::spawn(async move {

@@ -10,10 +10,11 @@ use hickory_proto::{
     rr::{RData, Record, RecordType, rdata},
 };
 use jaco_ingress::testing::FakeDns;
+use jaco_test_machine::reserve_address;
 use tokio::net::UdpSocket;
 
 pub(crate) async fn serve(dns: Arc<FakeDns>) -> SocketAddr {
-    let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let socket = UdpSocket::bind(reserve_address()).await.unwrap();
     let at = socket.local_addr().unwrap();
     tokio::spawn(async move {
         let mut buffer = [0; 4096];

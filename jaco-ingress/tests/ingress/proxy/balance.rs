@@ -6,10 +6,11 @@ use std::{
     },
 };
 
+use jaco_test_machine::reserve_address;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::proxy::support::{
-    TestSite, closed_address, echo, listen, read_until, route, route_to, server, text, wait_until,
+    TestSite, echo, listen, read_until, route, route_to, server, text, wait_until,
 };
 
 async fn spread(site: &TestSite, requests: usize) -> BTreeMap<String, usize> {
@@ -37,7 +38,7 @@ async fn requests_are_spread_and_a_local_replica_comes_first() {
 
 #[tokio::test]
 async fn a_replica_that_cannot_be_reached_costs_nobody_an_answer() {
-    let down = [closed_address().await, closed_address().await];
+    let down = [reserve_address(), reserve_address()];
     let site = TestSite::new(route_to(&[down[0], down[1], echo("one").await])).await;
     for _ in 0..20 {
         let posted = site

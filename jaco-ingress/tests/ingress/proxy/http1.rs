@@ -7,11 +7,12 @@ use hyper::body::Frame;
 use hyper_util::rt::TokioIo;
 use jaco_ingress::route::Route;
 use jaco_model::model::TlsMode;
+use jaco_test_machine::reserve_address;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::proxy::support::{
-    TestSite, closed_address, config, echo, listen, passing, read_to_end, read_until, route,
-    route_to, server, text, wait_until,
+    TestSite, config, echo, listen, passing, read_to_end, read_until, route, route_to, server,
+    text, wait_until,
 };
 
 #[tokio::test]
@@ -61,7 +62,7 @@ async fn a_health_check_of_http10_needs_no_host() {
 async fn refusals_are_ours_and_short() {
     let mut empty = route("empty.test", "/", &[]);
     empty.upstreams.clear();
-    let down = route("down.test", "/", &[closed_address().await]);
+    let down = route("down.test", "/", &[reserve_address()]);
     let narrow = route("narrow.test", "/api", &[echo("narrow").await]);
     let site = TestSite::new(config([empty, down, narrow])).await;
     for (host, status) in [

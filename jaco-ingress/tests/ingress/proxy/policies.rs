@@ -7,12 +7,11 @@ use jaco_ingress::{
     Limits, Transport,
     route::{AuthEndpoint, Credential, PassthroughTarget, Route, RoutePolicy},
 };
+use jaco_test_machine::reserve_address;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{
-    support::{
-        TestSite, closed_address, config, echo, listen, read_to_end, route, server, text, upstream,
-    },
+    support::{TestSite, config, echo, listen, read_to_end, route, server, text, upstream},
     tls::{connect, self_signed},
 };
 
@@ -89,7 +88,7 @@ async fn only_approved_requests_pass_and_keep_their_body() {
         "{passed}"
     );
     assert_eq!(
-        status(&serve_behind(closed_address().await).await.get("a.test", "/", SESSION).await),
+        status(&serve_behind(reserve_address()).await.get("a.test", "/", SESSION).await),
         "503"
     );
 }
@@ -211,7 +210,7 @@ async fn hashed_passwords_are_checked_and_preflights_pass_on_request() {
 
 #[tokio::test]
 async fn maintenance_and_errors_have_pages() {
-    let dead = [closed_address().await];
+    let dead = [reserve_address()];
     for (allowed, replicas, expected, page) in [
         ("10.0.0.0/8", &dead[..], "503", "<h1>Down for maintenance"),
         ("127.0.0.1/32", &dead, "502", "<p>502"),

@@ -16,6 +16,7 @@ use jaco_ingress::{
     route::{IngressRouteOptions, Route, Upstream},
 };
 use jaco_model::model::{ReplicaId, Slot, TlsMode};
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -99,7 +100,7 @@ impl TestSite {
 
     /// Opens a listener of this ingress.
     pub(crate) async fn listen(ingress: Ingress, transport: Transport) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let address = listener.local_addr().expect("bound");
         let stop = CancellationToken::new();
         let serving = ingress.clone();
@@ -243,7 +244,7 @@ where
     F: Fn(TcpStream) -> R + Send + Sync + 'static,
     R: Future<Output = ()> + Send + 'static,
 {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
     let address = listener.local_addr().expect("bound");
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -251,10 +252,4 @@ where
         }
     });
     address
-}
-
-/// Returns an address on which no server listens.
-pub(crate) async fn closed_address() -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    listener.local_addr().expect("bound")
 }

@@ -4,12 +4,12 @@ use std::process::Command;
 
 use jaco_net::{dns::Forwarders, testing::Says};
 
-use crate::names::world::{PORT, TestNode, at, service, upstream};
+use crate::names::world::{TestNode, at, service, upstream};
 
 /// Returns the output of `dig`; `None` if it is not installed.
 async fn dig(arguments: &'static [&'static str]) -> Option<String> {
     let mut dig = Command::new("dig");
-    dig.args(["-p", &PORT.to_string(), "-b", &at(9).ip().to_string()]);
+    dig.args(["-p", &at(1).port().to_string(), "-b", &at(9).ip().to_string()]);
     dig.arg(format!("@{}", at(1).ip())).args(["+tries=1", "+time=5"]).args(arguments);
     match tokio::task::spawn_blocking(move || dig.output()).await.unwrap() {
         Ok(output) => Some(String::from_utf8(output.stdout).unwrap()),

@@ -13,6 +13,7 @@ use jaco_net::{
     dns::{Forwarders, Listening, Resolver, Responders, Zone},
     testing::{Manners, Says},
 };
+use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::UdpSocket,
@@ -30,7 +31,7 @@ fn no_forwarders() -> Forwarders {
 #[tokio::test]
 async fn only_the_block_of_the_bridge_is_answered() {
     let _node = TestNode::of(vec![service("web", &["10.244.0.2"])], no_forwarders()).await;
-    let outside = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let outside = UdpSocket::bind(reserve_address()).await.unwrap();
     let packet = query("web.", RecordType::A, None).to_vec().unwrap();
     outside.send_to(&packet, at(1)).await.unwrap();
     // Datagrams are handled in order. So once this one is answered, the previous one was ignored.

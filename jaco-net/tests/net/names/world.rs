@@ -4,10 +4,7 @@ use std::{
     collections::BTreeSet,
     io,
     net::{IpAddr, SocketAddr},
-    sync::{
-        Arc,
-        atomic::{AtomicU8, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 
@@ -23,30 +20,22 @@ use jaco_net::{
     },
     testing::FakeUpstream,
 };
+use jaco_test_machine::reserve_port;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpSocket, TcpStream, UdpSocket},
     time::timeout,
 };
 
-pub(crate) const PORT: u16 = 5300;
 /// Time limit for every operation.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns a loopback address that only this test uses, because tests run at the same time.
-fn octets(host: u8) -> IpAddr {
-    static NODES: AtomicU8 = AtomicU8::new(0);
-    thread_local! {
-        static NODE: u8 = NODES.fetch_add(1, Ordering::Relaxed);
-    }
-    // Tests that run at the same time may have process IDs with the same last byte.
-    let [.., high, low] = std::process::id().to_be_bytes();
-    IpAddr::from([127, 64 + NODE.with(|node| high.wrapping_add(*node) % 128), low, host])
-}
-
-/// Returns an address of this test.
+/// Returns an address of this test. Tests run at the same time, so each has a port of its own.
 pub(crate) fn at(host: u8) -> SocketAddr {
-    SocketAddr::new(octets(host), PORT)
+    thread_local! {
+        static PORT: u16 = reserve_port();
+    }
+    SocketAddr::from(([127, 64, 0, host], PORT.with(|port| *port)))
 }
 
 pub(crate) fn network() -> NetworkId {

@@ -6,6 +6,7 @@ mod ci;
 mod documentation;
 mod features;
 mod layers;
+mod ports;
 mod purity;
 mod source_text;
 mod stacks;

@@ -8,6 +8,7 @@ use std::{
 
 use jaco_e2e::{Bench, Outcome};
 use jaco_harness::{Container, Timeout, http_get, until};
+use jaco_test_machine::reserve_port;
 use serde_json::Value;
 
 use crate::stacks::named;
@@ -178,7 +179,7 @@ fn an_address_outlives_its_container(bench: &Bench, app: &Container) -> Outcome 
 /// Connections from an internal network to the outside fail at once. They work if the container is also in
 /// an open network.
 fn the_world_is_found_through_an_open_network(bench: &Bench) -> Outcome {
-    let outside = TcpListener::bind(SocketAddr::new(bench.gateway().into(), 0))?;
+    let outside = TcpListener::bind(SocketAddr::new(bench.gateway().into(), reserve_port()))?;
     let connect = format!("echo | nc -w 5 {} {}", bench.gateway(), outside.local_addr()?.port());
     thread::spawn(move || outside.incoming().for_each(drop));
     let connects = |service: &str| -> Outcome<(bool, Duration)> {

@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use jaco_api::model::{MemberStatus, NodeStatus, RaftRole};
+use jaco_test_machine::reserve_address;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, SanType};
 use rustls::pki_types::PrivateKeyDer;
 use tokio::{net::TcpListener, task::JoinHandle};
@@ -34,7 +35,7 @@ async fn start_cluster(laptop: &Laptop, trust: &str) -> Vec<(SocketAddr, JoinHan
     let config = issue_certificates(laptop);
     let mut nodes = Vec::new();
     for name in ["node-a", "node-b"] {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(reserve_address()).await.unwrap();
         let address = listener.local_addr().unwrap();
         let member = MemberStatus { address, ..member(name, RaftRole::Voter, NodeStatus::Ready) };
         laptop.fake.edit(|t| t.cluster.members.push(member));

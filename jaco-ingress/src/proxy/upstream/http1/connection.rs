@@ -208,13 +208,14 @@ pub(crate) async fn exchange(
 
 #[cfg(test)]
 mod tests {
+    use jaco_test_machine::reserve_address;
     use tokio::{io::AsyncWriteExt as _, net::TcpListener};
 
     use super::*;
 
     #[tokio::test]
     async fn a_connection_that_waits_has_no_room() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
+        let listener = TcpListener::bind(reserve_address()).await.expect("bound");
         let stream = TcpStream::connect(listener.local_addr().expect("an address")).await;
         let mut connection = Http1Connection::new(stream.expect("connected"));
         let mut replica = listener.accept().await.expect("accepted").0;

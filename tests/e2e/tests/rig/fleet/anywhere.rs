@@ -1,13 +1,10 @@
 //! Tests that every node accepts every command, even if another node runs the containers.
 
-use std::{
-    fs,
-    net::{SocketAddr, TcpListener},
-    process::Stdio,
-};
+use std::{fs, net::SocketAddr, process::Stdio};
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Process, Timeout, until};
+use jaco_test_machine::reserve_port;
 use serde_json::Value;
 
 use crate::stacks::{named, pages};
@@ -74,7 +71,7 @@ fn usage(fleet: &Fleet, n: usize) -> Outcome {
 /// Forwards a port of a container to this machine.
 fn ports(fleet: &Fleet) -> Outcome {
     for n in 0..3 {
-        let free = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
+        let free = reserve_port();
         let mut forward =
             fleet.cli(n).command(&["port-forward", "site/app", &format!("{free}:8080")]);
         forward.stdin(Stdio::null());

@@ -6,6 +6,7 @@ use jaco_api::model::{Availability, NotificationChannel, NotificationKind, Probl
 use jaco_client::Apply;
 use jaco_engine::testing::cluster::host_name;
 use jaco_sim::{run::scratch, world::streams::Streams};
+use jaco_test_machine::reserve_address;
 use tokio::time::sleep;
 
 use super::{
@@ -34,7 +35,7 @@ async fn list_after(sim: &Sim, seconds: u64) -> Vec<String> {
 async fn only_a_lasting_failure_is_announced_once_and_resolved_once() {
     let streams = Streams::default();
     let volumes = scratch();
-    let target = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let target = std::net::TcpListener::bind(reserve_address()).unwrap();
     let mut sim = start(&streams, volumes.path(), "copy: 30s, consistency: stop").await;
     let lost = (0..HOSTS).find(|at| sim.running_on(*at) > 0).unwrap();
     let client = sim.client((lost + 1) % HOSTS);

@@ -1,0 +1,9 @@
+//! Lets tests share a machine with each other, and with whatever else runs on it.
+//!
+//! This crate must not know JACO, and nothing that is shipped may depend on it.
+
+#![deny(missing_docs)]
+
+mod ports;
+
+pub use ports::{reserve_address, reserve_port};
