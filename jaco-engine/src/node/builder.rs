@@ -22,7 +22,11 @@ use super::{
     error::NodeError,
     images::EngineImages,
     ingress::served::NodeIngress,
-    membership::{MembershipController, restart::RestartAnnouncement, tls_ports::PortReservation},
+    membership::{
+        MembershipController,
+        restart::RestartAnnouncement,
+        tls_ports::{HeldPorts, PortReservation},
+    },
     metrics::{MetricsListener, NodeObserver, counters::NodeCounters},
     monitoring::NodeMonitoring,
     network::{dns_zone::Naming, doctor::NodeDoctor, mesh::Mesh, mesh_api::NodeMesh},
@@ -255,6 +259,10 @@ impl Builder {
             true => Some(PortReservation::reserve(&config, &sockets).await?),
             false => None,
         };
+        let held_ports = match &ports {
+            Some((api, raft)) => HeldPorts::new([api, raft])?,
+            None => HeldPorts::default(),
+        };
         let socket = match &config.unix_socket {
             Some(path) => Some(UnixSocket::bind(path, config.socket_group.as_deref()).await?),
             None => None,
@@ -404,6 +412,7 @@ impl Builder {
             advertised,
             refusal,
             ports,
+            _held_ports: held_ports,
             ports_open: stop.child_token(),
             server: Server::new(Arc::clone(&api)).map_err(NodeError::Services)?,
             api,

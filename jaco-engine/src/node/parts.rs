@@ -20,7 +20,10 @@ use super::{
     data_dir::{DataDirectory, MemberFile},
     dependencies::NodeDependencies,
     error::NodeError,
-    membership::{restart::RestartAnnouncement, tls_ports::PortReservation},
+    membership::{
+        restart::RestartAnnouncement,
+        tls_ports::{HeldPorts, PortReservation},
+    },
     upgrades::version::VersionHold,
 };
 use crate::{
@@ -57,6 +60,7 @@ pub(crate) struct NodeParts {
     pub(crate) refusal: watch::Sender<Option<ApiError>>,
     /// The TLS ports, until they are opened.
     pub(crate) ports: Option<(PortReservation, PortReservation)>,
+    pub(crate) _held_ports: HeldPorts,
     /// Closes the TLS ports when it is cancelled.
     pub(crate) ports_open: CancellationToken,
     pub(crate) server: Server,

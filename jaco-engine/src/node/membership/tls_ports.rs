@@ -22,6 +22,30 @@ use crate::{
 /// Maximum time to wait for a port that is in use.
 const PORT_IN_USE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Keeps the ports that the system has chosen from other sockets for as long as the node exists.
+///
+/// A node closes its ports when it leaves its cluster, and binds the same ones again afterwards. In between, the system
+/// could choose them for somebody else. It does not while these sockets, which never listen, are bound to them.
+#[derive(Debug, Default)]
+pub(crate) struct HeldPorts {
+    _sockets: Vec<OwnedFd>,
+}
+
+impl HeldPorts {
+    /// Holds those of these ports that were configured as 0. They must not listen yet.
+    pub(crate) fn new(ports: [&PortReservation; 2]) -> Result<Self, NodeError> {
+        let mut sockets = Vec::new();
+        for PortReservation { key, address, .. } in ports {
+            if key.address.port() == 0 {
+                let failed =
+                    |source| NodeError::Listen { key: key.purpose, address: *address, source };
+                sockets.push(bind_socket(Protocol::Tcp, *address).map_err(failed)?);
+            }
+        }
+        Ok(Self { _sockets: sockets })
+    }
+}
+
 /// A port that is bound but still refuses connections. After a restart of the daemon, it may have waiting connections.
 #[derive(Debug)]
 pub(crate) struct PortReservation {
@@ -116,7 +140,7 @@ impl PortReservation {
 #[cfg(test)]
 mod tests {
     use jaco_test_machine::reserve_address;
-    use tokio::net::TcpStream;
+    use tokio::net::{TcpSocket, TcpStream};
 
     use super::*;
 
@@ -129,6 +153,28 @@ mod tests {
         assert!(TcpStream::connect(address).await.is_err());
         let _listener = api.listen().unwrap();
         TcpStream::connect(address).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_port_that_the_system_has_chosen_stays_taken_while_it_is_closed() {
+        let config = NodeConfig::new("/nowhere");
+        let sockets = NodeSockets::default();
+        let (api, raft) = PortReservation::reserve(&config, &sockets).await.unwrap();
+        let addresses = (api.address(), raft.address());
+        let _held = HeldPorts::new([&api, &raft]).unwrap();
+        drop(api.listen().unwrap());
+        drop(raft.listen().unwrap());
+
+        for address in [addresses.0, addresses.1] {
+            // The system chooses only ports that a socket without `SO_REUSEADDR` could bind.
+            let error = TcpSocket::new_v4().unwrap().bind(address).unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
+        }
+
+        let (api, _raft) =
+            PortReservation::reserve_again(&config, addresses, &sockets).await.unwrap();
+        let _listener = api.listen().unwrap();
+        TcpStream::connect(addresses.0).await.unwrap();
     }
 
     #[tokio::test]
