@@ -19,6 +19,9 @@ use tokio::{
     task::JoinSet,
 };
 
+/// Number of ports that the system may choose for UDP until one is also free for TCP.
+const MAX_PORT_ATTEMPTS: usize = 100;
+
 /// The answer of an upstream for a name, whatever the requested type.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Says {
@@ -90,9 +93,8 @@ impl FakeUpstream {
     /// # Errors
     /// The address cannot be bound.
     pub async fn start(address: SocketAddr) -> io::Result<Self> {
-        let udp = UdpSocket::bind(address).await?;
+        let (udp, tcp) = bind_both(address).await?;
         let address = udp.local_addr()?;
-        let tcp = TcpListener::bind(address).await?;
         let script = Arc::new(Mutex::new(Script::default()));
         let mut tasks = JoinSet::new();
         tasks.spawn(serve_datagrams(Arc::new(udp), Arc::clone(&script)));
@@ -124,6 +126,20 @@ impl FakeUpstream {
     #[must_use]
     pub fn asked(&self) -> Vec<Asked> {
         self.script().asked.clone()
+    }
+}
+
+/// Binds the same port for UDP and TCP.
+async fn bind_both(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
+    let mut attempts_left = if address.port() == 0 { MAX_PORT_ATTEMPTS } else { 1 };
+    loop {
+        attempts_left -= 1;
+        let udp = UdpSocket::bind(address).await?;
+        match TcpListener::bind(udp.local_addr()?).await {
+            Ok(tcp) => return Ok((udp, tcp)),
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && attempts_left > 0 => {}
+            Err(error) => return Err(error),
+        }
     }
 }
 
