@@ -3,7 +3,7 @@
 mod comparisons;
 mod page;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, value_parser};
 use jaco_bench::{compare_backup_memory, compare_backups};
 
 use crate::{
@@ -18,10 +18,10 @@ pub(crate) struct Bench {
     #[command(subcommand)]
     only: Option<Comparison>,
     /// Number of rounds; results are medians.
-    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    #[arg(long, global = true, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
     rounds: u8,
     /// Seconds of each load in a round.
-    #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    #[arg(long, global = true, default_value_t = 3, value_parser = value_parser!(u8).range(1..))]
     seconds: u8,
 }
 
@@ -75,20 +75,14 @@ impl Bench {
             Names,
             Mesh,
         ];
-        for comparison in self.only.clone().map_or(all, |only| vec![only]) {
+        let selected = match &self.only {
+            Some(only) => vec![only.clone()],
+            None => all,
+        };
+
+        for comparison in selected {
             let (name, results) = match comparison {
-                Code { arguments } => {
-                    return run(cargo(&[
-                        "bench",
-                        "-p",
-                        "jaco-api",
-                        "-p",
-                        "jaco-engine",
-                        "--benches",
-                        "--",
-                    ])
-                    .args(arguments));
-                }
+                Code { arguments } => return bench_code(&arguments),
                 Names => ("names", comparisons::names(rounds)?),
                 _ if !is_root() => return Err(TaskError::NotRoot { what: "the comparison" }),
                 Images => ("images", comparisons::images(rounds)?),
@@ -103,9 +97,16 @@ impl Bench {
                 Ingress => ("ingress", comparisons::ingress(rounds, seconds)?),
                 Mesh => ("mesh", comparisons::mesh(rounds, seconds)?),
             };
+
             let command = format!("cargo xtask bench {name} --rounds {rounds} --seconds {seconds}");
             say::data(&page::update(name, &command, &results)?);
         }
         Ok(())
     }
+}
+
+/// Runs the benchmarks of the code, whose results are only printed.
+fn bench_code(arguments: &[String]) -> Result<()> {
+    let mut bench = cargo(&["bench", "-p", "jaco-api", "-p", "jaco-engine", "--benches", "--"]);
+    run(bench.args(arguments))
 }

@@ -96,7 +96,8 @@ impl ComposeArguments {
             return Ok(());
         }
         let what = format!(
-            "{differing} behaviours differ without a reason, and the probes of {failed} failed under both tools"
+            "{differing} behaviours differ without a reason, \
+             and the probes of {failed} failed under both tools"
         );
         Err(TaskError::Check { what })
     }

@@ -152,7 +152,8 @@ mod unit_tests {
     fn the_mirror_is_the_one_of_the_own_release() {
         let lines = "# deb http://old.example/debian bookworm main\n\
                      deb http://updates.example/debian bookworm-updates main\n\
-                     deb [arch=amd64 signed-by=/k.gpg] http://mirror.example/debian bookworm main\n";
+                     deb [arch=amd64 signed-by=/k.gpg] \
+                     http://mirror.example/debian bookworm main\n";
         let paragraphs = "Types: deb\nURIs: http://other.example/\nSuites: nodistro\n\n\
                           Types: deb\n# Since May\nURIs: http://mirror.example/debian\n\
                           Suites: bookworm bookworm-updates\nComponents: main\n";

@@ -17,7 +17,12 @@ use crate::{
 const NAME: &str = "jdemo";
 const HOSTS: u8 = 3;
 /// The text that the demo adds to the jaco.yaml of the example `hello`.
-const HELLO: &str = "services:\n  - { name: web, replicas: 3 }\nroutes:\n  - { domain: hello.example, service: web, port: 8080 }\n";
+const HELLO: &str = "\
+services:
+  - { name: web, replicas: 3 }
+routes:
+  - { domain: hello.example, service: web, port: 8080 }
+";
 
 #[derive(Args)]
 pub(crate) struct Demo {
@@ -57,9 +62,8 @@ pub(crate) fn check(binaries: Binaries) -> Result<()> {
     let name = Some("jdcheck".to_owned());
     let options = RigOptions { hosts: HOSTS, name, ..RigOptions::default() };
     let mut cluster = start_cluster(&options, binaries)?;
-    let checked = run_demo(&mut cluster)
-        .and_then(|()| start_dashboard(&cluster).map(drop))
-        .and_then(|()| delete_stacks(&cluster));
+
+    let checked = check_demo(&mut cluster);
     if checked.is_err() {
         say::note(&cluster.report());
     }
@@ -67,6 +71,13 @@ pub(crate) fn check(binaries: Binaries) -> Result<()> {
     checked?;
     say::note("demo: every check passed");
     Ok(())
+}
+
+fn check_demo(cluster: &mut Cluster) -> Result<()> {
+    run_demo(cluster)?;
+    // It only has to start, and ends when it is dropped.
+    drop(start_dashboard(cluster)?);
+    delete_stacks(cluster)
 }
 
 /// Creates a cluster, deploys two examples, and disconnects a host from one of them.
@@ -289,7 +300,8 @@ fn print_next_steps(cluster: &Cluster) {
     });
     say::note(&format!(
         "{sockets}  export PATH={bin}:$PATH\n\
-         \x20 jaco status\n  jaco node list\n  jaco logs shop/worker -f\n  jaco scale hello/web=9\n  jaco volume list\n\
+         \x20 jaco status\n  jaco node list\n  jaco logs shop/worker -f\n\
+         \x20 jaco scale hello/web=9\n  jaco volume list\n\
          \n  cargo xtask demo --down     # removes everything\n",
         sockets = sockets.collect::<String>(),
         bin = build::shelf().display(),
@@ -300,25 +312,27 @@ fn print_next_steps(cluster: &Cluster) {
 fn start_dashboard(cluster: &Cluster) -> Result<Process> {
     let jaco = cluster.cli(0).command(&["dashboard", "--no-open"]);
     let directory = cluster.rig().directory();
+    let address = cluster.rig().host(0).address();
     let visit = format!(
-        "busybox wget -q -Y off -O /dev/null --header 'Host: shop.localhost' http://{}/",
-        cluster.rig().host(0).address()
+        "busybox wget -q -Y off -O /dev/null --header 'Host: shop.localhost' http://{address}/"
     );
+    // The arguments are the directory of the hosts and the command of the dashboard. The pause between visits changes every
+    // ten seconds, so that the charts have a shape.
     let script = format!(
-        "\"$@\" & while sleep 0.$((1 + SECONDS / 10 % 9)) && [ -d \"$0\" ]; do timeout 2 {visit} 2>/dev/null; done; kill $!"
+        "\"$@\" & \
+         while sleep 0.$((1 + SECONDS / 10 % 9)) && [ -d \"$0\" ]; do \
+         timeout 2 {visit} 2>/dev/null; \
+         done; \
+         kill $!"
     );
     let mut bash = std::process::Command::new("bash");
-    let process = Process::start(
-        bash.args(["-c", &script]).arg(&directory).arg(jaco.get_program()).args(jaco.get_args()),
-        &directory.join("dashboard.log"),
-    )?;
+    bash.args(["-c", &script]).arg(&directory).arg(jaco.get_program()).args(jaco.get_args());
+    let process = Process::start(&mut bash, &directory.join("dashboard.log"))?;
+
     let link = until(Timeout::NORMAL, "the dashboard", || {
-        process
-            .tail(9)
-            .lines()
-            .find(|line| line.starts_with("http://"))
-            .map(str::to_owned)
-            .ok_or_else(|| process.tail(9))
+        let printed = process.tail(9);
+        let link = printed.lines().find(|line| line.starts_with("http://"));
+        link.map(str::to_owned).ok_or(printed)
     })?;
     say::step("Open the dashboard. The link works once; `jaco dashboard` prints another");
     say::data(&format!("{link}\n"));

@@ -34,7 +34,8 @@ pub(crate) enum TaskError {
     #[error("--require-rig is set, but the rig cannot run: {reason}")]
     RigRequired { reason: String },
     #[error(
-        "cargo-fuzz is not installed: run `cargo install cargo-fuzz` and `rustup toolchain install nightly`"
+        "cargo-fuzz is not installed: run `cargo install cargo-fuzz` and \
+         `rustup toolchain install nightly`"
     )]
     NoFuzzer,
     #[error("the check failed: {what}")]

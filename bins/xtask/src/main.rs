@@ -74,9 +74,7 @@ enum Command {
 
 fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
-        Command::Setup => setup::install_for_tests()
-            .and_then(|()| unpacked_engine::unpack_if_missing())
-            .map(|()| images::build_if_possible()),
+        Command::Setup => set_up(),
         Command::Images => images::build_and_list(),
         Command::Demo(demo) => demo.run(),
         Command::Test(test) => test.run(),
@@ -98,4 +96,12 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Installs, unpacks and builds everything that the tests need besides the programs of the workspace.
+fn set_up() -> error::Result<()> {
+    setup::install_for_tests()?;
+    unpacked_engine::unpack_if_missing()?;
+    images::build_if_possible();
+    Ok(())
 }

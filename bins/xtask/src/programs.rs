@@ -131,7 +131,8 @@ mod unit_tests {
 
     #[test]
     fn cargo_tells_where_a_test_is() {
-        let message = r#"{"reason":"compiler-artifact","manifest_path":"/w/net/Cargo.toml","target":{"kind":["test"],"name":"mesh"},"executable":"/t/mesh-1"}"#;
+        let message = r#"{"reason":"compiler-artifact","manifest_path":"/w/net/Cargo.toml",
+            "target":{"kind":["test"],"name":"mesh"},"executable":"/t/mesh-1"}"#;
         let found = ("mesh".to_owned(), PathBuf::from("/t/mesh-1"));
         assert_eq!(executable(message, Path::new("/w/net")), Some(found));
         assert_eq!(executable(message, Path::new("/w/other")), None);

@@ -114,7 +114,8 @@ fn up(hosts: u8, form: bool) -> Result<()> {
         say::data(&format!("{place}\tDocker Engine {engine}"));
     }
     say::note(
-        "cargo xtask rig exec 1 -- jaco cluster status     # for example; then: cargo xtask rig down",
+        "cargo xtask rig exec 1 -- jaco cluster status     # for example; then: \
+         cargo xtask rig down",
     );
     Ok(())
 }

@@ -47,21 +47,20 @@ fn start_hosts(hosts: u8) -> Result<(Cluster, String)> {
     let engine = EngineRelease::chosen()?.or(Some(EngineRelease::Installed));
     let rig = Rig::up(&RigOptions { hosts, engine, ..RigOptions::default() })?;
     load_images(&rig, &binaries)?;
+
     let engine = rig.host(0).engine();
-    let engine = format!(
-        "Docker {} with the {} image store",
-        engine.version()?,
-        engine.image_store()?.name()
-    );
-    Ok((Cluster::on(rig, binaries), engine))
+    let version = engine.version()?;
+    let store = engine.image_store()?.name();
+    let description = format!("Docker {version} with the {store} image store");
+    Ok((Cluster::on(rig, binaries), description))
 }
 
+/// Starts hosts like [`start_hosts`], and a daemon on each.
 fn start_daemons(hosts: u8) -> Result<(Cluster, String)> {
     let (mut cluster, engine) = start_hosts(hosts)?;
-    cluster.prepare(&NodeOptions {
-        config: "log_level: info\n".to_owned(),
-        ..NodeOptions::default()
-    })?;
+    // The debug log of the test hosts would slow the daemons down.
+    let config = "log_level: info\n".to_owned();
+    cluster.prepare(&NodeOptions { config, ..NodeOptions::default() })?;
     cluster.start()?;
     Ok((cluster, engine))
 }
@@ -71,7 +70,9 @@ pub(super) fn images(rounds: u8) -> Result<Results> {
     let compose = ComposeProgram::find()?;
     let (cluster, engine) = start_daemons(4)?;
     peers.extend([format!("Compose {}", compose.version), engine]);
-    Ok(Results { samples: compare_images(&cluster, || compose.command(), rounds)?, peers })
+
+    let samples = compare_images(&cluster, || compose.command(), rounds)?;
+    Ok(Results { samples, peers })
 }
 
 pub(super) fn replicas(rounds: u8) -> Result<Results> {
@@ -79,48 +80,48 @@ pub(super) fn replicas(rounds: u8) -> Result<Results> {
     let compose = ComposeProgram::find()?;
     let (cluster, engine) = start_hosts(3)?;
     let rig = cluster.rig();
-    let mut samples = Samples::default();
+
     let mut peers = vec![format!("Compose {}", compose.version), engine];
     let mut contenders: Vec<Box<dyn Contender>> =
         vec![Box::new(Jaco::new(cluster.binaries().clone())), Box::new(Swarm::default())];
     if has("nomad") {
-        peers.extend(jaco_harness::run("nomad", &["version"])?.lines().next().map(str::to_owned));
+        let version = jaco_harness::run("nomad", &["version"])?;
+        if let Some(first_line) = version.lines().next() {
+            peers.push(first_line.to_owned());
+        }
         contenders.push(Box::new(Nomad::default()));
     } else {
         say::loud("Skipping Nomad, which is not in PATH; conda-forge has it");
     }
+
     let start = Cost("30 replicas start (s)");
+    let update = Cost("30 replicas are updated, three at a time (s)");
+    let recovery = Cost("A host is cut off, until 30 replicas run again (s)");
+    let mut samples = Samples::default();
     for _ in 0..rounds {
         for contender in &mut contenders {
             let name = contender.name();
             let times = race(contender.as_mut(), rig, REPLICAS)?;
             say::note(&format!("{name}: {times:.1?}"));
             samples.add(start, name, times.start.as_secs_f64());
-            samples.add(
-                Cost("30 replicas are updated, three at a time (s)"),
-                name,
-                times.update.as_secs_f64(),
-            );
-            samples.add(
-                Cost("A host is cut off, until 30 replicas run again (s)"),
-                name,
-                times.recovery.as_secs_f64(),
-            );
+            samples.add(update, name, times.update.as_secs_f64());
+            samples.add(recovery, name, times.recovery.as_secs_f64());
         }
-        samples.add(
-            start,
-            "Docker Compose",
-            start_with_compose(rig, compose.command(), REPLICAS)?.as_secs_f64(),
-        );
-        samples.add(start, "bare engines", start_with_engines(rig, REPLICAS)?.as_secs_f64());
+
+        // These two orchestrate nothing, so only their start is compared.
+        let with_compose = start_with_compose(rig, compose.command(), REPLICAS)?;
+        samples.add(start, "Docker Compose", with_compose.as_secs_f64());
+        let with_engines = start_with_engines(rig, REPLICAS)?;
+        samples.add(start, "bare engines", with_engines.as_secs_f64());
     }
     Ok(Results { samples, peers })
 }
 
 pub(super) fn failover(rounds: u8) -> Result<Results> {
     let (cluster, engine) = start_daemons(3)?;
-    let mut samples = Samples::default();
     cluster.form()?;
+
+    let mut samples = Samples::default();
     let ways = [
         ["By route: failed requests", "By route: slowest request (s)"],
         ["By published port: failed requests", "By published port: slowest request (s)"],
@@ -154,7 +155,7 @@ pub(super) fn backups(
 }
 
 pub(super) fn monitoring(rounds: u8) -> Result<Results> {
-    let _ = install(&[("curl", "curl")])?;
+    install(&[("curl", "curl")])?;
     let (mut cluster, engine) = start_daemons(1)?;
     cluster.form()?;
     Ok(Results { samples: measure_monitoring(&mut cluster, rounds)?, peers: vec![engine] })
@@ -168,21 +169,29 @@ pub(super) fn ingress(rounds: u8, seconds: u8) -> Result<Results> {
         ("openssl", "openssl"),
     ])?;
     let peers = install(&[("haproxy", "haproxy"), ("nginx", "nginx-light"), ("caddy", "caddy")])?;
-    Ok(Results { samples: compare_proxies(start_hosts(1)?.0, rounds, seconds)?, peers })
+    let (cluster, _) = start_hosts(1)?;
+
+    let samples = compare_proxies(cluster, rounds, seconds)?;
+    Ok(Results { samples, peers })
 }
 
 pub(super) fn names(rounds: u8) -> Result<Results> {
     let peers = install(&[("dnsmasq", "dnsmasq-base"), ("dnsperf", "dnsperf")])?;
     build_parts()?;
+
     let directory = target().join("bench-names");
-    let mut samples = Samples::default();
     fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
     let servers = [
-        NameServer::jaco(&target().join("dist/responder"), &directory)?,
-        NameServer::dnsmasq(&directory)?,
+        ("JACO", NameServer::jaco(&target().join("dist/responder"), &directory)?),
+        ("dnsmasq", NameServer::dnsmasq(&directory)?),
     ];
-    for (name, server) in (0..rounds).flat_map(|_| ["JACO", "dnsmasq"].into_iter().zip(&servers)) {
-        samples.add(Rate("DNS answers per second"), name, server.measure(&directory)?.per_second);
+
+    let mut samples = Samples::default();
+    for _ in 0..rounds {
+        for (name, server) in &servers {
+            let measured = server.measure(&directory)?;
+            samples.add(Rate("DNS answers per second"), name, measured.per_second);
+        }
     }
     Ok(Results { samples, peers })
 }
@@ -196,13 +205,15 @@ pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
     ])?;
     let peers = install(&[("wireguard-go", "wireguard-go")])?;
     build_parts()?;
+
     let cable = Cable::create()?;
-    let mut samples = Samples::default();
     let traffic = [1, 4].map(|streams| Traffic { streams, seconds });
     let mut tunnels: [Box<dyn Tunnel>; 2] = [
         Box::new(JacoMesh::new(target().join("dist/mesh-node"))),
         Box::new(WireguardGo::default()),
     ];
+
+    let mut samples = Samples::default();
     for _ in 0..rounds {
         for (name, tunnel) in ["JACO", "wireguard-go"].into_iter().zip(&mut tunnels) {
             let rates = throughput(tunnel.as_mut(), &cable, &traffic)?;
@@ -215,7 +226,8 @@ pub(super) fn mesh(rounds: u8, seconds: u8) -> Result<Results> {
 
 /// Builds the DNS server and the mesh as programs of their own, with the profile and the features of the daemon.
 fn build_parts() -> Result<()> {
-    let packages = ["-p", "jaco-bench", "-p", "jaco-cli", "-p", "jacod"];
-    run(cargo(&["build", "--profile", "dist", "--bin", "mesh-node", "--bin", "responder"])
-        .args(packages))
+    let mut build = cargo(&["build", "--profile", "dist"]);
+    build.args(["--bin", "mesh-node", "--bin", "responder"]);
+    build.args(["-p", "jaco-bench", "-p", "jaco-cli", "-p", "jacod"]);
+    run(&mut build)
 }

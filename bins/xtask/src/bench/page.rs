@@ -25,65 +25,64 @@ struct Advantage<'a> {
 pub(super) fn update(name: &str, command: &str, results: &Results) -> Result<String> {
     let path = workspace().join("docs/performance.md");
     let page = fs::read_to_string(&path).map_err(file_error("read", &path))?;
-    let section = format!(
-        "{}\n`{command}` on {};\n{}.\n",
-        render_table(&results.samples),
-        describe_machine(),
-        results.peers.join(", ")
-    );
+    let table = render_table(&results.samples);
+    let machine = describe_machine();
+    let peers = results.peers.join(", ");
+    let section = format!("{table}\n`{command}` on {machine};\n{peers}.\n");
     let page = replace_section(&page, name, &section)?;
+
+    // The page has the results of all comparisons, also of those that did not run now.
     let advantages = read_advantages(&page);
     let chart = path.with_extension("svg");
-    let mut losses = String::new();
-    for Advantage { measure, peer, factor } in
-        advantages.iter().filter(|a| a.factor < LOSS_THRESHOLD)
-    {
-        let _ = writeln!(losses, "- {measure}: {factor:.2} against {peer}");
-    }
     fs::write(&chart, render_chart(&advantages)).map_err(file_error("write", &chart))?;
-    fs::write(&path, replace_section(&page, "losses", &losses)?)
-        .map_err(file_error("write", &path))?;
+
+    let page = replace_section(&page, "losses", &render_losses(&advantages))?;
+    fs::write(&path, page).map_err(file_error("write", &path))?;
     Ok(section)
 }
 
+/// Replaces the text between the two markers with this name.
 fn replace_section(page: &str, name: &str, text: &str) -> Result<String> {
     let start = format!("<!-- {name} -->");
     let end = format!("<!-- /{name} -->");
-    let around = page.split_once(&start).zip(page.split_once(&end));
-    let replaced =
-        around.map(|((before, _), (_, after))| format!("{before}{start}\n\n{text}\n{end}{after}"));
-    replaced.ok_or_else(|| TaskError::Check {
-        what: format!("docs/performance.md lacks {start} or {end}"),
-    })
+    let missing =
+        || TaskError::Check { what: format!("docs/performance.md lacks {start} or {end}") };
+
+    let (before, _) = page.split_once(&start).ok_or_else(missing)?;
+    let (_, after) = page.split_once(&end).ok_or_else(missing)?;
+    Ok(format!("{before}{start}\n\n{text}\n{end}{after}"))
 }
 
+/// Names the processors and the kernel, as far as this machine tells them.
 fn describe_machine() -> String {
+    let count = available_parallelism().map_or(1, usize::from);
     let cpus = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model =
-        cpus.lines().find_map(|line| Some(line.strip_prefix("model name")?.split_once(": ")?.1));
-    let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let kernel: Vec<_> = kernel.split('.').take(2).collect();
-    format!(
-        "{} × {}, Linux {}",
-        available_parallelism().map_or(1, usize::from),
-        model.unwrap_or(std::env::consts::ARCH),
-        kernel.join(".")
-    )
+    let model = cpus.lines().find_map(|line| {
+        let (_, model) = line.strip_prefix("model name")?.split_once(": ")?;
+        Some(model)
+    });
+    let model = model.unwrap_or(std::env::consts::ARCH);
+
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    let major_and_minor: Vec<_> = release.split('.').take(2).collect();
+    format!("{count} × {model}, Linux {}", major_and_minor.join("."))
 }
 
 /// Returns the median, followed by the range if there is more than one value.
 fn summarize(values: &[f64]) -> String {
     let middle = median(values);
-    let digits =
-        if middle >= 100.0 || values.iter().all(|value| value.fract() == 0.0) { 0 } else { 2 };
+    let are_whole = values.iter().all(|value| value.fract() == 0.0);
+    let digits = if middle >= 100.0 || are_whole { 0 } else { 2 };
     if values.len() == 1 {
         return format!("{middle:.digits$}");
     }
 
-    let [low, high] = [f64::min, f64::max].map(|pick| values.iter().copied().fold(middle, pick));
+    let low = values.iter().copied().fold(middle, f64::min);
+    let high = values.iter().copied().fold(middle, f64::max);
     format!("{middle:.digits$} ({low:.digits$}–{high:.digits$})")
 }
 
+/// Formats a row for JACO in each measure, and below it a row for each other program.
 fn render_table(samples: &Samples) -> String {
     let is_repeated = |measure| samples.programs(measure)[0].1.len() > 1;
     let is_any_repeated = samples.measures().into_iter().any(is_repeated);
@@ -92,35 +91,44 @@ fn render_table(samples: &Samples) -> String {
     let mut table =
         format!("| Measure | Program | {result} | JACO's advantage |\n|---|---|--:|--:|\n");
     for measure in samples.measures() {
-        let programs = samples.programs(measure);
         let (Measure::Rate(title) | Measure::Cost(title)) = measure;
-        let _ = writeln!(table, "| {title} | JACO | {} | |", summarize(programs[0].1));
+        let programs = samples.programs(measure);
+        // JACO is always the first program.
+        let (_, own_values) = programs[0];
+        let _ = writeln!(table, "| {title} | JACO | {} | |", summarize(own_values));
+
+        // A factor above 1 is an advantage: a higher rate, or a lower cost.
+        let factor = |(own, other): (&f64, &f64)| match measure {
+            Measure::Rate(_) => own / other,
+            Measure::Cost(_) => other / own,
+        };
         for (name, values) in &programs[1..] {
-            let divide = |(own, other): (&f64, &f64)| {
-                if matches!(measure, Measure::Rate(_)) { own / other } else { other / own }
-            };
-            let ratios: Vec<_> = programs[0].1.iter().zip(*values).map(divide).collect();
+            let factors: Vec<_> = own_values.iter().zip(*values).map(factor).collect();
             let _ =
-                writeln!(table, "| | {name} | {} | {} |", summarize(values), summarize(&ratios));
+                writeln!(table, "| | {name} | {} | {} |", summarize(values), summarize(&factors));
         }
     }
     table
 }
 
+/// Reads the tables that [`render_table`] has written. Leaves out measures without another program.
 fn read_advantages(page: &str) -> Vec<Advantage<'_>> {
     let mut all: Vec<Advantage<'_>> = Vec::new();
     for line in page.lines() {
-        match line.split('|').map(str::trim).collect::<Vec<_>>()[..] {
+        let cells: Vec<_> = line.split('|').map(str::trim).collect();
+        match cells[..] {
             ["", measure, "JACO", _, "", ""] => {
-                all.push(Advantage { measure, peer: "", factor: f64::INFINITY })
+                all.push(Advantage { measure, peer: "", factor: f64::INFINITY });
             }
-            ["", "", peer, _, factor, ""] => {
-                let factor = factor.split(' ').next().and_then(|median| median.parse::<f64>().ok());
-                if let Some((last, factor)) =
-                    all.last_mut().zip(factor).filter(|(last, factor)| *factor < last.factor)
+            ["", "", peer, _, factors, ""] => {
+                let (median, _range) = factors.split_once(' ').unwrap_or((factors, ""));
+                // The best other program is the one over which JACO has the smallest advantage.
+                if let Ok(factor) = median.parse::<f64>()
+                    && let Some(smallest) = all.last_mut()
+                    && factor < smallest.factor
                 {
-                    last.peer = peer;
-                    last.factor = factor;
+                    smallest.peer = peer;
+                    smallest.factor = factor;
                 }
             }
             _ => {}
@@ -130,23 +138,40 @@ fn read_advantages(page: &str) -> Vec<Advantage<'_>> {
     all
 }
 
+/// Lists the measures in which another program is better.
+fn render_losses(advantages: &[Advantage<'_>]) -> String {
+    let mut losses = String::new();
+    for Advantage { measure, peer, factor } in advantages {
+        if *factor < LOSS_THRESHOLD {
+            let _ = writeln!(losses, "- {measure}: {factor:.2} against {peer}");
+        }
+    }
+    losses
+}
+
 /// Draws each advantage as a bar on a logarithmic axis.
 fn render_chart(advantages: &[Advantage<'_>]) -> String {
     let height = advantages.len() * 24 + 40;
     let axis = 560.0;
     let mut svg = format!(
-        r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 880 {height}" font-family="sans-serif" font-size="13">
-<rect width="880" height="{height}" fill="#fff"/><path d="M{axis} 4V{height}" stroke="#555"/>
-<text x="552" y="18" text-anchor="end">JACO is behind</text><text x="568" y="18">JACO is ahead</text>
-"##
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 880 {height}\" \
+         font-family=\"sans-serif\" font-size=\"13\">\n\
+         <rect width=\"880\" height=\"{height}\" fill=\"#fff\"/>\
+         <path d=\"M{axis} 4V{height}\" stroke=\"#555\"/>\n\
+         <text x=\"552\" y=\"18\" text-anchor=\"end\">JACO is behind</text>\
+         <text x=\"568\" y=\"18\">JACO is ahead</text>\n"
     );
-    for (y, Advantage { measure, peer, factor }) in (44..).step_by(24).zip(advantages) {
+
+    for (baseline, Advantage { measure, peer, factor }) in (44..).step_by(24).zip(advantages) {
+        let middle = baseline - 4;
+        // A bar ends at a factor of 8, so that it stays clear of the texts.
         let length = factor.log2().clamp(-3.0, 3.0) * 50.0;
         let colour = if *factor < 1.0 { "#d95f02" } else { "#1f78b4" };
         let _ = writeln!(
             svg,
-            r#"<text x="8" y="{y}">{measure}</text><path d="M{axis} {}h{length:.0}" stroke="{colour}" stroke-width="16"/><text x="720" y="{y}">{factor:.2} × {peer}</text>"#,
-            y - 4
+            "<text x=\"8\" y=\"{baseline}\">{measure}</text>\
+             <path d=\"M{axis} {middle}h{length:.0}\" stroke=\"{colour}\" stroke-width=\"16\"/>\
+             <text x=\"720\" y=\"{baseline}\">{factor:.2} × {peer}</text>"
         );
     }
     svg + "</svg>\n"

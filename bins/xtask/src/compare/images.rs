@@ -43,7 +43,8 @@ const DERIVED: &[DerivedImage] = &[
     // Contains files at the paths where volumes are mounted.
     DerivedImage {
         name: "data:rig",
-        script: "mkdir -p /data/sub /own; echo of the image >/data/file; echo below >/data/sub/file; \
+        script: "mkdir -p /data/sub /own; echo of the image >/data/file; \
+                 echo below >/data/sub/file; \
                  chown -R 1000:1000 /data; chmod 750 /data",
         stop_signal: "SIGTERM",
         instructions: &["CMD [\"rest\"]", "VOLUME /own"],

@@ -42,7 +42,11 @@ impl ComparedBehaviour {
     /// Formats both observations in full, for a terminal.
     pub(super) fn render(&self) -> String {
         let indent = |text: &str| {
-            text.lines().fold(String::new(), |all, line| format!("{all}    | {line}\n"))
+            let mut indented = String::new();
+            for line in text.lines() {
+                let _ = writeln!(indented, "    | {line}");
+            }
+            indented
         };
         let label = match self.verdict() {
             ComparisonResult::Same => return format!("same     {}: {}", self.case, self.title),
@@ -50,11 +54,14 @@ impl ComparedBehaviour {
             ComparisonResult::Differs => "DIFFERS ",
             ComparisonResult::NotCompared => "ERROR   ",
         };
+        let reason = match &self.reason {
+            Some(reason) => format!("\n  {reason}"),
+            None => String::new(),
+        };
         format!(
-            "{label} {}: {}{}\n  Compose\n{}  JACO\n{}",
+            "{label} {}: {}{reason}\n  Compose\n{}  JACO\n{}",
             self.case,
             self.title,
-            self.reason.iter().fold(String::new(), |_, reason| format!("\n  {reason}")),
             indent(&self.compose),
             indent(&self.jaco),
         )
@@ -80,11 +87,12 @@ pub(super) fn render_page(versions: &ComparedVersions, all: &[ComparedBehaviour]
     let failed = select(ComparisonResult::NotCompared);
     let mut page = format!(
         "# Comparison with Docker Compose\n\n\
-         This page shows what containers and users see when the same compose files run under Docker Compose {compose} \
-         and under JACO, both on Docker Engine {engine}.\n`cargo xtask compare compose --write` generates it from the \
-         cases in `bins/xtask/src/compare/cases`.\n\n\
-         Of {} behaviours, {} are the same, {} differ for a stated reason, {} differ without a reason, and {} could \
-         not be compared.\n",
+         This page shows what containers and users see when the same compose files run under \
+         Docker Compose {compose} and under JACO, both on Docker Engine {engine}.\n\
+         `cargo xtask compare compose --write` generates it from the cases in \
+         `bins/xtask/src/compare/cases`.\n\n\
+         Of {} behaviours, {} are the same, {} differ for a stated reason, \
+         {} differ without a reason, and {} could not be compared.\n",
         all.len(),
         same.len(),
         decided.len(),
@@ -105,7 +113,8 @@ fn render_differences(rows: &[&ComparedBehaviour]) -> String {
     }
     let mut section = String::from(
         "\n## Differences\n\n\
-         The table shows only the lines of output that differ. `failed` marks a probe that ended with an error.\n\n\
+         The table shows only the lines of output that differ. \
+         `failed` marks a probe that ended with an error.\n\n\
          | behaviour | Compose | JACO | reason |\n|---|---|---|---|\n",
     );
     for row in rows {

@@ -31,40 +31,61 @@ pub(super) fn file_name(programs: &Programs, release: &Release) -> String {
 }
 
 pub(super) fn build(tree: &FileTree, programs: &Programs, release: &Release) -> Result<Vec<u8>> {
+    // Alpine has OpenRC instead of systemd.
     let service = InstalledFile::new(FileKind::Program, SERVICE);
-    let files = tree
-        .iter()
-        .filter(|(path, _)| !path.contains("/systemd/"))
-        .map(|(path, file)| (path.clone(), file));
-    let files: BTreeMap<_, _> = files.chain([("etc/init.d/jaco".to_owned(), &service)]).collect();
+    let mut files = BTreeMap::from([("etc/init.d/jaco".to_owned(), &service)]);
+    for (path, file) in tree {
+        if !path.contains("/systemd/") {
+            files.insert(path.clone(), file);
+        }
+    }
     let data = write_tar(&files, release.time, add_checksum)
         .map_err(file_error("write", Path::new("an apk package")))?;
     let data = gzip(&data, Compression::default());
-    let version = release.version.split_once('-').map_or_else(
-        || release.version.clone(),
-        |(numbers, suffix)| format!("{numbers}_{}", suffix.replace('.', "")),
-    );
-    let description = format!(
-        "pkgname = {NAME}\npkgver = {version}-r0\npkgdesc = {SUMMARY}\narch = {}\nlicense = {LICENCE}\nsize = {}\ndepend = nftables\ndatahash = {}\n",
-        programs.architecture.name(),
-        files.values().map(|file| file.bytes().len()).sum::<usize>(),
-        hex::encode(<sha2::Sha256 as sha2::Digest>::digest(&data))
-    );
-    let scripts = SCRIPTS.map(|(name, line)| {
-        (name, InstalledFile::new(FileKind::Program, format!("#!/bin/sh\n{line}\nexit 0\n")))
-    });
-    let description = (".PKGINFO", InstalledFile::new(FileKind::Data, description));
-    let control = tar(
-        &scripts
-            .iter()
-            .chain([&description])
-            .map(|(name, file)| ((*name).to_owned(), file))
-            .collect(),
-        release.time,
-    )?;
-    Ok([gzip(&control[..control.len() - END_BYTES], Compression::default()), data].concat())
+
+    let installed_bytes = files.values().map(|file| file.bytes().len()).sum();
+    let description = describe(programs, release, installed_bytes, &data);
+    let control = write_control(description, release)?;
+    Ok([control, data].concat())
 }
 
+/// Returns the file `.PKGINFO` for this compressed archive of the files.
+fn describe(programs: &Programs, release: &Release, installed_bytes: usize, data: &[u8]) -> String {
+    // apk writes `0.2.0-rc.1` as `0.2.0_rc1`.
+    let version = match release.version.split_once('-') {
+        Some((numbers, suffix)) => format!("{numbers}_{}", suffix.replace('.', "")),
+        None => release.version.clone(),
+    };
+    let architecture = programs.architecture.name();
+    let checksum = hex::encode(<sha2::Sha256 as sha2::Digest>::digest(data));
+    format!(
+        "pkgname = {NAME}\n\
+         pkgver = {version}-r0\n\
+         pkgdesc = {SUMMARY}\n\
+         arch = {architecture}\n\
+         license = {LICENCE}\n\
+         size = {installed_bytes}\n\
+         depend = nftables\n\
+         datahash = {checksum}\n"
+    )
+}
+
+/// Returns the first gzip stream, which has the description and the scripts.
+fn write_control(description: String, release: &Release) -> Result<Vec<u8>> {
+    let mut entries = vec![(".PKGINFO", InstalledFile::new(FileKind::Data, description))];
+    for (name, line) in SCRIPTS {
+        let script = format!("#!/bin/sh\n{line}\nexit 0\n");
+        entries.push((name, InstalledFile::new(FileKind::Program, script)));
+    }
+    let files = entries.iter().map(|(name, file)| ((*name).to_owned(), file)).collect();
+    let archive = tar(&files, release.time)?;
+
+    // The second stream continues this archive, so it must not end here.
+    let unfinished = &archive[..archive.len() - END_BYTES];
+    Ok(gzip(unfinished, Compression::default()))
+}
+
+/// Writes the header with the checksum that apk expects before each file.
 fn add_checksum(archive: &mut tar::Builder<Vec<u8>>, content: &[u8]) -> io::Result<()> {
     // The number is the length of the line. apk takes a header without a name for the end of the archive.
     let record = format!("68 APK-TOOLS.checksum.SHA1={}\n", hex::encode(Sha1::digest(content)));
@@ -92,17 +113,15 @@ mod unit_tests {
             architecture: Architecture::X86_64,
             needed_glibc: None,
         };
-        let package = build(
-            &tree.into(),
-            &programs,
-            &Release { version: "0.2.0-rc.1".to_owned(), commit: None, time: 1 },
-        )
-        .unwrap();
+        let release = Release { version: "0.2.0-rc.1".to_owned(), commit: None, time: 1 };
+        let package = build(&tree.into(), &programs, &release).unwrap();
+
         let mut rest = &package[..];
         let mut control = String::new();
         GzDecoder::new(&mut rest).read_to_string(&mut control).unwrap();
         assert!(control.starts_with(".PKGINFO") && control.contains("pkgver = 0.2.0_rc1-r0\n"));
         assert!(control.contains(&hex::encode(<sha2::Sha256 as sha2::Digest>::digest(rest))));
+
         let mut archive = tar::Archive::new(MultiGzDecoder::new(&package[..]));
         let mut last = archive.entries().unwrap().last().unwrap().unwrap();
         assert_eq!(last.path().unwrap(), Path::new("usr/bin/jaco"));

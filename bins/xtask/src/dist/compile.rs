@@ -48,7 +48,8 @@ impl Target {
             let cross_compiler = format!("{name}-linux-gnu-gcc");
             let compiler = if is_native { "gcc" } else { cross_compiler.as_str() };
             TaskError::Release(format!(
-                "cannot build for {name}: run `rustup target add {name}-unknown-linux-gnu`, and install {compiler}"
+                "cannot build for {name}: run `rustup target add {name}-unknown-linux-gnu`, \
+                 and install {compiler}"
             ))
         })
     }

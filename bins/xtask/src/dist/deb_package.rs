@@ -67,13 +67,8 @@ fn control(tree: &FileTree, programs: &Programs, release: &Release) -> String {
     write("Version", &release.package_version());
     write("Architecture", programs.architecture.debian_name());
     // Debian requires an address.
-    write(
-        "Maintainer",
-        &format!(
-            "{MAINTAINER} <{}>",
-            std::env::var("DEBEMAIL").as_deref().unwrap_or("root@localhost")
-        ),
-    );
+    let address = std::env::var("DEBEMAIL").unwrap_or_else(|_| "root@localhost".to_owned());
+    write("Maintainer", &format!("{MAINTAINER} <{address}>"));
     write("Installed-Size", &bytes.div_ceil(1024).to_string());
     write("Depends", &format!("{}nftables", libc.unwrap_or_default()));
     write("Recommends", RECOMMENDED);

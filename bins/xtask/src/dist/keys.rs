@@ -58,7 +58,8 @@ impl Keys {
             lines.extend(text.lines().nth(1).map(str::to_owned));
         }
         say::note(&format!(
-            "\nPut these lines into {PUBLIC_KEYS} and commit it, and into /etc/jaco/release-keys.pub on existing hosts:\n"
+            "\nPut these lines into {PUBLIC_KEYS} and commit it, \
+             and into /etc/jaco/release-keys.pub on existing hosts:\n"
         ));
         lines.iter().for_each(|line| say::data(line));
         Ok(())

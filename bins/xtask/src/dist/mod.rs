@@ -112,17 +112,15 @@ fn pack(
         fs::write(&path, bytes).map_err(file_error("write", &path))?;
         Ok::<_, TaskError>(path)
     };
-    match programs.needed_glibc {
-        None => say::note(&format!(
-            "  {}",
-            write(
-                apk_package::file_name(programs, release),
-                apk_package::build(&tree, programs, release)?
-            )?
-            .display()
-        )),
-        Some(_) => say::note("No apk package: Alpine needs static programs"),
+
+    if programs.needed_glibc.is_none() {
+        let package = apk_package::build(&tree, programs, release)?;
+        let path = write(apk_package::file_name(programs, release), package)?;
+        say::note(&format!("  {}", path.display()));
+    } else {
+        say::note("No apk package: Alpine needs static programs");
     }
+
     Ok([
         write(
             deb_package::file_name(programs, release),

@@ -76,19 +76,23 @@ impl PurgeRoot {
             let directory = path.join(directory);
             fs::create_dir_all(&directory).map_err(file_error("create", &directory))?;
         }
+
         let files = BTreeMap::from([("/snap/bin/docker".to_owned(), FAKE_DOCKER.to_owned())]);
         let links = BUSYBOX_PROGRAMS.map(|name| (format!("/bin/{name}"), "busybox".to_owned()));
         let image = busybox_image_with(path, &files, &BTreeMap::from(links))?;
         Command::new("tar").arg("-xf").arg(image).arg("-C").arg(path).text()?;
+
         let fields =
             "Status: install ok installed\nVersion: 99\nArchitecture: all\nMulti-Arch: foreign";
         let status = DEPENDENCIES.map(|name| format!("Package: {name}\n{fields}\n\n"));
         root.write("var/lib/dpkg/status", &status.concat())?;
+
         let shown = path.display();
         let options = format!("\"--root={shown}\"; \"--log={shown}/var/log/dpkg.log\";");
         let directories =
             format!("Dir \"{shown}\";\nDir::State::status \"{shown}/var/lib/dpkg/status\";");
         root.write("apt.conf", &format!("{directories}\nDPkg::Options {{ {options} }};\n"))?;
+
         root.run_apt("install", deb)?;
         root.write(DATA, "{}\n")?;
         root.run_apt("remove", "jaco")?;

@@ -82,10 +82,12 @@ pub(crate) struct Test {
 
 impl Test {
     fn tier(&self) -> Tier {
-        match (self.quick, self.all) {
-            (true, _) => Tier::Quick,
-            (_, true) => Tier::All,
-            _ => Tier::Standard,
+        if self.quick {
+            Tier::Quick
+        } else if self.all {
+            Tier::All
+        } else {
+            Tier::Standard
         }
     }
 
@@ -104,7 +106,9 @@ impl Test {
         } else {
             let skipped = if self.no_rig { Some("--no-rig".to_owned()) } else { rig_obstacle() };
             steps.extend(self.run_with_rig(seed, skipped.as_deref()));
-            left_out.extend(skipped.map(|reason| format!("the rig: {reason}")));
+            if let Some(reason) = skipped {
+                left_out.push(format!("the rig: {reason}"));
+            }
         }
         summarize(&steps, &left_out)
     }
@@ -131,17 +135,19 @@ impl Test {
             // Clusters in one process lose their leader if they get no processor time.
             steps.push(step("Examples", examples));
         }
+
         thread::scope(|scope| {
-            let checks = (!self.only_rig).then(|| scope.spawn(|| self.background_checks(seed)));
+            let mut background = None;
             if !self.only_rig {
+                background = Some(scope.spawn(|| self.background_checks(seed)));
                 steps.push(step(IN_PROCESS, || run(&mut programs::all_tests(seed, true))));
             }
             if let Some(rig) = &rig {
                 steps.extend(self.rig(rig));
             }
-            let checks =
-                checks.map(|checks| checks.join().unwrap_or_else(|panic| resume_unwind(panic)));
-            steps.extend(checks.into_iter().flatten());
+            if let Some(background) = background {
+                steps.extend(background.join().unwrap_or_else(|panic| resume_unwind(panic)));
+            }
         });
         steps
     }
@@ -170,10 +176,13 @@ impl Test {
                 ended.map(|step| step.unwrap_or_else(|panic| resume_unwind(panic))).collect()
             });
         }
-        let (name, mut scenarios) = match (self.scenarios.is_empty(), self.all) {
-            (true, false) => ("Rig: the core scenarios", rig.select_scenarios(CORE_SCENARIOS)),
-            (true, true) => ("Rig: all scenarios", rig.select_scenarios(&self.scenarios)),
-            (false, _) => ("Rig: the selected scenarios", rig.select_scenarios(&self.scenarios)),
+
+        let (name, mut scenarios) = if !self.scenarios.is_empty() {
+            ("Rig: the selected scenarios", rig.select_scenarios(&self.scenarios))
+        } else if self.all {
+            ("Rig: all scenarios", rig.select_scenarios(&self.scenarios))
+        } else {
+            ("Rig: the core scenarios", rig.select_scenarios(CORE_SCENARIOS))
         };
         steps.push(step(name, || run(scenarios.arg(format!("--repeat={}", self.repeat)))));
         if self.all && self.scenarios.is_empty() {

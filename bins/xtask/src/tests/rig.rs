@@ -56,10 +56,12 @@ impl RigPrograms {
         if kind != BuildKind::Shipped {
             scenarios.env("JACO_UNOPTIMISED", "1");
         }
+
         let with_version = |engine: EngineRelease| {
             let version = engine.version()?;
             Ok((engine, version))
         };
+        // The lower tiers test one engine.
         let count = if tier == Tier::All { usize::MAX } else { 1 };
         let engines = EngineRelease::in_use()?.into_iter().take(count).map(with_version);
         let engines = engines.collect::<Result<_>>()?;
@@ -96,10 +98,13 @@ impl RigPrograms {
         let engine = rig.host(0).engine();
         let images = engine.image_store()?.name();
         say::note(&format!("Docker Engine {}, image store: {images}", engine.version()?));
+
         let tested = self.run_runtime_suites(rig.hosts());
         let example = ["--docker", "shop-app:1"];
         let embed_node = &mut program("example-embed-node");
         let shown = run(embed_node.args(example).envs(engine.environment()));
+
+        // The hosts are removed before a failure is reported.
         rig.down()?;
         tested.into_iter().chain([shown]).collect()
     }
@@ -135,9 +140,7 @@ fn on_host(suite: &Command, host: &Host) -> Command {
 /// Returns where an engine keeps its images while the runtime is tested: the newest one in containerd, and any other in
 /// Docker's own store. So both are tested without another run. `JACO_RIG_IMAGES` names one for all engines.
 fn image_store(engine: &EngineRelease) -> Result<ImageStore> {
-    let usual = match *engine == EngineRelease::newest() {
-        true => ImageStore::Containerd,
-        false => ImageStore::Classic,
-    };
+    let is_newest = *engine == EngineRelease::newest();
+    let usual = if is_newest { ImageStore::Containerd } else { ImageStore::Classic };
     Ok(ImageStore::chosen()?.unwrap_or(usual))
 }

@@ -37,11 +37,13 @@ impl Tier {
         let higher = [
             (
                 Self::Quick,
-                "lints, rustdoc, released items, simulator, demo, core scenarios: `cargo xtask test`",
+                "lints, rustdoc, released items, simulator, demo, core scenarios: \
+                 `cargo xtask test`",
             ),
             (
                 Self::Standard,
-                "other scenarios, newest engine, packages, upgrades from the releases: `cargo xtask test --all`",
+                "other scenarios, newest engine, packages, upgrades from the releases: \
+                 `cargo xtask test --all`",
             ),
             (
                 Self::All,

@@ -49,7 +49,7 @@ pub(crate) struct Install {
     /// Keeps the disk of the machine and prints the command that starts it with a shell.
     #[arg(long)]
     keep: bool,
-    /// Test only the installation and the upgrade over SSH.
+    /// Tests only the installation and the upgrade over SSH.
     #[arg(long)]
     only_ssh: bool,
 }
@@ -133,9 +133,9 @@ fn write_files(
     let broken = files.join("broken");
     if only_ssh {
         // This part needs no signed archives, so it also works for programs that name no commit.
-        fs::create_dir(&later)
-            .and_then(|()| fs::write(files.join("stage"), "use_ssh"))
-            .map_err(file_error("write", files))?;
+        fs::create_dir(&later).map_err(file_error("create", &later))?;
+        let stage = files.join("stage");
+        fs::write(&stage, "use_ssh").map_err(file_error("write", &stage))?;
         release.write_later_package(&broken, &later, None)?;
         remove_directory(&broken)?;
     } else {

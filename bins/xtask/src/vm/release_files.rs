@@ -123,7 +123,9 @@ impl ReleaseFiles {
         commit: Option<&str>,
     ) -> Result<()> {
         run(Command::new("dpkg-deb").arg("-R").arg(&self.package).arg(tree))?;
-        commit.map_or(Ok(()), |commit| replace_commit(tree, commit))?;
+        if let Some(commit) = commit {
+            replace_commit(tree, commit)?;
+        }
         let control = tree.join("DEBIAN/control");
         run(Command::new("sed").args(["-i", "s/^Version: .*/&+later/"]).arg(control))?;
         // Without them, dpkg computes the checksums of the new files.
