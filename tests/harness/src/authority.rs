@@ -62,14 +62,14 @@ impl Authority {
     /// Fails if the name server refuses them.
     pub fn update_zone(&self, commands: &str) -> Result<()> {
         let file = self.directory.join("update");
-        write(
-            &file,
-            &format!(
-                "server {}\nzone example\nkey hmac-sha256:update-key {TSIG}\n{commands}\nsend\n",
-                self.at
-            ),
-        )?;
-        crate::run("nsupdate", &[file]).map(drop)
+        let server = self.at;
+        let script = format!(
+            "server {server}\nzone example\nkey hmac-sha256:update-key {TSIG}\n{commands}\nsend\n"
+        );
+        write(&file, &script)?;
+
+        crate::run("nsupdate", &[file])?;
+        Ok(())
     }
 
     /// Returns true if the programs are installed.
@@ -128,10 +128,12 @@ impl Authority {
     /// Returns the line of jacod.yaml with which a node publishes records on the name server.
     #[must_use]
     pub fn dns_config(&self) -> String {
+        let at = self.at;
+        let key_file = self.directory.join("tsig");
         format!(
-            "acme_dns: {{server: '{0}:{DNS}', resolvers: ['{0}'], zones: [example], key: {{name: update-key, file: {1}}}}}\n",
-            self.at,
-            self.directory.join("tsig").display()
+            "acme_dns: {{server: '{at}:{DNS}', resolvers: ['{at}'], zones: [example], \
+             key: {{name: update-key, file: {}}}}}\n",
+            key_file.display()
         )
     }
 
@@ -191,9 +193,10 @@ fn names(directory: &Path, at: Ipv4Addr) -> Result<Process> {
     fs::create_dir_all(&home).map_err(HarnessError::file("create", &home))?;
     let place = home.display();
     let config = format!(
-        r#"options {{ directory "{place}"; listen-on port {DNS} {{ {at}; }}; listen-on port 53 {{ {at}; }}; listen-on-v6 {{ none; }};
-    recursion no; dnssec-validation no; pid-file "{place}/pid"; session-keyfile "{place}/session.key";
-    lock-file none; }};
+        r#"options {{ directory "{place}";
+    listen-on port {DNS} {{ {at}; }}; listen-on port 53 {{ {at}; }}; listen-on-v6 {{ none; }};
+    recursion no; dnssec-validation no;
+    pid-file "{place}/pid"; session-keyfile "{place}/session.key"; lock-file none; }};
 controls {{ }};
 key "update-key" {{ algorithm hmac-sha256; secret "{TSIG}"; }};
 zone "example" {{ type primary; file "zone"; allow-update {{ key "update-key"; }}; }};
@@ -201,7 +204,8 @@ zone "example" {{ type primary; file "zone"; allow-update {{ key "update-key"; }
     );
     write(&home.join("named.conf"), &config)?;
     let zone = format!(
-        "$TTL 1\n@ SOA ns.example. ops.example. 1 60 60 600 1\n@ NS ns.example.\nns A {at}\n* A {at}\n*.deep A {at}\n"
+        "$TTL 1\n@ SOA ns.example. ops.example. 1 60 60 600 1\n@ NS ns.example.\nns A {at}\n\
+         * A {at}\n*.deep A {at}\n"
     );
     write(&home.join("zone"), &zone)?;
     write(&directory.join("tsig"), TSIG)?;

@@ -40,10 +40,8 @@ impl Cli {
     /// Returns a command line that uses its contexts, and prefers the programs in `home`.
     #[must_use]
     pub fn with_contexts(program: PathBuf, home: PathBuf) -> Self {
-        let environment = vec![(
-            "PATH",
-            format!("{}:{}", home.display(), std::env::var("PATH").unwrap_or_default()),
-        )];
+        let inherited = std::env::var("PATH").unwrap_or_default();
+        let environment = vec![("PATH", format!("{}:{inherited}", home.display()))];
         Self { program, dial: Vec::new(), home, environment, namespace: None }
     }
 
@@ -89,14 +87,19 @@ impl Cli {
     /// Returns the command without running it.
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(&self.program);
-        if let Some(namespace) = &self.namespace {
-            command = Command::new("nsenter");
-            command.arg(format!("--net={}", namespace.display())).arg(&self.program);
-        }
+        let mut command = match &self.namespace {
+            Some(namespace) => {
+                let mut nsenter = Command::new("nsenter");
+                nsenter.arg(format!("--net={}", namespace.display())).arg(&self.program);
+                nsenter
+            }
+            None => Command::new(&self.program),
+        };
+
         // The words after `--` are not for `jaco`.
         let own = arguments.iter().position(|word| *word == "--").unwrap_or(arguments.len());
         command.args(&arguments[..own]).args(&self.dial).args(&arguments[own..]);
+
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JACO_")) {
             command.env_remove(name);
         }

@@ -91,7 +91,8 @@ pub enum HarnessError {
     },
     /// `JACO_RIG_ENGINE` names no release of the engine.
     #[error(
-        "JACO_RIG_ENGINE is {name:?}; it can be `installed`, `newest` or a Debian suite such as `trixie`"
+        "JACO_RIG_ENGINE is {name:?}; it can be `installed`, \
+         `newest` or a Debian suite such as `trixie`"
     )]
     UnknownEngine {
         /// The value of the variable.
@@ -99,7 +100,8 @@ pub enum HarnessError {
     },
     /// The engine that `JACO_RIG_ENGINE` names is not unpacked.
     #[error(
-        "the Docker Engine of {name} is not unpacked: `JACO_RIG_ENGINE={name} cargo xtask setup` does that"
+        "the Docker Engine of {name} is not unpacked: `JACO_RIG_ENGINE={name} cargo xtask setup` \
+         does that"
     )]
     MissingEngine {
         /// The name of the Debian suite.
@@ -113,7 +115,8 @@ pub enum HarnessError {
     },
     /// An engine keeps its images elsewhere than it should.
     #[error(
-        "Docker Engine {version} does not support the image store `{store}`: set JACO_RIG_IMAGES to another one, \
+        "Docker Engine {version} does not support the image store `{store}`: \
+         set JACO_RIG_IMAGES to another one, \
          or JACO_RIG_ENGINE to another engine"
     )]
     UnsupportedImageStore {

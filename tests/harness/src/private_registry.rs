@@ -171,7 +171,8 @@ fn run(directory: &Path, identity: &ServerIdentity, at: SocketAddr, auth: &str) 
         "version: 0.1\n\
          log: {{accesslog: {{disabled: true}}}}\n\
          storage: {{filesystem: {{rootdirectory: '{place}/images'}}}}\n\
-         http:\n  addr: '{at}'\n  secret: rig\n  tls: {{certificate: '{certificate}', key: '{key}'}}\n{auth}"
+         http:\n  addr: '{at}'\n  secret: rig\n  \
+         tls: {{certificate: '{certificate}', key: '{key}'}}\n{auth}"
     );
     let file = directory.join("config.yml");
     fs::write(&file, config).map_err(HarnessError::file("write", &file))?;

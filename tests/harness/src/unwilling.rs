@@ -117,7 +117,8 @@ impl Shared {
         let (request, _) = read_request(&mut stream)?;
         let (head, body) = self.answer(&request, &format!("https://{at}"));
         let answer = format!(
-            "HTTP/1.1 {head}\r\nreplay-nonce: bm9uY2U\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+            "HTTP/1.1 {head}\r\nreplay-nonce: bm9uY2U\r\ncontent-length: {}\r\n\
+             connection: close\r\n\r\n{body}",
             body.len()
         );
         let stream = stream.get_mut();
@@ -133,7 +134,8 @@ impl Shared {
             "GET /dir" => says(
                 "200 OK",
                 &format!(
-                    r#"{{"newNonce": "{own}/nonce", "newAccount": "{own}/account", "newOrder": "{own}/order"}}"#
+                    r#"{{"newNonce": "{own}/nonce", "newAccount": "{own}/account",
+                        "newOrder": "{own}/order"}}"#
                 ),
             ),
             "HEAD /nonce" => says("200 OK", ""),
@@ -147,7 +149,8 @@ impl Shared {
                         let again = again.map(|t| format!("\r\nretry-after: {}", t.as_secs()));
                         says(
                             &format!("429 Too Many Requests{}", again.unwrap_or_default()),
-                            r#"{"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many orders of yours", "status": 429}"#,
+                            r#"{"type": "urn:ietf:params:acme:error:rateLimited",
+                                "detail": "too many orders of yours", "status": 429}"#,
                         )
                     }
                     Refusal::Garbage => says("200 OK", "<html>It works!</html>"),

@@ -51,10 +51,13 @@ fn ensure_built_in(cache: &Path, recipe: &[(String, String)]) -> Result<PathBuf>
     if directory.exists() {
         return Ok(directory);
     }
+
     fs::create_dir_all(cache).map_err(HarnessError::file("create", cache))?;
     let lock_path = cache.join("lock");
     let lock = File::create(&lock_path).map_err(HarnessError::file("create", &lock_path))?;
     lock.lock().map_err(HarnessError::file("lock", &lock_path))?;
+
+    // Another process may have built them while this one waited for the lock.
     if !directory.exists() {
         build_images(recipe, &cache.join("build"), &directory)?;
     }
@@ -95,7 +98,8 @@ mod tests {
             ensure_built_in(cache.path(), &recipe).unwrap()
         };
         let directories = thread::scope(|scope| {
-            [(); 4].map(|()| scope.spawn(|| build("first"))).map(|thread| thread.join().unwrap())
+            let threads: [_; 4] = std::array::from_fn(|_| scope.spawn(|| build("first")));
+            threads.map(|thread| thread.join().unwrap())
         });
         assert!(directories.iter().all(|directory| *directory == directories[0]));
         assert_ne!(build("second"), directories[0]);

@@ -30,7 +30,7 @@ pub enum ApplicationImage {
 }
 
 impl ApplicationImage {
-    /// All images. The example stack `orders` needs all of them.
+    /// All images.
     pub const ALL: [Self; 5] =
         [Self::Postgres, Self::Redis, Self::Nginx, Self::Python, Self::MariaDb];
     /// The images of the example stack `orders`.

@@ -240,9 +240,9 @@ impl Host {
 
     /// Makes the engine stop responding without closing connections, or continue.
     pub fn hang_engine(&mut self, hangs: bool) {
-        self.dockerd
-            .iter_mut()
-            .for_each(|dockerd| dockerd.signal(if hangs { Signal::STOP } else { Signal::CONT }));
+        if let Some(dockerd) = &mut self.dockerd {
+            dockerd.signal(if hangs { Signal::STOP } else { Signal::CONT });
+        }
     }
 
     /// Kills the engine and its containerd, like the out-of-memory killer. The containers continue.

@@ -93,10 +93,12 @@ impl Host {
     /// The state cannot be removed.
     pub fn remove_cluster_state(&self) -> Result<()> {
         // The rules of the daemon are in several tables.
-        let script = "for family in inet bridge; do nft delete table $family jaco 2>/dev/null; done; \
+        let script = "for family in inet bridge; do nft delete table $family jaco 2>/dev/null; \
+                      done; \
                       ip link del jaco0 2>/dev/null; \
                       iptables-save | awk '/^\\*/ { table = substr($0, 2) } \
-                      /--comment jaco -j/ { sub(\"-A\", \"iptables -t \" table \" -D\"); print }' | sh";
+                      /--comment jaco -j/ { sub(\"-A\", \"iptables -t \" table \" -D\"); \
+                      print }' | sh";
         self.command("sh").args(["-c", script]).text().map(drop)
     }
 
@@ -105,7 +107,8 @@ impl Host {
     pub(super) fn forget_network(&self) -> Result<()> {
         let script = "nft flush ruleset; echo 0 >/proc/sys/net/ipv4/ip_forward; \
                       ip -o link | sed 's/^[0-9]*: //; s/[@:].*//' | grep -v -x -e lo -e eth0 | \
-                      while read link; do ip link del $link 2>/dev/null || ! ip link show $link 2>/dev/null; done";
+                      while read link; do ip link del $link 2>/dev/null || \
+                      ! ip link show $link 2>/dev/null; done";
         self.command("sh").args(["-c", script]).text().map(drop)
     }
 

@@ -57,12 +57,16 @@ pub(crate) fn remove_link(link: &str) -> Result<()> {
 pub(super) fn kill_rest(record: &HostRecord) -> Result<()> {
     until(Timeout::SHORT, "the host's processes to end", || {
         let left = processes(record);
-        left.iter().for_each(|pid| signal_pid(*pid, Signal::KILL));
+        for pid in &left {
+            signal_pid(*pid, Signal::KILL);
+        }
+
         // In version 1 of control groups, a paused container dies only once it is thawed.
         let groups = fs::read_dir(Path::new("/sys/fs/cgroup/freezer").join(record.cgroup()));
         for group in groups.into_iter().flatten().flatten() {
             let _ = fs::write(group.path().join("freezer.state"), "THAWED");
         }
+
         if left.is_empty() { Ok(()) } else { Err(format!("still there: {left:?}")) }
     })
 }

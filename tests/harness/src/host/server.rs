@@ -15,15 +15,15 @@ impl Host {
         self.stop_engine()?;
         self.forget_network()?;
         fs::create_dir_all(directory).map_err(HarnessError::file("create", directory))?;
+
         let mut command = self.command("unshare");
-        command
-            .args(["-mu", "--propagation", "private", "sh", "-c", include_str!("server.sh"), "sh"])
-            .arg(directory)
-            .arg(name)
-            .arg(public_key)
-            .arg(self.record.socket());
+        command.args(["-mu", "--propagation", "private"]);
+        command.args(["sh", "-c", include_str!("server.sh"), "sh"]);
+        command.arg(directory).arg(name).arg(public_key).arg(self.record.socket());
+        let process = Process::start(&mut command, &directory.join("sshd.log"))?;
+
         let address = self.address();
-        let sshd = self.sshd.insert(Process::start(&mut command, &directory.join("sshd.log"))?);
+        let sshd = self.sshd.insert(process);
         until(Timeout::NORMAL, "sshd", || {
             TcpStream::connect((address, 22)).map(drop).map_err(|_| sshd.tail(10))
         })
@@ -37,9 +37,11 @@ impl Host {
         self.enter_server("sh").expect("the host is a server").args(["-ec", script]).text()
     }
 
+    /// Returns a command that sees the server's directories, host name and network. `None` if the host is no server.
     pub(super) fn enter_server(&self, program: &str) -> Option<Command> {
+        let pid = self.sshd.as_ref()?.pid().to_string();
         let mut command = Command::new("nsenter");
-        command.args(["-m", "-u", "-n", "-t", &self.sshd.as_ref()?.pid().to_string(), program]);
+        command.args(["-m", "-u", "-n", "-t", &pid, program]);
         Some(command)
     }
 }
