@@ -7,8 +7,13 @@ use jaco_harness::Binaries;
 use crate::{
     error::{Result, TaskError},
     machine::{cargo, run, target},
-    programs, say,
+    programs,
+    progress::{announce_first_build, with_reminders},
+    say,
 };
+
+/// Time for [`BuildKind::Shipped`] in an empty build directory on two cores.
+const FIRST_SHIPPED_BUILD_MINUTES: u32 = 20;
 
 /// The ways to build `jaco` and `jacod`.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -34,12 +39,13 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
             say::step(
                 "Building jaco and jacod as they are shipped, but without link-time optimisation",
             );
-            run(&mut cargo(&["build", "--profile", "rig", "-p", "jaco-cli", "-p", "jacod"]))?;
+            announce_first_build(&target().join("rig/jacod"), FIRST_SHIPPED_BUILD_MINUTES);
+            build_programs("rig")?;
             target().join("rig")
         }
         BuildKind::Released => {
             say::step("Building jaco and jacod as they are shipped");
-            run(&mut cargo(&["build", "--profile", "dist", "-p", "jaco-cli", "-p", "jacod"]))?;
+            build_programs("dist")?;
             target().join("dist")
         }
         BuildKind::Tested => {
@@ -71,10 +77,15 @@ pub(crate) fn binaries(kind: BuildKind) -> Result<(PathBuf, Binaries)> {
     Ok((directory, binaries))
 }
 
+fn build_programs(profile: &str) -> Result<()> {
+    let mut build = cargo(&["build", "--profile", profile, "-p", "jaco-cli", "-p", "jacod"]);
+    with_reminders("Building jaco and jacod", || run(&mut build))
+}
+
 /// Builds the program of the shop. It is static, because its image holds nothing else.
 fn build_shop() -> Result<PathBuf> {
     let triple = host_triple()?;
-    let arguments = ["build", "-q", "--release", "-p", "shop-app", "--target", &triple];
+    let arguments = ["build", "--release", "-p", "shop-app", "--target", &triple];
     run(cargo(&arguments).env("RUSTFLAGS", "-C target-feature=+crt-static -C strip=symbols"))?;
     Ok(target().join(&triple).join("release/shop-app"))
 }

@@ -15,6 +15,7 @@ mod images;
 mod machine;
 mod package;
 mod programs;
+mod progress;
 mod release_check;
 mod released;
 mod rig;

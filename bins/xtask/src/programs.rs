@@ -13,6 +13,7 @@ use std::{
 use crate::{
     error::{Result, TaskError},
     machine::{cargo, cargo_home_has, has, line, run, target, workspace},
+    progress::announce_first_build,
 };
 
 /// Selects everything but the benchmarks, which only the lints check.
@@ -22,13 +23,17 @@ const TARGETS: &[&str] = &["--workspace", "--lib", "--bins", "--tests", "--examp
 /// those that do not.
 const TESTS_PER_CORE: usize = 3;
 
+/// Time for [`build`] in an empty build directory on two cores.
+const FIRST_BUILD_MINUTES: u32 = 17;
+
 /// Builds everything that the tests need.
 pub(crate) fn build() -> Result<()> {
+    announce_first_build(&target().join("debug/jacod"), FIRST_BUILD_MINUTES);
     run(&mut build_command())
 }
 
 fn build_command() -> Command {
-    let mut build = cargo(&["build", "-q"]);
+    let mut build = cargo(&["build"]);
     if env::var_os("RUSTC_WRAPPER").is_none() {
         build.env("RUSTC_WRAPPER", workspace().join(".cargo/unoptimised-tests"));
     }

@@ -17,6 +17,12 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }
 
+/// Prints a message while another program runs. On a terminal, it replaces that program's progress bar, which is drawn again.
+pub(crate) fn meanwhile(text: &str) {
+    let clear_line = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
+    note(&format!("{clear_line}{text}"));
+}
+
 /// Prints a message that must not be overlooked.
 pub(crate) fn loud(text: &str) {
     let rule = "!".repeat(80);

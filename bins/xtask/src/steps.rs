@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use crate::{
     error::{Result, TaskError},
+    progress::with_reminders,
     say,
 };
 
@@ -19,7 +20,7 @@ pub(crate) fn step(name: impl Into<String>, work: impl FnOnce() -> Result<()>) -
     let name = name.into();
     say::step(&name);
     let started = Instant::now();
-    let outcome = work();
+    let outcome = with_reminders(&name, work);
     if let Err(error) = &outcome {
         say::error(error);
     }

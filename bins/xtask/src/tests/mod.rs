@@ -96,6 +96,7 @@ impl Test {
         let mut left_out = self.tier().list_left_out();
         let seed = self.seed.unwrap_or_else(programs::seed_of_checkout);
         if !self.only_rig {
+            say::note(&self.tier().describe_duration());
             say::note(&format!("random cases: repeat them with --seed {seed}"));
             steps.push(step("Formatting", || run(&mut cargo(&["fmt", "--all", "--check"]))));
             steps.push(step("Building the tests", programs::build));

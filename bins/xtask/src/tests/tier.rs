@@ -32,6 +32,19 @@ pub(super) enum Tier {
 }
 
 impl Tier {
+    /// Says how long this tier takes. The figures are those of `docs/development.md`.
+    pub(super) fn describe_duration(self) -> String {
+        let (first_minutes, later_minutes) = match self {
+            Self::Quick => (20, 3),
+            Self::Standard => (35, 11),
+            Self::All => (60, 31),
+        };
+        format!(
+            "On two cores, these tests take about {first_minutes} minutes with the first build, \
+             and {later_minutes} once everything is built."
+        )
+    }
+
     /// Describes the checks of the higher tiers, each with its command.
     pub(super) fn list_left_out(self) -> Vec<String> {
         let higher = [
