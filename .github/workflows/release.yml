@@ -10,8 +10,6 @@ permissions:
   contents: read
 
 env:
-  CARGO_INCREMENTAL: "0"
-  CARGO_PROFILE_DEV_DEBUG: "false"
   CARGO_TERM_COLOR: always
 
 jobs:

@@ -7,6 +7,7 @@ use std::{
 };
 
 use crate::{
+    build_settings,
     error::{Result, TaskError},
     say,
 };
@@ -53,6 +54,7 @@ pub(crate) fn cargo(arguments: &[&str]) -> Command {
         command.env_remove(name);
     }
     command.env_remove("CARGO_MANIFEST_DIR");
+    build_settings::apply(&mut command);
     command
 }
 

@@ -4,6 +4,7 @@
 
 mod bench;
 mod build;
+mod build_settings;
 mod compare;
 mod debian;
 mod demo;

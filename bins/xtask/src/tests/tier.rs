@@ -32,12 +32,12 @@ pub(super) enum Tier {
 }
 
 impl Tier {
-    /// Says how long this tier takes. The figures are those of `docs/development.md`.
+    /// Says how long this tier takes on a fresh machine and later, by the figures in `docs/development.md`.
     pub(super) fn describe_duration(self) -> String {
         let (first_minutes, later_minutes) = match self {
             Self::Quick => (20, 3),
-            Self::Standard => (35, 11),
-            Self::All => (60, 31),
+            Self::Standard => (50, 11),
+            Self::All => (75, 31),
         };
         format!(
             "On two cores, these tests take about {first_minutes} minutes with the first build, \
