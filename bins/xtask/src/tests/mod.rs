@@ -17,7 +17,7 @@ use crate::{
     build::BuildKind,
     demo, dist,
     error::{Result, TaskError},
-    machine::{cargo, has, is_root, run, succeeds, target},
+    machine::{cargo, has, is_root, is_started_by_cargo, run, succeeds, target},
     programs::{self, program},
     released, say, setup,
     steps::{CheckStep, step, summarize},
@@ -26,9 +26,18 @@ use crate::{
 /// The examples that end by themselves. `scale-by-queue` has tests that run it.
 const EXAMPLES: &[&str] = &["embed-node", "three-nodes", "custom-runtime", "deploy-from-rust"];
 const LINTS: &[&str] = &["clippy", "-q", "--workspace", "--all-targets", "--", "-D", "warnings"];
-/// The programs with the features that are shipped, which the tests do not build.
-const SHIPPED_LINTS: &[&str] =
-    &["clippy", "-q", "-p", "jaco-cli", "-p", "jacod", "--", "-D", "warnings"];
+/// The programs with the features that are shipped, which the tests do not build. With these features, cargo compiles the C
+/// code of zstd again. It never runs, so it need not be optimised.
+const SHIPPED_LINTS: &[&str] = &[
+    "clippy",
+    "-q",
+    "--config=profile.dev.package.zstd-sys.opt-level=0",
+    "--package=jaco-cli",
+    "--package=jacod",
+    "--",
+    "-D",
+    "warnings",
+];
 /// The client as programs on the local socket build it.
 const LOCAL_CLIENT_LINTS: &[&str] =
     &["clippy", "-q", "-p", "jaco-client", "--no-default-features", "--", "-D", "warnings"];
@@ -37,6 +46,9 @@ const SMALL_ENGINE_LINTS: &[&str] =
     &["clippy", "-q", "-p", "jaco-engine", "--no-default-features", "--", "-D", "warnings"];
 const SMALL_ENGINE_TESTS: &[&str] =
     &["test", "-q", "-p", "jaco-engine", "--no-default-features", "--test", "left_out"];
+/// With the examples, dependencies have the same features as for [`LINTS`], and are checked only once.
+const RUSTDOC: &[&str] =
+    &["doc", "-q", "--workspace", "--no-deps", "--lib", "--examples", "--keep-going"];
 /// The name of the step that every tier has.
 const IN_PROCESS: &str = "Tests in process, generated files, example stacks";
 /// Number of new seeds to simulate. It is not a time, because background checks get little of the processor.
@@ -219,14 +231,13 @@ impl Test {
         steps.push(step("Documentation tests", || {
             run(&mut cargo(&["test", "-q", "--workspace", "--doc"]))
         }));
-        steps.push(step("Rustdoc", || {
-            run(cargo(&["doc", "-q", "--workspace", "--no-deps", "--lib", "--keep-going"])
-                .env("RUSTDOCFLAGS", "-D warnings"))
-        }));
-        // The whole workspace gives it other features than `cargo xtask`.
-        steps.push(step("The developer commands alone", || {
-            run(&mut cargo(&["check", "-q", "--package", "xtask"]))
-        }));
+        steps.push(step("Rustdoc", || run(cargo(RUSTDOC).env("RUSTDOCFLAGS", "-D warnings"))));
+        // Alone, this program has other features than in the whole workspace. `cargo xtask` has just built it so.
+        if !is_started_by_cargo() {
+            steps.push(step("The developer commands alone", || {
+                run(&mut cargo(&["check", "-q", "--package", "xtask"]))
+            }));
+        }
         if succeeds("cargo", &["clippy", "--version"]) {
             steps.push(step("Lints", || run(&mut cargo(LINTS))));
             steps.push(step("Lints of what is shipped", || run(&mut cargo(SHIPPED_LINTS))));
