@@ -203,7 +203,7 @@ fn ask_helper(program: &str, key: &str) -> Result<DockerLogin, String> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use jaco_test_machine::write_program;
 
     use super::*;
 
@@ -288,8 +288,7 @@ mod tests {
         let script = "#!/bin/sh\nread -r name\n[ \"$1 $name\" = 'get https://index.docker.io/v1/' ] || \
                       { echo 'credentials not found'; exit 1; }\n\
                       echo '{\"ServerURL\": \"x\", \"Username\": \"bob\", \"Secret\": \"right\"}'\n";
-        fs::write(&helper, script).unwrap();
-        fs::set_permissions(&helper, fs::Permissions::from_mode(0o755)).unwrap();
+        write_program(&helper, script);
         let program = helper.to_str().unwrap();
         let found = ask(program, "https://index.docker.io/v1/").unwrap();
         assert_eq!((found.username.as_str(), found.password.as_str()), ("bob", "right"));

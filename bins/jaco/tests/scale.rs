@@ -4,13 +4,15 @@
 
 use std::{
     path::Path,
+    process::Stdio,
     time::{Duration, Instant},
 };
 
 use jaco_client::{Apply, Client, StatusQuery};
 use jaco_engine::{Node, NodeConfig};
 use jaco_runtime::testing::FakeRuntime;
-use tokio::process::Command;
+use jaco_test_machine::Stopwatch;
+use tokio::{io::AsyncReadExt as _, process::Command};
 
 const DEPLOYMENTS: usize = 100;
 const REPLICAS: usize = 10;
@@ -52,7 +54,7 @@ async fn all_run(client: &Client) {
 async fn measure_status(client: &Client) {
     let mut times = Vec::new();
     for _ in 0..10 {
-        let began = Instant::now();
+        let began = Stopwatch::start_for_process();
         let view = client.status(&StatusQuery::default()).await.unwrap();
         times.push(began.elapsed());
         let counts = (view.deployments().count(), view.replicas().count());
@@ -65,13 +67,19 @@ async fn measure_status(client: &Client) {
 
 /// Runs `jaco` and returns its output and how long it took.
 async fn jaco(socket: &Path, arguments: &[&str]) -> (String, Duration) {
-    let began = Instant::now();
+    let mut stopwatch = Stopwatch::start_for_process();
     let mut command = Command::new(env!("CARGO_BIN_EXE_jaco"));
     command.arg("--socket").arg(socket).args(arguments).env("NO_COLOR", "1");
-    let output = command.output().await.unwrap();
-    let took = began.elapsed();
-    assert!(output.status.success(), "{output:?}");
-    (String::from_utf8(output.stdout).unwrap(), took)
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    stopwatch.watch_child(child.id().unwrap());
+
+    // The output is closed when the program ends.
+    let mut shown = String::new();
+    child.stdout.take().unwrap().read_to_string(&mut shown).await.unwrap();
+    let took = stopwatch.elapsed();
+
+    assert!(child.wait().await.unwrap().success(), "{shown}");
+    (shown, took)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -263,7 +263,7 @@ async fn a_reason_that_a_service_shares_with_its_replica_is_given_once() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_goal_that_is_not_reached_can_be_an_error_with_the_last_output() {
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Failed, 0));
@@ -283,7 +283,7 @@ async fn a_goal_that_is_not_reached_can_be_an_error_with_the_last_output() {
     client.wait_for(&wait(Goal::Running, Some(1)), |_| ()).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replica_that_is_still_restarted_is_waited_for() {
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Failed, 0));
@@ -307,7 +307,7 @@ async fn a_replica_that_is_still_restarted_is_waited_for() {
     assert!(matches!(result, WaitResult::Failed(_)), "{result:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_image_that_cannot_be_fetched_ends_waiting_once_its_service_has_failed() {
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Pending, 0));
@@ -387,7 +387,7 @@ async fn status_is_one_consistent_view() {
     assert_eq!((view.deployments().len(), view.replicas().len()), (1, 1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn runs_that_ended_are_in_nobodys_way() {
     let fake = FakeCluster::default();
     fake.insert(deployment(1, DeploymentState::Scheduled, 0));

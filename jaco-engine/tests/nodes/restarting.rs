@@ -8,11 +8,12 @@ use jaco_engine::{
     raft::RaftStorage,
     testing::SimulatedDisk,
 };
-use jaco_runtime::{ContainerRuntime, Delegate, RuntimeError, container::Container, testing::Op};
+use jaco_runtime::{ContainerRuntime, Delegate, RuntimeError, container::Container};
 use jaco_test_machine::reserve_address;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
+    sync::Mutex,
 };
 
 use super::{
@@ -55,10 +56,32 @@ async fn a_restart_keeps_everything_and_touches_no_container() {
     node.shutdown().await.unwrap();
 }
 
+/// The engine in memory, but its containers stop only while the test does not hold the gate.
+struct GatedStops {
+    engine: Arc<FakeRuntime>,
+    gate: Arc<Mutex<()>>,
+}
+
+#[async_trait]
+impl Delegate for GatedStops {
+    fn inner(&self) -> &dyn ContainerRuntime {
+        &self.engine
+    }
+    async fn stop(&self, id: &str) -> Result<(), RuntimeError> {
+        drop(self.gate.lock().await);
+        ContainerRuntime::stop(&self.engine, id).await
+    }
+    async fn stop_within(&self, id: &str, limit: Duration) -> Result<(), RuntimeError> {
+        drop(self.gate.lock().await);
+        ContainerRuntime::stop_within(&self.engine, id, limit).await
+    }
+}
+
 /// A host that keeps the sockets of its node while no process runs.
 struct HostWithStore {
     dir: tempfile::TempDir,
     runtime: Arc<FakeRuntime>,
+    stop_gate: Arc<Mutex<()>>,
     store: Arc<MemorySocketStore>,
     http: SocketAddr,
     api: SocketAddr,
@@ -69,6 +92,7 @@ impl HostWithStore {
         Self {
             dir: tempfile::tempdir().unwrap(),
             runtime: Arc::default(),
+            stop_gate: Arc::default(),
             store: Arc::default(),
             http: reserve_address(),
             api: reserve_address(),
@@ -79,7 +103,8 @@ impl HostWithStore {
         let mut config = config(self.dir.path());
         config.listen_addr = self.api;
         let options = IngressOptions { http: Some(self.http), ..IngressOptions::default() };
-        let builder = Node::builder(config).runtime(self.runtime.clone());
+        let engine = GatedStops { engine: self.runtime.clone(), gate: self.stop_gate.clone() };
+        let builder = Node::builder(config).runtime(engine);
         builder.ingress(options).socket_store(self.store.clone()).start().await.unwrap()
     }
 
@@ -204,11 +229,14 @@ async fn a_node_that_leaves_its_cluster_refuses_clients_while_its_containers_sto
     let http = host.http;
     client.apply(stack("hello", 1)).await.unwrap();
     reach(&client, Goal::Running, Some(1)).await;
-    host.runtime.delay(Op::Stop, Duration::from_secs(2));
+
+    let stops_wait = host.stop_gate.lock().await;
     client.remove_node(node.name(), true).await.unwrap();
     let is_refused = |_| async move { TcpStream::connect(http).await.is_err().then_some(()) };
     eventually(&client, "a closed port", is_refused).await;
     assert!(!host.runtime.containers().is_empty());
+
+    drop(stops_wait);
     node.shutdown().await.unwrap();
 }
 

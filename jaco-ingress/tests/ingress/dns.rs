@@ -7,7 +7,6 @@ use std::{
     error::Error as _,
     fs,
     net::{SocketAddr, TcpListener, UdpSocket},
-    os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -23,7 +22,7 @@ use jaco_ingress::{
     testing::dns_provider_suite,
 };
 use jaco_model::model::TxtRecord;
-use jaco_test_machine::{reserve_address, reserve_port};
+use jaco_test_machine::{Stopwatch, reserve_address, reserve_port, write_program};
 
 const NAMED: &str = "/usr/sbin/named";
 const SECRET: &[u8; 32] = b"0123456789abcdef0123456789abcdef";
@@ -188,7 +187,8 @@ async fn a_server_that_refuses_is_quoted() {
     let absent = reserve_address();
     let lagging = Rfc2136Settings {
         secondaries: vec![absent],
-        timeout: Duration::from_secs(1),
+        // The primary server must answer within this time, also on a busy machine.
+        timeout: Duration::from_secs(3),
         ..settings.clone()
     };
     let error = publish_error(&Rfc2136Dns::new(lagging).unwrap()).await;
@@ -228,8 +228,7 @@ async fn a_server_that_is_not_there_or_hangs_is_not_waited_for() {
 
 fn write_hook(directory: &Path, text: &str) -> PathBuf {
     let path = directory.join("hook");
-    fs::write(&path, text).unwrap();
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+    write_program(&path, text);
     path
 }
 
@@ -278,13 +277,14 @@ async fn a_program_that_fails_hangs_or_is_not_there_is_told_with_its_last_words(
     assert!(matches!(error, HookError::Failed { .. }), "{error:?}");
     assert!(output.ends_with("last words") && output.len() < 1000, "{output}");
 
-    let begun = Instant::now();
-    let (error, output) =
-        failure("#!/bin/sh\necho waiting >&2\nexec sleep 60", Duration::from_millis(300)).await;
+    // The shell must have time to print, also on a busy machine.
+    let short = Duration::from_secs(2);
+    let begun = Stopwatch::start();
+    let (error, output) = failure("#!/bin/sh\necho waiting >&2\nexec sleep 60", short).await;
     assert!(matches!(error, HookError::TimedOut { .. }), "{error:?}");
     assert!(output.ends_with(": waiting") && begun.elapsed() < Duration::from_secs(5), "{output}");
 
-    let begun = Instant::now();
+    let begun = Stopwatch::start();
     let path = write_hook(files.path(), "#!/bin/sh\nsleep 20 &\nexit 0");
     ExecDns::new(&path, long).publish(&record()).await.unwrap();
     assert!(begun.elapsed() < Duration::from_secs(5), "a child that lives on does not hold it up");

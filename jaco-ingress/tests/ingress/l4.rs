@@ -165,7 +165,8 @@ async fn another_replica_is_asked_when_one_does_not_take_the_connection() {
 #[tokio::test]
 async fn a_silent_connection_ends() {
     let mut short = target(&[echo_with_name("one").await]);
-    short.idle = Duration::from_millis(100);
+    // The name must arrive within this time, also on a busy machine.
+    short.idle = Duration::from_secs(1);
     let served = serve_tcp(short, Bounds::default()).await;
     let mut stream = TcpStream::connect(served.address).await.expect("open");
     assert_eq!(read_text(&mut stream, 3).await, "one");

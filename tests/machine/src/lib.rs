@@ -5,5 +5,9 @@
 #![deny(missing_docs)]
 
 mod ports;
+mod programs;
+mod stopwatch;
 
 pub use ports::{reserve_address, reserve_port};
+pub use programs::write_program;
+pub use stopwatch::Stopwatch;

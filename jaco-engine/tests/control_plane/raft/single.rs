@@ -7,7 +7,7 @@ use jaco_engine::{
     raft::{DiskStorage, GrpcTransport, Raft, RaftError, RaftTiming},
     state::{State, snapshot},
 };
-use tokio::time::Instant;
+use jaco_test_machine::Stopwatch;
 
 use super::nodes::{init, mark, marks, member, start, write};
 
@@ -37,7 +37,7 @@ async fn everything_acknowledged_is_there_after_a_restart_and_the_node_leads_wit
     raft.shutdown(SHUTDOWN_TIMEOUT).await.unwrap();
     assert!(write(&raft, mark("late")).await.is_err());
 
-    let began = Instant::now();
+    let began = Stopwatch::start();
     let seconds = Duration::from_secs;
     let slow = RaftTiming { heartbeat: seconds(1), election: (seconds(5), seconds(6)), ..timing() };
     let raft = open(&dir, slow).await;

@@ -60,7 +60,8 @@ async fn a_terminal_is_resized_and_a_signal_ends_a_command() {
     }
 }
 
-#[tokio::test]
+// The clock advances only while nothing works, so the hangup has its 0.3 s on any machine.
+#[tokio::test(start_paused = true)]
 async fn who_goes_away_leaves_no_command_behind() {
     let pair = TwoNodes::new().await;
     for (replica, _) in REPLICAS {

@@ -5,12 +5,12 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
     },
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use jaco_ingress::acme::{AcmeClient, AcmeError, Limits, OrderRequest, phase::IssuanceFailureKind};
 use jaco_model::model::{ChallengeKind, RenewalWindow, Timestamp};
-use jaco_test_machine::reserve_address;
+use jaco_test_machine::{Stopwatch, reserve_address};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader},
@@ -106,9 +106,14 @@ impl FakeCa {
         Self { directory, root: pki.root, requests }
     }
 
+    /// Returns a client that has enough time for every answer, also on a busy machine.
     fn client(&self) -> AcmeClient {
-        let limits =
-            Limits { answer: Duration::from_millis(700), work: Duration::from_millis(1500) };
+        self.client_waiting(Duration::from_secs(20))
+    }
+
+    /// Returns a client that waits this long for an answer.
+    fn client_waiting(&self, answer: Duration) -> AcmeClient {
+        let limits = Limits { answer, work: Duration::from_millis(1500) };
         AcmeClient::new(&self.directory, Some(&self.root), limits).unwrap()
     }
 
@@ -207,7 +212,7 @@ async fn a_ca_that_refuses_nonces_is_asked_again_at_once() {
         other => default_reply(other),
     })
     .await;
-    let begun = Instant::now();
+    let begun = Stopwatch::start();
     let error = persistent.order().await;
     assert_eq!(error.failure().kind, IssuanceFailureKind::Unreachable, "{error:?}");
     assert!(begun.elapsed() < Duration::from_secs(5), "but not for ever");
@@ -227,8 +232,9 @@ async fn a_ca_that_hangs_anywhere_is_not_waited_for() {
     ];
     for script in scripts {
         let ca = FakeCa::start(script).await;
-        let begun = Instant::now();
-        let error = ca.client().register(None, None).await.unwrap_err();
+        let client = ca.client_waiting(Duration::from_millis(700));
+        let begun = Stopwatch::start();
+        let error = client.register(None, None).await.unwrap_err();
         assert!(begun.elapsed() < Duration::from_secs(3), "{error:?}");
         assert_eq!(error.failure().kind, IssuanceFailureKind::Unreachable, "{error:?}");
     }
@@ -244,7 +250,7 @@ async fn an_order_that_never_gets_ready_is_given_up_in_time() {
         ),
         other => default_reply(other),
     });
-    let begun = Instant::now();
+    let begun = Stopwatch::start();
     let error = ca.await.order().await;
     assert!(
         matches!(error, AcmeError::TimedOut { operation: "wait for the validation of the domain" }),

@@ -1,7 +1,8 @@
-use std::{collections::BTreeSet, net::IpAddr, time::Instant};
+use std::{collections::BTreeSet, net::IpAddr};
 
 use hickory_proto::rr::Record;
 use jaco_model::model::{NetworkId, Protocol};
+use jaco_test_machine::Stopwatch;
 use proptest::prelude::*;
 
 use super::*;
@@ -447,13 +448,13 @@ fn ten_thousand_replicas_are_worked_out_at_once() {
         services[(n % 10) as usize].replicas.push(replica);
     }
     let best = (0..5).map(|_| {
-        let started = Instant::now();
+        let started = Stopwatch::start();
         let zone = Zone::new(&names);
         assert_eq!(zone.networks.len(), 100);
         started.elapsed()
     });
     let best = best.min().unwrap();
-    // A busy machine or a debug build takes longer. The test only detects quadratic growth.
+    // A debug build takes longer. The test only detects quadratic growth.
     let most = if cfg!(debug_assertions) { 400 } else { 20 };
     assert!(best.as_millis() < most, "{best:?}");
     eprintln!("10,000 replicas: {best:?}");

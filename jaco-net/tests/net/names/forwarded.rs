@@ -10,6 +10,7 @@ use jaco_net::{
     dns::{Forwarders, QueryOutcome},
     testing::{FakeUpstream, Manners, Says},
 };
+use jaco_test_machine::Stopwatch;
 
 use crate::names::world::{
     TIMEOUT, TestNode, addresses, ask, at, explanation, over_tcp, over_udp, query, service, texts,
@@ -265,7 +266,7 @@ async fn without_a_forwarder_a_query_fails_at_once() {
     // The responder must not query itself.
     for upstreams in [vec![], vec![at(1)]] {
         let node = TestNode::forwarding_to(&upstreams).await;
-        let started = Instant::now();
+        let started = Stopwatch::start();
         let reply = explained(NAME).await;
         assert_eq!(reply.metadata.response_code, ResponseCode::ServFail);
         assert_eq!(explanation(&reply), Some(22));
