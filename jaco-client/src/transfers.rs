@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const OUTAGE_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_CHUNK_BYTES: usize = 256 << 10;
 
-/// The options of a transfer.
+/// The options of a transfer. A call refuses those that it does not honour with `validation_failed`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TransferOptions {
@@ -28,7 +28,7 @@ pub struct TransferOptions {
     pub to: Option<NodeName>,
     /// The id of a copy that an export or a clone reads instead of the volume.
     pub copy: Option<String>,
-    /// Only checks and measures a move, a clone, a restore or a promotion.
+    /// Only checks and measures the transfer. An export has no dry run.
     pub dry_run: bool,
     /// Makes a restore take the newest backup up to this time.
     pub at: Option<Timestamp>,
@@ -43,6 +43,27 @@ impl TransferOptions {
         Self { to: Some(node), ..Self::default() }
     }
 
+    /// Refuses every option that is set, except the `honoured` ones. Nodes of 0.1.2 would ignore it.
+    pub(crate) fn allow_only(&self, call: &str, honoured: &[&str]) -> Result<(), Error> {
+        // The pattern has no `..`, so a new field needs a decision here.
+        let Self { from, to, copy, dry_run, at, partial } = self;
+        let options = [
+            ("from", from.is_some()),
+            ("to", to.is_some()),
+            ("copy", copy.is_some()),
+            ("dry_run", *dry_run),
+            ("at", at.is_some()),
+            ("partial", *partial),
+        ];
+
+        for (option, is_set) in options {
+            if is_set && !honoured.contains(&option) {
+                return Err(invalid(format!("the option `{option}` does not apply to `{call}`")));
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) fn to_request(
         &self,
         kind: TransferKind,
@@ -55,12 +76,16 @@ impl TransferOptions {
             to: self.to.as_ref().map(NodeName::to_string),
             destination: None,
             copy: self.copy.clone(),
-            dry_run: self.dry_run && !matches!(kind, TransferKind::Export | TransferKind::Import),
+            dry_run: self.dry_run,
             at: self.at.map(|at| at.0),
             partial: self.partial,
             request_id: request_id(),
         }
     }
+}
+
+fn invalid(message: String) -> Error {
+    ApiError::new(ErrorCode::ValidationFailed, message).into()
 }
 
 fn fail(message: impl Into<String>) -> Error {
@@ -99,6 +124,7 @@ impl Client {
         volume: &str,
         options: &TransferOptions,
     ) -> Result<VolumeTransfer, Error> {
+        options.allow_only("move_volume", &["from", "to", "dry_run"])?;
         self.start_transfer(options.to_request(TransferKind::Move, Some(volume))).await
     }
 
@@ -111,6 +137,13 @@ impl Client {
         node: &NodeName,
         options: &TransferOptions,
     ) -> Result<Vec<VolumeTransfer>, Error> {
+        options.allow_only("move_volumes_from", &["from", "to", "dry_run"])?;
+        if let Some(from) = &options.from
+            && from != node
+        {
+            return Err(invalid(format!("the option `from` names {from} instead of {node}")));
+        }
+
         let options = TransferOptions { from: Some(node.clone()), ..options.clone() };
         self.start_transfers(options.to_request(TransferKind::Move, None)).await
     }
@@ -125,6 +158,9 @@ impl Client {
         destination: &str,
         options: &TransferOptions,
     ) -> Result<VolumeTransfer, Error> {
+        options.allow_only("clone_volume", &["from", "to", "copy", "dry_run"])?;
+        self.check_node_of_copy(options).await?;
+
         let request = options.to_request(TransferKind::Clone, Some(volume));
         self.start_transfer(pb::StartTransfersRequest {
             destination: Some(destination.to_owned()),
@@ -143,6 +179,9 @@ impl Client {
         options: &TransferOptions,
         mut on_progress: impl FnMut(&VolumeTransfer),
     ) -> Result<stream::BoxStream<'static, Result<Bytes, Error>>, Error> {
+        options.allow_only("export_volume", &["from", "copy"])?;
+        self.check_node_of_copy(options).await?;
+
         let request = if let Some(copy) = options.copy.clone() {
             pb::DownloadVolumeRequest { copy, volume: volume.to_owned() }
         } else {
@@ -161,7 +200,7 @@ impl Client {
     }
 
     /// Uploads a tar archive, plain or with gzip, that replaces the content of a volume. The returned transfer then restarts
-    /// the volume's services.
+    /// the volume's services. A dry run does not read the archive.
     ///
     /// # Errors
     /// [`Error::Archive`] if `tar` fails, and `transfer_failed` if the archive is invalid. The volume is unchanged then.
@@ -171,8 +210,13 @@ impl Client {
         options: &TransferOptions,
         tar: impl Stream<Item = io::Result<Bytes>> + Send,
     ) -> Result<VolumeTransfer, Error> {
+        options.allow_only("import_volume", &["to", "dry_run"])?;
         let transfer =
             self.start_transfer(options.to_request(TransferKind::Import, Some(volume))).await?;
+        if options.dry_run {
+            return Ok(transfer);
+        }
+
         let (sender, messages) =
             message_stream(pb::VolumeChunk { data: transfer.id.clone().into() });
         let send = async move {
@@ -279,6 +323,20 @@ impl Client {
                 Err(_) => {}
             }
             tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Refuses a source node that does not have the selected copy.
+    async fn check_node_of_copy(&self, options: &TransferOptions) -> Result<(), Error> {
+        let (Some(id), Some(from)) = (&options.copy, &options.from) else { return Ok(()) };
+
+        let copies = self.volume_copies().await?;
+        match copies.iter().find(|copy| copy.id == *id) {
+            Some(copy) if copy.node != *from => Err(invalid(format!(
+                "the option `from` names {from}, but the copy {id} is on {}",
+                copy.node
+            ))),
+            _ => Ok(()),
         }
     }
 

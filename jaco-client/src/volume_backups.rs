@@ -56,6 +56,7 @@ impl Client {
         destination: Option<&str>,
         options: &TransferOptions,
     ) -> Result<VolumeTransfer, Error> {
+        options.allow_only("restore_volume", &["to", "dry_run", "at", "partial"])?;
         let request = options.to_request(TransferKind::Restore, Some(volume));
         self.start_transfer(pb::StartTransfersRequest {
             destination: destination.map(str::to_owned),
@@ -90,6 +91,7 @@ impl Client {
         volume: &str,
         options: &TransferOptions,
     ) -> Result<VolumeTransfer, Error> {
+        options.allow_only("promote_volume", &["dry_run"])?;
         self.start_transfer(options.to_request(TransferKind::Failover, Some(volume))).await
     }
 

@@ -13,6 +13,7 @@ mod mounts;
 mod named;
 mod recovery;
 mod stores;
+pub(super) mod transfer_options;
 pub(super) mod transfers;
 pub(super) mod writers;
 

@@ -243,6 +243,17 @@ impl<'a> TransferPlanner<'a> {
         copy: Option<&str>,
     ) -> Result<VolumeTransfer, ApiError> {
         let copied = copy.map(|copy| find_copied(self.state, self.who, copy, id)).transpose()?;
+        if let Some((copy, _)) = copied
+            && let Some(from) = self.from
+            && from.name != copy.node
+        {
+            let message = format!(
+                "the option `from` names {}, but the copy {} is on {}",
+                from.name, copy.id, copy.node
+            );
+            return Err(ApiError::new(ErrorCode::ValidationFailed, message));
+        }
+
         let (volume, from) = copied.map_or_else(
             || self.find_single(id, self.from),
             |(copy, volume)| Ok((volume.clone(), copy.node.clone())),

@@ -9,7 +9,7 @@ use jaco_api::{
 
 use super::{backups, data::reach_volume_data, transfers::TransferService};
 use crate::{
-    admission::{TransferPlanner, permit_unlimited, permit_volumes},
+    admission::{TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes},
     state::VolumeRecord,
 };
 
@@ -20,12 +20,10 @@ impl TransferService {
         request: &pb::StartTransfersRequest,
     ) -> Result<Vec<VolumeTransfer>, ApiError> {
         planner.require_feature()?;
-        let planned = match (
-            parse("kind", &request.kind)?,
-            &request.volume,
-            &request.destination,
-            planner.from,
-        ) {
+        let kind = parse("kind", &request.kind)?;
+        check_transfer_options(kind, request)?;
+
+        let planned = match (kind, &request.volume, &request.destination, planner.from) {
             (TransferKind::Move, Some(id), None, from) => {
                 return Ok(vec![self.plan_move(planner, planner.find(id, from)?).await?]);
             }

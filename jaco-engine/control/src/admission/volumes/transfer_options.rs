@@ -1,0 +1,90 @@
+//! Refuses the options of a request that its kind of transfer would ignore. Pure.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::TransferKind,
+    pb,
+};
+
+/// Checks that the transfer honours every option that the request sets. All kinds have a dry run.
+///
+/// # Errors
+/// `validation_failed` with the name of the option.
+pub(crate) fn check_transfer_options(
+    kind: TransferKind,
+    request: &pb::StartTransfersRequest,
+) -> Result<(), ApiError> {
+    use TransferKind::{Clone, Export, Import, Move, Restore};
+
+    let check = |option: &str, is_set: bool, honoured_by: &[TransferKind]| {
+        if is_set && !honoured_by.contains(&kind) {
+            let message = format!("the option `{option}` does not apply to a volume {kind}");
+            return Err(ApiError::new(ErrorCode::ValidationFailed, message));
+        }
+        Ok(())
+    };
+    let names_node = |name: &Option<String>| name.as_ref().is_some_and(|name| !name.is_empty());
+
+    // The pattern has no `..`, so a new field needs a decision here.
+    let pb::StartTransfersRequest {
+        kind: _,
+        volume: _,
+        dry_run: _,
+        request_id: _,
+        from,
+        to,
+        destination,
+        copy,
+        at,
+        partial,
+    } = request;
+
+    check("from", names_node(from), &[Move, Export, Clone])?;
+    check("to", names_node(to), &[Move, Import, Clone, Restore])?;
+    check("destination", destination.is_some(), &[Clone, Restore])?;
+    check("copy", copy.is_some(), &[Clone])?;
+    check("at", at.is_some(), &[Restore])?;
+    check("partial", *partial, &[Restore])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn request_with(option: &str) -> pb::StartTransfersRequest {
+        let mut request = pb::StartTransfersRequest::default();
+        match option {
+            "from" => request.from = Some("a".to_owned()),
+            "to" => request.to = Some("b".to_owned()),
+            "destination" => request.destination = Some("drill/data".to_owned()),
+            "copy" => request.copy = Some("5f2c01d9a7e3".to_owned()),
+            "at" => request.at = Some(1),
+            "partial" => request.partial = true,
+            _ => request.dry_run = true,
+        }
+        request
+    }
+
+    #[test]
+    fn each_kind_refuses_the_options_that_it_would_ignore() {
+        for (kind, honoured) in [
+            (TransferKind::Move, &["dry_run", "from", "to"][..]),
+            (TransferKind::Export, &["dry_run", "from"]),
+            (TransferKind::Import, &["dry_run", "to"]),
+            (TransferKind::Clone, &["dry_run", "from", "to", "destination", "copy"]),
+            (TransferKind::Backup, &["dry_run"]),
+            (TransferKind::Restore, &["dry_run", "to", "destination", "at", "partial"]),
+            (TransferKind::Failover, &["dry_run"]),
+        ] {
+            for option in ["dry_run", "from", "to", "destination", "copy", "at", "partial"] {
+                let result = check_transfer_options(kind, &request_with(option));
+
+                assert_eq!(result.is_ok(), honoured.contains(&option), "{kind} with {option}");
+                if let Err(error) = result {
+                    assert_eq!(error.code, ErrorCode::ValidationFailed);
+                    assert!(error.message.contains(&format!("`{option}`")), "{error}");
+                }
+            }
+        }
+    }
+}
