@@ -112,12 +112,20 @@ impl DeploymentHandle {
     /// ```
     ///
     /// # Errors
-    /// `deployment_not_found`, `service_not_found`.
+    /// `deployment_not_found`, `service_not_found`; `validation_failed` if the query selects
+    /// another deployment.
     pub async fn logs(
         &self,
         query: LogQuery,
     ) -> Result<impl Stream<Item = Result<LogBatch, Error>> + Send + Unpin + use<>, Error> {
-        let deployment = Some(self.name()?.clone());
+        let name = self.name()?;
+        let of_replica = query.replica.as_ref().map(|replica| &replica.deployment);
+        if let Some(other) = query.deployment.iter().chain(of_replica).find(|own| *own != name) {
+            let message = format!("the query selects the deployment {other} instead of {name}");
+            return Err(ApiError::new(ErrorCode::ValidationFailed, message).into());
+        }
+
+        let deployment = Some(name.clone());
         self.client.logs(&LogQuery { deployment, ..query }).await
     }
 

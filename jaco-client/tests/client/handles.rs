@@ -6,7 +6,7 @@ use jaco_api::{
     error::ApiError,
     model::{DeploymentState, Health, ReplicaState, ReplicaStatus, Timestamp},
 };
-use jaco_client::{Apply, Client, Error, ErrorCode, Goal, Wait, testing::FakeCluster};
+use jaco_client::{Apply, Client, Error, ErrorCode, Goal, LogQuery, Wait, testing::FakeCluster};
 
 /// Applies the deployment `shop` with the service `web`.
 async fn apply_shop(client: &Client) {
@@ -135,4 +135,18 @@ async fn a_failure_is_reported_soon_if_the_cluster_cannot_tell_the_last_output()
     assert!(matches!(error, Error::NotReached { .. }), "{error:?}");
     let took = begun.elapsed();
     assert!(took < Duration::from_secs(20), "{took:?}");
+}
+
+#[tokio::test]
+async fn a_handle_refuses_a_query_for_the_logs_of_another_deployment() {
+    let client = FakeCluster::default().client();
+    apply_shop(&client).await;
+
+    for query in [
+        LogQuery { deployment: Some("blog".parse().unwrap()), ..LogQuery::default() },
+        LogQuery { replica: Some("blog.web.1".parse().unwrap()), ..LogQuery::default() },
+    ] {
+        let error = client.deployment_named("shop").logs(query).await.err().unwrap();
+        assert_eq!(error.code(), Some(ErrorCode::ValidationFailed));
+    }
 }
