@@ -30,14 +30,18 @@ impl<'a> TransferPlanner<'a> {
                 "remove that from jaco.yaml, or use `jaco volume export`",
             ));
         }
-        let node = state
-            .node(record.volume.node)
-            .filter(|_| !state.is_awaited_volume(&record.volume.name));
-        let node = node.ok_or_else(|| {
-            refuse(format!("{id} has lost its data"), format!("run `jaco volume restore {id}`"))
-        })?;
+
+        let has_data = !state.is_awaited_volume(&record.volume.name);
+        let Some(node) = state.node(record.volume.node).filter(|_| has_data) else {
+            return Err(refuse(
+                format!("{id} has lost its data"),
+                format!("run `jaco volume restore {id}`"),
+            ));
+        };
+
         let transfer = backups::plan_backup(state, record, node, self.seed, now);
-        permit_volumes(state, self.who, &transfer.volumes).map(|()| transfer)
+        permit_volumes(state, self.who, &transfer.volumes)?;
+        Ok(transfer)
     }
 
     pub(crate) fn plan_promotion(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
@@ -50,24 +54,27 @@ impl<'a> TransferPlanner<'a> {
                 format!("`jaco volume move {id}` moves it without losing writes"),
             ));
         }
+
         let copies = state.copies().filter(|copy| {
             copy.role == CopyRole::Standing && copy.find_volume(&record.volume.name).is_some()
         });
-        let copy = copies
-            .max_by_key(|copy| copy.taken_at)
-            .ok_or_else(|| "it has no standing copy".to_owned());
-        let transfer =
-            copy.and_then(|copy| plan_failover(state, copy, self.seed)).map_err(|reason| {
-                refuse(
-                    format!("cannot promote {id}: {reason}"),
-                    "`jaco volume copies` and `jaco volume backups` show what is left of it",
-                )
-            })?;
-        permit_volumes(state, self.who, &transfer.volumes).map(|()| transfer)
+        let planned = match copies.max_by_key(|copy| copy.taken_at) {
+            Some(newest) => plan_failover(state, newest, self.seed),
+            None => Err("it has no standing copy".to_owned()),
+        };
+        let transfer = planned.map_err(|reason| {
+            refuse(
+                format!("cannot promote {id}: {reason}"),
+                "`jaco volume copies` and `jaco volume backups` show what is left of it",
+            )
+        })?;
+
+        permit_volumes(state, self.who, &transfer.volumes)?;
+        Ok(transfer)
     }
 
-    /// Plans the restore of all volumes of a backup, or only of the volume `id` into a `destination`. Returns a transfer for each node
-    /// that may take it, the best first.
+    /// Plans the restore of all volumes of a backup, or only of the volume `id` into a
+    /// `destination`. Returns a transfer for each node that may take it, the best first.
     pub(crate) fn plan_restore(
         &self,
         id: &str,
@@ -76,37 +83,27 @@ impl<'a> TransferPlanner<'a> {
         nearest: &NodeName,
     ) -> Result<Vec<VolumeTransfer>, ApiError> {
         let state = self.state;
-        let mut volumes = Vec::<VolumeRef>::new();
-        let mut stored = std::mem::take(&mut backup.volumes);
-        stored.sort_by_key(|own| own.volume.id != id && own.volume.name != id);
-        for own in stored.into_iter().take(destination.map_or(usize::MAX, |_| 1)) {
-            let current = match destination.filter(|destination| *destination != own.volume.id) {
-                Some(other) => self.find_destination(other, nearest)?,
-                None => self.find_successor(&own.volume, nearest)?,
-            };
-            if volumes.first().is_none_or(|first| self.is_restored_with(&current, first)) {
-                permit_volumes(state, self.who, [&own.volume, &current])?;
-                volumes.push(current);
-                backup.volumes.push(own);
-            }
-        }
+        let volumes = self.select_restored(id, &mut backup, destination, nearest)?;
+        let group = self.gather_group(&volumes);
+
         let existing = volumes.iter().find_map(|volume| self.find_record(&volume.name));
-        let mut transfer = VolumeTransfer::new(
-            self.seed,
-            TransferKind::Restore,
-            volumes,
-            nearest.clone(),
-            nearest.clone(),
-        );
-        let group = self.gather_group(&transfer.volumes);
         let targets = match existing {
-            Some(record) => self.list_targets(record, &transfer.volumes)?,
+            Some(record) => self.list_targets(record, &volumes)?,
             None => vec![self.choose_node(&group, nearest)?],
         };
-        transfer.from = existing
-            .map_or_else(|| targets[0].clone(), |record| state.node_name(record.volume.node));
-        transfer.volumes.iter().try_for_each(|volume| self.check_path(volume, &transfer.from))?;
-        let images = state.list_writing_images(&transfer.volumes, &targets[0]);
+        let best_target = targets[0].clone();
+        let from = match existing {
+            Some(record) => state.node_name(record.volume.node),
+            None => best_target.clone(),
+        };
+        for volume in &volumes {
+            self.check_path(volume, &from)?;
+        }
+
+        let images = state.list_writing_images(&volumes, &best_target);
+        let mut transfer =
+            VolumeTransfer::new(self.seed, TransferKind::Restore, volumes, from, best_target);
+        // Another version of a database may be unable to read the files.
         if !images.is_empty() && backup.images.iter().any(|image| !images.contains(image)) {
             transfer.reason = Some(format!(
                 "the backup was written by {}, but will be used by {}",
@@ -118,13 +115,43 @@ impl<'a> TransferPlanner<'a> {
         transfer.total_bytes = backup.bytes();
         transfer.consistency = backup.consistency;
         transfer.backup = Some(Box::new(backup));
-        Ok(targets
-            .into_iter()
-            .map(|to| {
-                transfer.to = to;
-                transfer.clone()
-            })
-            .collect())
+
+        let mut alternatives = Vec::new();
+        for to in targets {
+            transfer.to = to;
+            alternatives.push(transfer.clone());
+        }
+        Ok(alternatives)
+    }
+
+    /// Returns the volumes that a restore replaces, the requested one first. Leaves only their
+    /// data in the backup, in the same order.
+    fn select_restored(
+        &self,
+        id: &str,
+        backup: &mut VolumeBackup,
+        destination: Option<&str>,
+        nearest: &NodeName,
+    ) -> Result<Vec<VolumeRef>, ApiError> {
+        let mut stored = std::mem::take(&mut backup.volumes);
+        stored.sort_by_key(|own| own.volume.id != id && own.volume.name != id);
+        if destination.is_some() {
+            stored.truncate(1);
+        }
+
+        let mut volumes = Vec::<VolumeRef>::new();
+        for own in stored {
+            let current = match destination {
+                Some(other) if other != own.volume.id => self.find_destination(other, nearest)?,
+                _ => self.find_successor(&own.volume, nearest)?,
+            };
+            if volumes.first().is_none_or(|first| self.is_restored_with(&current, first)) {
+                permit_volumes(self.state, self.who, [&own.volume, &current])?;
+                volumes.push(current);
+                backup.volumes.push(own);
+            }
+        }
+        Ok(volumes)
     }
 
     fn find_record(&self, name: &str) -> Option<&'a VolumeRecord> {
@@ -134,7 +161,8 @@ impl<'a> TransferPlanner<'a> {
     fn find_destination(&self, id: &str, nearest: &NodeName) -> Result<VolumeRef, ApiError> {
         match self.find(id, None) {
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
-                Ok(self.plan_volume(id, nearest).ok_or(error)?.0)
+                let (volume, _) = self.plan_volume(id, nearest).ok_or(error)?;
+                Ok(volume)
             }
             found => Ok(self.state.volume_ref(found?)),
         }
@@ -164,18 +192,14 @@ impl<'a> TransferPlanner<'a> {
     fn gather_group(&self, volumes: &[VolumeRef]) -> DataGroup<'a> {
         let mut ids = BTreeSet::new();
         for VolumeRef { name, .. } in volumes {
-            ids.extend(
-                self.find_record(name)
-                    .into_iter()
-                    .flat_map(|record| self.state.data_group(record).service_ids()),
-            );
-            ids.extend(
-                self.state
-                    .backup_status(name)
-                    .into_iter()
-                    .flat_map(|status| status.awaited_by.clone()),
-            );
+            if let Some(record) = self.find_record(name) {
+                ids.extend(self.state.data_group(record).service_ids());
+            }
+            if let Some(status) = self.state.backup_status(name) {
+                ids.extend(status.awaited_by.iter().cloned());
+            }
         }
+
         let services = self.state.services_in_force().filter(|(deployment, service, planned)| {
             ids.contains(&format!("{deployment}/{service}"))
                 || volumes.iter().any(|v| planned.schedule.volumes.contains(&v.name))
@@ -183,7 +207,8 @@ impl<'a> TransferPlanner<'a> {
         DataGroup { volumes: volumes.to_vec(), services: services.collect() }
     }
 
-    /// Lists the nodes for the restore of existing volumes. They stay where they are, unless that node is down or the caller has chosen.
+    /// Lists the nodes for the restore of existing volumes. They stay where they are, unless that
+    /// node is down or the caller has chosen another one.
     fn list_targets(
         &self,
         record: &VolumeRecord,
@@ -193,44 +218,54 @@ impl<'a> TransferPlanner<'a> {
         if !self.state.is_down(&from) && self.to.is_none_or(|to| to.name == from) {
             return Ok(vec![from]);
         }
-        if let Some(VolumeRef { id, .. }) =
-            self.state.data_group(record).volumes.iter().find(|volume| !restored.contains(volume))
-        {
-            let hint = format!(
-                "restore on {from}, or give its volumes up with `jaco node remove {from} --force` first"
-            );
+
+        let group = self.state.data_group(record);
+        if let Some(VolumeRef { id, .. }) = group.volumes.iter().find(|v| !restored.contains(v)) {
             return Err(refuse(
                 format!("the services also use {id}, which is on {from} and would not be restored"),
-                hint,
+                format!(
+                    "restore on {from}, or give its volumes up with \
+                     `jaco node remove {from} --force` first"
+                ),
             ));
         }
+
         Ok(self.plan_moves(record)?.into_iter().map(|transfer| transfer.to).collect())
     }
 
-    /// Chooses the node for volumes that do not exist: beside the other volumes of their services, if there are any.
+    /// Chooses the node for volumes that do not exist: beside the other volumes of their services,
+    /// if there are any.
     fn choose_node(&self, group: &DataGroup<'_>, nearest: &NodeName) -> Result<NodeName, ApiError> {
         let state = self.state;
         let mut others =
             group.services.iter().flat_map(|(.., planned)| planned.schedule.local_volumes());
-        let bound =
+        let bound: Option<&Node> =
             others.find_map(|name| state.node(state.volume(name)?.node)).map(|node| &**node);
-        let mut nodes = self
-            .to
-            .or(bound)
-            .map_or_else(|| rank_targets(state, &[], NodeId(0)), |node| vec![node]);
-        nodes.sort_by_key(|node| node.name != *nearest);
-        let refusal = |node: &&Node| match bound.filter(|bound| bound.id != node.id) {
-            Some(bound) => Some(format!("its services have other volumes on {}", bound.name)),
-            None => refuse_target(state, group, node),
+
+        let mut candidates = match self.to.or(bound) {
+            Some(node) => vec![node],
+            // No node has the id 0, so none is left out as the source.
+            None => rank_targets(state, &[], NodeId(0)),
         };
-        nodes.iter().find(|node| refusal(node).is_none()).map(|node| node.name.clone()).ok_or_else(
-            || {
-                let reasons = Vec::from_iter(nodes.iter().filter_map(refusal)).join("; ");
-                refuse(
-                    format!("cannot restore {}: {reasons}", VolumeRef::join(&group.volumes)),
-                    "apply a placement that allows a ready node",
-                )
-            },
-        )
+        candidates.sort_by_key(|node| node.name != *nearest);
+
+        let mut reasons = Vec::new();
+        for node in candidates {
+            let refusal = match bound {
+                Some(bound) if bound.id != node.id => {
+                    Some(format!("its services have other volumes on {}", bound.name))
+                }
+                _ => refuse_target(state, group, node),
+            };
+            match refusal {
+                Some(reason) => reasons.push(reason),
+                None => return Ok(node.name.clone()),
+            }
+        }
+
+        Err(refuse(
+            format!("cannot restore {}: {}", VolumeRef::join(&group.volumes), reasons.join("; ")),
+            "apply a placement that allows a ready node",
+        ))
     }
 }

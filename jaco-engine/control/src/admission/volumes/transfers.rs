@@ -21,21 +21,28 @@ pub(super) fn refuse(message: String, hint: impl ToString) -> ApiError {
     ApiError::new(ErrorCode::TransferFailed, message).with("hint", hint.to_string())
 }
 
-/// Checks that the caller may read and replace volumes. External volumes, and directories that no service mounts, belong to their host.
+/// Checks that the caller may read and replace volumes. External volumes, and directories that no
+/// service mounts, belong to their host.
 pub(crate) fn permit_volumes<'a>(
     state: &State,
     who: &Principal,
     volumes: impl IntoIterator<Item = &'a VolumeRef>,
 ) -> Result<(), ApiError> {
-    volumes.into_iter().try_for_each(|VolumeRef { name, deployment, .. }| {
+    for VolumeRef { name, deployment, .. } in volumes {
         let is_mounted_path = |record: &VolumeRecord| {
             is_host_path(name) && state.dependants_of_volume(record).next().is_some()
         };
         let is_external = state
             .volume_records_named(name)
             .any(|record| !record.spare && record.volume.external && !is_mounted_path(record));
-        if is_external { permit_unlimited(who) } else { permit_change(who, deployment) }
-    })
+
+        if is_external {
+            permit_unlimited(who)?;
+        } else {
+            permit_change(who, deployment)?;
+        }
+    }
+    Ok(())
 }
 
 /// Finds a volume in a complete copy.
@@ -45,19 +52,19 @@ pub(crate) fn find_copied<'a>(
     copy: &str,
     volume: &str,
 ) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
-    let found = state
-        .copy(copy)
-        .filter(|copy| copy.taken_at.is_some())
-        .and_then(|copy| Some((copy, copy.find_volume(volume)?)));
     let unknown = || {
         ApiError::new(ErrorCode::VolumeNotFound, format!("{volume} has no complete copy {copy}"))
             .with("hint", "`jaco volume copies` lists them")
     };
-    let (copy, volume) = found.ok_or_else(unknown)?;
-    permit_volumes(state, who, [volume]).map(|()| (copy, volume))
+    let complete = state.copy(copy).filter(|copy| copy.taken_at.is_some()).ok_or_else(unknown)?;
+    let copied = complete.find_volume(volume).ok_or_else(unknown)?;
+
+    permit_volumes(state, who, [copied])?;
+    Ok((complete, copied))
 }
 
-/// Returns the removal of the copy with this id, or of the only copy of this volume on a node. `None` if there is none.
+/// Returns the removal of the copy with this id, or of the only copy of this volume on a node.
+/// Returns `None` if there is no such copy.
 pub(crate) fn remove_copy(
     state: &State,
     who: &Principal,
@@ -70,6 +77,7 @@ pub(crate) fn remove_copy(
     };
     let copies: Vec<_> = state.copies().filter(is_meant).collect();
     permit_volumes(state, who, copies.iter().flat_map(|copy| &copy.volumes))?;
+
     match copies[..] {
         [] => Ok(None),
         [copy] if copy.id == name || copy.volumes.len() == 1 => {
@@ -91,22 +99,25 @@ pub(crate) struct TransferPlanner<'a> {
     pub(crate) who: &'a Principal,
     /// Identifies the request.
     pub(crate) seed: &'a str,
+    /// The source node that the request names.
     pub(crate) from: Option<&'a Node>,
+    /// The target node that the request names.
     pub(crate) to: Option<&'a Node>,
 }
 
 impl<'a> TransferPlanner<'a> {
     pub(crate) fn require_feature(&self) -> Result<(), ApiError> {
-        self.state
-            .supports(Feature::VolumeTransfers)
-            .then_some(())
-            .ok_or_else(|| outdated("transfer volumes"))
+        if !self.state.supports(Feature::VolumeTransfers) {
+            return Err(outdated("transfer volumes"));
+        }
+        Ok(())
     }
 
     /// Finds the volume that services use.
     pub(crate) fn find(&self, id: &str, node: Option<&Node>) -> Result<&'a VolumeRecord, ApiError> {
         let mut records = find_changeable(self.state, self.who, id, node)?;
         records.retain(|record| !record.spare && !record.volume.removing);
+
         match records[..] {
             [] => Err(refuse(
                 format!("{id} is a spare, or is being removed"),
@@ -133,30 +144,28 @@ impl<'a> TransferPlanner<'a> {
         if self.state.volume_kind(record) == VolumeKind::File {
             return Err(refuse(format!("{id} is a single file"), "use `jaco cp`"));
         }
+
         let volume = self.state.volume_ref(record);
         permit_volumes(self.state, self.who, [&volume])?;
         Ok((volume, self.state.node_name(record.volume.node)))
     }
 
-    /// Refuses to replace a directory of a host with a volume if a container would keep using the directory.
+    /// Refuses to replace a directory of a host with a volume if a container would keep using the
+    /// directory.
     pub(super) fn check_path(&self, volume: &VolumeRef, node: &NodeName) -> Result<(), ApiError> {
-        let Some(own) = self
-            .state
-            .live_volume(&volume.name, node)
-            .filter(|record| record.location().starts_with('/'))
-        else {
+        let record = self.state.live_volume(&volume.name, node);
+        let Some(own) = record.filter(|record| record.location().starts_with('/')) else {
             return Ok(());
         };
-        if self
-            .state
-            .dependants_of_volume(own)
-            .any(|(.., service)| !service.schedule.describes_storage())
-        {
+
+        let mut dependants = self.state.dependants_of_volume(own);
+        if dependants.any(|(.., service)| !service.schedule.describes_storage()) {
             return Err(refuse(
                 format!("{} was applied by an earlier version", volume.deployment),
                 "apply it again first",
             ));
         }
+
         let mut others = self.state.local_volumes_on(own.volume.node).filter(|other| *other != own);
         if others.any(|other| shares_data(&other.location(), &own.location())) {
             return Err(refuse(
@@ -169,6 +178,7 @@ impl<'a> TransferPlanner<'a> {
 
     fn check_movable(&self, group: &DataGroup<'_>, from: &NodeName) -> Result<(), ApiError> {
         permit_volumes(self.state, self.who, &group.volumes)?;
+
         for (deployment, service, planned) in &group.services {
             if planned.schedule.is_global() {
                 return Err(refuse(
@@ -178,6 +188,7 @@ impl<'a> TransferPlanner<'a> {
                     "`jaco volume export` saves their data",
                 ));
             }
+
             if let Some(path) =
                 planned.schedule.written_data().iter().find(|data| data.starts_with('/'))
             {
@@ -190,22 +201,27 @@ impl<'a> TransferPlanner<'a> {
                 ));
             }
         }
+
         group.volumes.iter().try_for_each(|volume| self.check_path(volume, from))
     }
 
-    /// Returns a move of a volume's group for each node that may take it, the best first. There is at least one.
+    /// Returns a move of a volume's group for each node that may take it, the best first. There is
+    /// at least one.
     pub(crate) fn plan_moves(&self, seed: &VolumeRecord) -> Result<Vec<VolumeTransfer>, ApiError> {
         let state = self.state;
-        let group = self.state.data_group(seed);
-        let from = self.state.node_name(seed.volume.node);
+        let group = state.data_group(seed);
+        let from = state.node_name(seed.volume.node);
         self.check_movable(&group, &from)?;
+
+        let targets = match self.to {
+            Some(to) => vec![to],
+            None => rank_targets(state, &group.volumes, seed.volume.node),
+        };
+
         let ids = VolumeRef::join(&group.volumes);
         let mut moves = Vec::new();
         let mut reasons = Vec::new();
-        for node in self
-            .to
-            .map_or_else(|| rank_targets(state, &group.volumes, seed.volume.node), |to| vec![to])
-        {
+        for node in targets {
             if node.name == from {
                 reasons.push(format!("it is already on {from}"));
             } else if let Some(reason) = refuse_new_target(state, &group, node) {
@@ -222,6 +238,7 @@ impl<'a> TransferPlanner<'a> {
                 moves.push(transfer);
             }
         }
+
         if moves.is_empty() {
             let reasons = if reasons.is_empty() {
                 "the cluster has no other node".to_owned()
@@ -242,9 +259,19 @@ impl<'a> TransferPlanner<'a> {
         id: &str,
         copy: Option<&str>,
     ) -> Result<VolumeTransfer, ApiError> {
-        let copied = copy.map(|copy| find_copied(self.state, self.who, copy, id)).transpose()?;
-        if let Some((copy, _)) = copied
-            && let Some(from) = self.from
+        let plan = |volume: VolumeRef, node: NodeName| {
+            VolumeTransfer::new(self.seed, TransferKind::Export, vec![volume], node.clone(), node)
+        };
+
+        let Some(copy) = copy else {
+            let (volume, node) = self.find_single(id, self.from)?;
+            let mut transfer = plan(volume, node);
+            transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
+            return Ok(transfer);
+        };
+
+        let (copy, volume) = find_copied(self.state, self.who, copy, id)?;
+        if let Some(from) = self.from
             && from.name != copy.node
         {
             let message = format!(
@@ -254,20 +281,13 @@ impl<'a> TransferPlanner<'a> {
             return Err(ApiError::new(ErrorCode::ValidationFailed, message));
         }
 
-        let (volume, from) = copied.map_or_else(
-            || self.find_single(id, self.from),
-            |(copy, volume)| Ok((volume.clone(), copy.node.clone())),
-        )?;
-        let mut transfer =
-            VolumeTransfer::new(self.seed, TransferKind::Export, vec![volume], from.clone(), from);
-        transfer.consistency = copied.map_or_else(
-            || self.state.copy_policy(&transfer.volumes).consistency,
-            |(copy, _)| copy.consistency,
-        );
-        transfer.source_copy = copy.map(str::to_owned);
+        let mut transfer = plan(volume.clone(), copy.node.clone());
+        transfer.consistency = copy.consistency;
+        transfer.source_copy = Some(copy.id.clone());
         Ok(transfer)
     }
 
+    /// Plans a clone, which reads like an export and writes like an import.
     pub(crate) fn plan_clone(
         &self,
         id: &str,
@@ -276,12 +296,15 @@ impl<'a> TransferPlanner<'a> {
     ) -> Result<VolumeTransfer, ApiError> {
         let mut transfer = self.plan_export(id, copy)?;
         let import = self.plan_import(destination, &transfer.from)?;
-        if copy.is_none() && (&import.volumes, &import.to) == (&transfer.volumes, &transfer.from) {
+
+        let is_same_volume = import.volumes == transfer.volumes && import.to == transfer.from;
+        if is_same_volume && copy.is_none() {
             return Err(refuse(
                 format!("cannot clone {id} into itself"),
                 "name another destination, or a copy with `--copy`",
             ));
         }
+
         transfer.kind = TransferKind::Clone;
         transfer.to = import.to;
         transfer.destination = import.destination;
@@ -289,7 +312,8 @@ impl<'a> TransferPlanner<'a> {
         Ok(transfer)
     }
 
-    /// Plans an import. A volume that does not exist yet is created on `nearest`, unless the request names a node.
+    /// Plans an import. A volume that does not exist yet is created on `nearest`, unless the
+    /// request names a node.
     pub(crate) fn plan_import(
         &self,
         id: &str,
@@ -303,6 +327,7 @@ impl<'a> TransferPlanner<'a> {
         };
         permit_volumes(self.state, self.who, [&volume])?;
         self.check_path(&volume, &to)?;
+
         let users = self
             .state
             .live_volume(&volume.name, &to)
@@ -322,7 +347,8 @@ impl<'a> TransferPlanner<'a> {
         Ok(transfer)
     }
 
-    /// Names a volume that a manifest declares but no replica has used, or a volume of a deployment that does not exist yet.
+    /// Names a volume that a manifest declares but no replica has used, or a volume of a deployment
+    /// that does not exist yet.
     pub(super) fn plan_volume(
         &self,
         id: &str,
@@ -330,24 +356,34 @@ impl<'a> TransferPlanner<'a> {
     ) -> Option<(VolumeRef, NodeName)> {
         let (deployment, key) = id.split_once('/')?;
         let deployment: DeploymentName = deployment.parse().ok()?;
+
+        // A new volume joins the other volumes of its deployment.
         let of_others = self
             .state
             .volumes_of(&deployment)
             .find_map(|volume| self.state.node(self.state.volume(&volume.name)?.node));
-        let node = self.to.or(of_others.or(self.state.node_named(nearest)).map(|node| &**node))?;
+        let default_node = of_others.or(self.state.node_named(nearest));
+        let node = self.to.or(default_node.map(|node| &**node))?;
+
         let name = match self.state.deployment(&deployment) {
-            Some(_) => find_planned(self.state, id, node.id)
-                .filter(|record| !record.volume.external)?
-                .volume
-                .name
-                .clone(),
+            Some(_) => {
+                let planned = find_planned(self.state, id, node.id)?;
+                if planned.volume.external {
+                    return None;
+                }
+                planned.volume.name.clone()
+            }
             // The directories of a preview are always volumes.
             None if key.starts_with(['.', '~']) && self.state.preview(&deployment).is_some() => {
                 VolumeSpec::engine_name(&deployment, &key_of_directory(key))
             }
             None => VolumeSpec::engine_name(&deployment, &VolumeName::new(key).ok()?),
         };
-        let is_free = self.state.volume_records_named(&name).next().is_none();
-        is_free.then(|| (VolumeRef { id: id.to_owned(), name, deployment }, node.name.clone()))
+
+        let is_taken = self.state.volume_records_named(&name).next().is_some();
+        if is_taken {
+            return None;
+        }
+        Some((VolumeRef { id: id.to_owned(), name, deployment }, node.name.clone()))
     }
 }

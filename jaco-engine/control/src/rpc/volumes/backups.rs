@@ -1,4 +1,6 @@
-//! Finds backups of volumes. The repositories are the only list of them, because a restored state lacks the newer ones.
+//! Finds backups of volumes.
+//!
+//! The repositories are the only list of them, because a restored state lacks the newer ones.
 
 use std::{sync::Arc, time::Duration};
 
@@ -43,18 +45,31 @@ async fn test_on_node(api: &Arc<Api>, state: &State, node: &Node) -> Result<Vec<
     with_time_limit(STORE_TIMEOUT, node, data.test_targets()).await
 }
 
-/// Returns the owner of a volume, and the name that it has in backups even if its id has changed.
-fn identify(state: &State, id: &str) -> Result<(DeploymentName, String), ApiError> {
+/// A volume whose backups are wanted. It need not exist any longer.
+struct BackupSubject {
+    owner: DeploymentName,
+    /// The name that the volume has in backups, even if its id has changed.
+    name: String,
+}
+
+fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
     let known = state
         .volume_records()
         .find(|record| record.volume.name == id || state.volume_id(record) == id);
-    let by_id = || Some((id.split_once('/')?.0.parse().ok()?, id.to_owned()));
-    known.map(|r| (r.volume.deployment.clone(), r.volume.name.clone())).or_else(by_id).ok_or_else(
-        || {
-            ApiError::new(ErrorCode::VolumeNotFound, format!("there is no volume {id}"))
-                .with("hint", "name it as DEPLOYMENT/VOLUME")
-        },
-    )
+    if let Some(record) = known {
+        let volume = &record.volume;
+        return Ok(BackupSubject { owner: volume.deployment.clone(), name: volume.name.clone() });
+    }
+
+    // Only the id tells the owner of a deleted volume.
+    if let Some((deployment, _)) = id.split_once('/')
+        && let Ok(owner) = deployment.parse()
+    {
+        return Ok(BackupSubject { owner, name: id.to_owned() });
+    }
+
+    Err(ApiError::new(ErrorCode::VolumeNotFound, format!("there is no volume {id}"))
+        .with("hint", "name it as DEPLOYMENT/VOLUME"))
 }
 
 /// Lists the backups of one volume, or all that the caller may see.
@@ -64,19 +79,31 @@ pub(super) async fn list(
     who: &Principal,
     volume: Option<&str>,
 ) -> Result<VolumeBackupList, ApiError> {
-    let volume = volume
-        .map(|id| identify(state, id).map(|(owner, name)| (owner, [id.to_owned(), name])))
-        .transpose()?;
-    let deployments = match &volume {
-        Some((owner, _)) if !VisibleDeployments::of(who).includes(owner) => {
-            return Ok(VolumeBackupList::default());
-        }
-        Some((owner, _)) => vec![owner.to_string()],
-        None => who.deployments.clone(),
+    let Some(id) = volume else {
+        return Ok(read_repositories(api, state, &who.deployments).await);
     };
+
+    let BackupSubject { owner, name } = identify(state, id)?;
+    if !VisibleDeployments::of(who).includes(&owner) {
+        return Ok(VolumeBackupList::default());
+    }
+
+    let mut found = read_repositories(api, state, &[owner.to_string()]).await;
+    found
+        .backups
+        .retain(|backup| backup.find_volume(id).is_some() || backup.find_volume(&name).is_some());
+    Ok(found)
+}
+
+/// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
+async fn read_repositories(
+    api: &Arc<Api>,
+    state: &State,
+    deployments: &[String],
+) -> VolumeBackupList {
     let has_bucket = matches!(state.backup_settings().volume_target, Some(BackupTarget::Bucket(_)));
-    let on_disks = BackupListQuery { deployments: deployments.clone(), in_bucket: false };
-    let in_bucket = BackupListQuery { deployments, in_bucket: true };
+    let on_disks = BackupListQuery { deployments: deployments.to_vec(), in_bucket: false };
+    let in_bucket = BackupListQuery { deployments: deployments.to_vec(), in_bucket: true };
 
     let mut requests = Vec::new();
     for node in state.nodes() {
@@ -99,66 +126,105 @@ pub(super) async fn list(
             Err(error) => all.problems.push(error.message),
         }
     }
-    all.backups.retain(|backup| {
-        volume.iter().all(|(_, names)| names.iter().any(|name| backup.find_volume(name).is_some()))
-    });
+
     all.backups.sort_by(|a, b| (a.taken_at, &a.id).cmp(&(b.taken_at, &b.id)));
     // Every node lists a shared directory.
     all.backups.dedup_by(|a, b| a.id == b.id);
-    Ok(all)
+    all
 }
 
-/// Finds the newest backup of a volume up to the second `at`, and returns it with the volume's name in it. It never takes an older
-/// backup in place of one that is out of reach, or of the other kind.
+/// Selects the newest backup of a volume.
+pub(super) struct BackupQuery<'a> {
+    /// The volume's id or name.
+    pub(super) volume: &'a str,
+    /// Leaves out later backups.
+    pub(super) at: Option<Timestamp>,
+    /// True for a dump, false for files.
+    pub(super) is_dump: bool,
+}
+
+impl BackupQuery<'_> {
+    fn includes(&self, taken_at: Timestamp) -> bool {
+        match self.at {
+            None => true,
+            // People type times without milliseconds, and mean the whole second.
+            Some(at) if at.0 % 1000 == 0 => taken_at.0 <= at.0.saturating_add(999),
+            Some(at) => taken_at <= at,
+        }
+    }
+}
+
+/// The result of [`choose`].
+pub(super) struct ChosenBackup {
+    pub(super) backup: VolumeBackup,
+    /// The name of the requested volume in the backup.
+    pub(super) volume_name: String,
+}
+
+/// Finds the backup that a query selects. It never takes an older backup in place of one that is
+/// out of reach, or of the other kind.
 pub(super) async fn choose(
     api: &Arc<Api>,
     state: &State,
     who: &Principal,
-    id: &str,
-    at: Option<u64>,
-    is_dump: bool,
-) -> Result<(String, VolumeBackup), ApiError> {
-    let (owner, name) = identify(state, id)?;
+    query: &BackupQuery<'_>,
+) -> Result<ChosenBackup, ApiError> {
+    let id = query.volume;
+    let BackupSubject { owner, name } = identify(state, id)?;
     permit_change(who, &owner)?;
+
     let VolumeBackupList { backups, problems, .. } = list(api, state, who, Some(id)).await?;
-    let is_in_time = |time: Timestamp| {
-        at.is_none_or(|at| time.0 <= if at % 1000 == 0 { at.saturating_add(999) } else { at })
-    };
-    let newest = backups
-        .into_iter()
-        .rfind(|backup| is_in_time(backup.taken_at) && (backup.is_dump || !is_dump));
-    let known = state
-        .backup_statuses()
-        .filter(|s| s.volume.id == id || s.volume.name == name)
-        .filter_map(|s| s.taken_at)
-        .max();
     let refuse = |message: String| {
         let message = [vec![message], problems.clone()].concat().join("; ");
         ApiError::new(ErrorCode::TransferFailed, message)
             .with("hint", format!("`jaco volume backups {id}` lists the times that `--at` takes"))
     };
-    let until = at.map(|at| format!(" up to {}", Timestamp(at))).unwrap_or_default();
-    let backup = newest.ok_or_else(|| {
-        refuse(format!("{id} has no {}{until}", if is_dump { "dump" } else { "backup" }))
-    })?;
-    if let Some(known) = known.filter(|known| is_in_time(*known) && *known > backup.taken_at) {
-        return Err(refuse(format!("the newest backup of {id}, from {known}, is not available")));
+
+    // A search for files finds dumps too, so that it does not skip them for outdated files.
+    let newest = backups
+        .into_iter()
+        .rfind(|backup| query.includes(backup.taken_at) && (backup.is_dump || !query.is_dump));
+    let Some(backup) = newest else {
+        let noun = if query.is_dump { "dump" } else { "backup" };
+        let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
+        return Err(refuse(format!("{id} has no {noun}{until}")));
+    };
+
+    let recorded = state
+        .backup_statuses()
+        .filter(|status| status.volume.id == id || status.volume.name == name)
+        .filter_map(|status| status.taken_at)
+        .max();
+    if let Some(recorded) = recorded
+        && query.includes(recorded)
+        && recorded > backup.taken_at
+    {
+        let message = format!("the newest backup of {id}, from {recorded}, is not available");
+        return Err(refuse(message));
     }
-    if backup.is_dump && !is_dump {
+
+    if backup.is_dump && !query.is_dump {
         let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
         return Err(refuse(format!("the backup of {id} is a dump")).with("hint", hint));
     }
+
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
-    Ok((backup.find_volume(id).map_or(name, |stored| stored.volume.name.clone()), backup))
+    let volume_name = backup.find_volume(id).map_or(name, |stored| stored.volume.name.clone());
+    Ok(ChosenBackup { backup, volume_name })
 }
 
 /// Makes all nodes that are up try the targets, and returns these.
 pub(super) async fn test_targets(api: &Arc<Api>, state: &State) -> Result<Vec<String>, ApiError> {
     let nodes = state.nodes().filter(|node| !state.is_down(&node.name));
     let requests: Vec<_> = nodes.map(|node| test_on_node(api, state, node)).collect();
-    let results: Result<Vec<_>, _> = join_all(requests).await.into_iter().collect();
-    let mut targets =
-        results.map_err(|error| ApiError::new(ErrorCode::BackupFailed, error.message))?.concat();
+
+    let mut targets = Vec::new();
+    for response in join_all(requests).await {
+        let own =
+            response.map_err(|error| ApiError::new(ErrorCode::BackupFailed, error.message))?;
+        targets.extend(own);
+    }
+
     targets.sort();
     targets.dedup();
     Ok(targets)

@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use super::{Api, Membership, nodes, transport::gate::caller};
 use crate::{
-    admission::{self, Inventories, VisibleDeployments, VolumeQuery},
+    admission::{self, Inventories, NodeInventory, VisibleDeployments, VolumeQuery},
     command::Command,
     state::{State, VolumeRecord},
     summary,
@@ -34,35 +34,33 @@ impl resources_server::Resources for ResourceService {
     ) -> Result<Response<pb::ListVolumesResponse>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let (membership, _) = self.0.state()?;
+
         let mut inventories = Inventories::new();
         if request.get_ref().measure && membership.state.newest().supports(Feature::VolumeIdentity)
         {
             let query = VolumeQuery { deployment: None, measure: true };
             inventories = inventories::ask_nodes(&self.0, &membership, &query).await;
         }
-        let mut volumes = summary::volume_details(&membership.state.newest());
-        volumes.retain(|(_, volume)| visible.includes(&volume.summary.deployment));
-        let complete = |(record, mut volume): (Arc<VolumeRecord>, VolumeDetails)| {
-            // The owner of a volume sees who uses it. An external one has no owner among the deployments.
-            volume
-                .users
-                .retain(|user| !record.volume.external || visible.includes(&user.deployment));
-            transfers::hide_copies(&mut volume.copies, &visible);
-            match inventories
-                .get(&record.volume.node)
-                .map(|inventory| inventory.volumes.get(&record.volume.name))
-            {
-                Some(Some(found)) => volume.size_bytes = found.size_bytes,
-                Some(None) if record.confirmed && !record.volume.removing => {
-                    volume.state = VolumeState::Missing
-                }
-                _ => {}
+
+        let mut volumes = Vec::new();
+        for (record, mut volume) in summary::volume_details(&membership.state.newest()) {
+            if !visible.includes(&volume.summary.deployment) {
+                continue;
             }
-            volume.into()
-        };
-        Ok(Response::new(pb::ListVolumesResponse {
-            volumes: volumes.into_iter().map(complete).collect(),
-        }))
+
+            // The owner of a volume sees who uses it. An external one has no owner among the
+            // deployments.
+            if record.volume.external {
+                volume.users.retain(|user| visible.includes(&user.deployment));
+            }
+            transfers::hide_copies(&mut volume.copies, &visible);
+
+            if let Some(inventory) = inventories.get(&record.volume.node) {
+                add_findings(&mut volume, &record, inventory);
+            }
+            volumes.push(volume.into());
+        }
+        Ok(Response::new(pb::ListVolumesResponse { volumes }))
     }
 
     async fn remove_volume(
@@ -73,7 +71,9 @@ impl resources_server::Resources for ResourceService {
         let pb::RemoveVolumeRequest { name, force, request_id, node } = request.into_inner();
         let (membership, state) = self.0.state()?;
         let node = find_optional(&state, &node)?;
+
         match admission::remove_volume_from(&state, &who, &name, node.as_deref(), force) {
+            // The name may be that of a copy.
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 let removal = admission::remove_copy(&state, &who, &name, node.as_deref())?;
                 membership.submit(&who, &request_id, removal.ok_or(error)?).await?;
@@ -91,9 +91,11 @@ impl resources_server::Resources for ResourceService {
         let pb::AdoptVolumesRequest { names, node, request_id } = request.into_inner();
         let (membership, state) = self.0.state()?;
         admission::require_identity(&state, "adopt volumes")?;
+
         let node = &*nodes::named(&state, &node)?;
         let inventory =
             inventories::ask_node(&self.0, &membership, node, &VolumeQuery::default()).await?;
+
         let command =
             admission::adopt_volumes(&membership.state.newest(), &who, &names, (node, &inventory))?;
         membership.submit(&who, &request_id, command).await?;
@@ -109,6 +111,7 @@ impl resources_server::Resources for ResourceService {
         let (membership, state) = self.0.state()?;
         let inventories =
             inventories::ask_nodes(&self.0, &membership, &VolumeQuery::default()).await;
+
         let node = find_optional(&state, &node)?;
         let commands =
             admission::forget_volume(&state, &who, &name, node.as_deref(), &inventories)?;
@@ -122,9 +125,11 @@ impl resources_server::Resources for ResourceService {
     ) -> Result<Response<pb::ListPortsResponse>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let (_, state) = self.0.state()?;
+
         let mut ports = summary::ports(&state);
         ports.retain(|port| visible.includes(&port.deployment));
         let ports = ports.into_iter().map(Into::into).collect();
+
         let bound =
             state.bound_ports().into_iter().filter(|(deployment, ..)| visible.includes(deployment));
         let bound = bound.map(|(deployment, service, bound)| {
@@ -144,9 +149,21 @@ impl resources_server::Resources for ResourceService {
     }
 }
 
+/// Adds the size that a volume's node has measured, or notes that the node lacks the volume.
+fn add_findings(volume: &mut VolumeDetails, record: &VolumeRecord, inventory: &NodeInventory) {
+    if let Some(found) = inventory.volumes.get(&record.volume.name) {
+        volume.size_bytes = found.size_bytes;
+    } else if record.confirmed && !record.volume.removing {
+        volume.state = VolumeState::Missing;
+    }
+}
+
 /// Finds a node by its name, which may be empty.
 fn find_optional(state: &State, name: &str) -> Result<Option<Arc<Node>>, ApiError> {
-    (!name.is_empty()).then(|| nodes::named(state, name)).transpose()
+    if name.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(nodes::named(state, name)?))
 }
 
 /// Submits a command for each node. A repeated request repeats each of them.

@@ -3,17 +3,26 @@
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{TransferKind, VolumeTransfer},
+    model::{Node, Timestamp, TransferKind, VolumeTransfer},
     pb,
 };
 
-use super::{backups, data::reach_volume_data, transfers::TransferService};
+use super::{
+    backups::{self, BackupQuery},
+    data::reach_volume_data,
+    transfers::TransferService,
+};
 use crate::{
     admission::{TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes},
     state::VolumeRecord,
 };
 
+fn refuse_volumes() -> ApiError {
+    ApiError::new(ErrorCode::ValidationFailed, "the volumes of the request do not fit its kind")
+}
+
 impl TransferService {
+    /// Plans the transfers of a request. Only the move of all volumes of a node has several.
     pub(super) async fn plan(
         &self,
         planner: &TransferPlanner<'_>,
@@ -23,66 +32,76 @@ impl TransferService {
         let kind = parse("kind", &request.kind)?;
         check_transfer_options(kind, request)?;
 
-        let planned = match (kind, &request.volume, &request.destination, planner.from) {
-            (TransferKind::Move, Some(id), None, from) => {
-                return Ok(vec![self.plan_move(planner, planner.find(id, from)?).await?]);
+        let id = match (request.volume.as_deref(), planner.from) {
+            (Some(id), _) => id,
+            (None, Some(from)) if kind == TransferKind::Move => {
+                return self.plan_evacuation(planner, from).await;
             }
-            (TransferKind::Move, None, None, Some(from)) => {
-                return self
-                    .plan_evacuation(planner, planner.state.local_volumes_on(from.id).collect())
-                    .await;
+            (None, _) => return Err(refuse_volumes()),
+        };
+
+        let planned = match kind {
+            TransferKind::Move => {
+                let record = planner.find(id, planner.from)?;
+                return Ok(vec![self.plan_move(planner, record).await?]);
             }
-            (TransferKind::Backup, Some(id), None, _) => {
-                planner.plan_backup(id, self.0.clock.now())?
+            TransferKind::Restore => {
+                return Ok(vec![self.plan_restore(planner, id, request).await?]);
             }
-            (TransferKind::Failover, Some(id), None, _) => planner.plan_promotion(id)?,
-            (TransferKind::Restore, Some(id), destination, _) => {
-                let (name, backup) =
-                    backups::choose(&self.0, planner.state, planner.who, id, request.at, false)
-                        .await?;
-                let mut restore = self
-                    .check_nodes(planner.plan_restore(
-                        &name,
-                        backup,
-                        destination.as_deref(),
-                        &self.0.node,
-                    )?)
-                    .await?;
-                restore.is_partial = request.partial;
-                return Ok(vec![restore]);
-            }
-            (TransferKind::Export, Some(id), None, _) => planner.plan_export(id, None)?,
-            (TransferKind::Import, Some(id), None, _) => planner.plan_import(id, &self.0.node)?,
-            (TransferKind::Clone, Some(id), Some(destination), _) => {
+            TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?,
+            TransferKind::Failover => planner.plan_promotion(id)?,
+            TransferKind::Export => planner.plan_export(id, None)?,
+            TransferKind::Import => planner.plan_import(id, &self.0.node)?,
+            TransferKind::Clone => {
+                let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;
                 planner.plan_clone(id, request.copy.as_deref(), destination)?
             }
-            _ => {
-                return Err(ApiError::new(
-                    ErrorCode::ValidationFailed,
-                    "the volumes of the request do not fit its kind",
-                ));
-            }
+            _ => return Err(refuse_volumes()),
         };
         Ok(vec![self.check_nodes(vec![planned]).await?])
+    }
+
+    async fn plan_restore(
+        &self,
+        planner: &TransferPlanner<'_>,
+        id: &str,
+        request: &pb::StartTransfersRequest,
+    ) -> Result<VolumeTransfer, ApiError> {
+        let query = BackupQuery { volume: id, at: request.at.map(Timestamp), is_dump: false };
+        let chosen = backups::choose(&self.0, planner.state, planner.who, &query).await?;
+
+        let destination = request.destination.as_deref();
+        let alternatives =
+            planner.plan_restore(&chosen.volume_name, chosen.backup, destination, &self.0.node)?;
+
+        let mut restore = self.check_nodes(alternatives).await?;
+        restore.is_partial = request.partial;
+        Ok(restore)
     }
 
     /// Plans a move for each group of a node. Volumes that no service needs elsewhere stay if they cannot move.
     async fn plan_evacuation(
         &self,
         planner: &TransferPlanner<'_>,
-        mut records: Vec<&VolumeRecord>,
+        node: &Node,
     ) -> Result<Vec<VolumeTransfer>, ApiError> {
         permit_unlimited(planner.who)?;
+
+        let mut records: Vec<_> = planner.state.local_volumes_on(node.id).collect();
         let mut moves = Vec::new();
         while let Some(record) = records.pop() {
             match self.plan_move(planner, record).await {
                 Ok(transfer) => {
+                    // The move takes the whole group.
                     records.retain(|other| {
                         transfer.volumes.iter().all(|volume| volume.name != other.volume.name)
                     });
                     moves.push(transfer);
                 }
-                Err(_) if planner.state.dependants_of_volume(record).next().is_none() => {}
+                Err(error) if planner.state.dependants_of_volume(record).next().is_none() => {
+                    let volume = planner.state.volume_id(record);
+                    tracing::info!(%volume, node = %node.name, %error, "an unused volume stays");
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -102,12 +121,12 @@ impl TransferService {
                 && t.volumes.contains(&volume)
                 && planner.to.is_none_or(|to| to.name == t.to)
         };
-        let running = planner.state.transfers().find(is_same);
-        match running {
-            Some(running) => permit_volumes(planner.state, planner.who, &running.volumes)
-                .map(|()| running.clone()),
-            None => self.check_nodes(planner.plan_moves(record)?).await,
+        if let Some(running) = planner.state.transfers().find(is_same) {
+            permit_volumes(planner.state, planner.who, &running.volumes)?;
+            return Ok(running.clone());
         }
+
+        self.check_nodes(planner.plan_moves(record)?).await
     }
 
     /// Measures the source, and returns the first of the alternatives whose target accepts it.
@@ -117,6 +136,8 @@ impl TransferService {
     ) -> Result<VolumeTransfer, ApiError> {
         let first = alternatives.first().expect("a plan has a target");
         let mut measured = first.clone();
+
+        // A recovery works without its source, and the size of a dump is unknown until it has run.
         if !first.kind.is_recovery() && first.kind != TransferKind::Dump {
             let estimate = reach_volume_data(&self.0, &first.from)?.measure(first).await?;
             estimate.apply_to(&mut measured);
@@ -127,9 +148,14 @@ impl TransferService {
             measured.to = alternative.to;
             match self.check_target(&measured).await {
                 Ok(()) => return Ok(measured),
-                Err(error) => errors.push(error),
+                Err(error) => {
+                    tracing::debug!(node = %measured.to, %error, "a node refuses a transfer");
+                    errors.push(error);
+                }
             }
         }
+
+        // The first alternative is the best target, so its refusal matters most.
         Err(errors.swap_remove(0))
     }
 

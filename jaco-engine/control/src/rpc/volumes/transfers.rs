@@ -5,13 +5,16 @@ use std::{sync::Arc, time::Duration};
 use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{AuditKind, CopyRole, Principal, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{
+        AuditKind, CopyRole, Principal, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
+        VolumeTransfer,
+    },
     pb::{self, volume_transfers_server::VolumeTransfers},
 };
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    backups,
+    backups::{self, BackupQuery},
     data::{self, reach_volume_data},
     find_optional,
 };
@@ -28,6 +31,7 @@ use crate::{
     summary,
 };
 
+/// The time for which a response waits for a node to report the progress of a transfer.
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Moves, clones, exports and imports volumes.
@@ -45,10 +49,10 @@ impl VolumeTransfers for TransferService {
         let who = caller(&request)?;
         let request = request.into_inner();
         let (membership, state) = self.0.state()?;
-        let [from, to] = [&request.from, &request.to]
-            .map(|name| find_optional(&state, name.as_deref().unwrap_or_default()));
-        let from = from?;
-        let to = to?;
+        let from = find_optional(&state, request.from.as_deref().unwrap_or_default())?;
+        let to = find_optional(&state, request.to.as_deref().unwrap_or_default())?;
+
+        // The ids of the transfers derive from the seed, so a repeated request starts no second one.
         let seed = if request.request_id.is_empty() {
             uuid::Uuid::new_v4().to_string()
         } else {
@@ -62,18 +66,18 @@ impl VolumeTransfers for TransferService {
             to: to.as_deref(),
         };
         let transfers = self.plan(&planner, &request).await?;
-        for transfer in transfers.iter().filter(|_| !request.dry_run) {
-            membership
-                .submit(
-                    &who,
-                    &transfer.id,
-                    Command::StartTransfer(Box::new(StartTransfer(transfer.clone()))),
-                )
-                .await?;
+
+        if !request.dry_run {
+            for transfer in &transfers {
+                let command = Command::StartTransfer(Box::new(StartTransfer(transfer.clone())));
+                membership.submit(&who, &transfer.id, command).await?;
+            }
         }
+
         let state = membership.state.newest();
         let transfers = transfers.into_iter().map(|planned| {
             let mut started = state.transfer(&planned.id).unwrap_or(&planned).clone();
+            // The state does not keep the warning of a plan.
             started.reason = started.reason.or(planned.reason);
             started.into()
         });
@@ -86,33 +90,28 @@ impl VolumeTransfers for TransferService {
     ) -> Result<Response<pb::ListTransfersResponse>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let (_, state) = self.0.state()?;
-        let mut transfers: Vec<_> = state
-            .transfers()
-            .filter(|t| t.all_volumes().all(|v| visible.includes(&v.deployment)))
-            .filter(|t| {
-                t.backup
-                    .iter()
-                    .flat_map(|b| &b.volumes)
-                    .all(|v| visible.includes(&v.volume.deployment))
-            })
-            .cloned()
-            .collect();
+
+        let mut transfers: Vec<_> =
+            state.transfers().filter(|transfer| is_visible(transfer, &visible)).cloned().collect();
         transfers.sort_by_key(|transfer| transfer.started_at);
-        let running = transfers
-            .iter_mut()
-            .filter(|t| request.get_ref().progress && !t.has_ended() && !t.has_succeeded());
-        join_all(running.map(|transfer| self.add_progress(transfer)).collect::<Vec<_>>()).await;
+
         let mut copies = state.copies().cloned().collect();
         hide_copies(&mut copies, &visible);
-        let gaps =
-            if request.get_ref().progress { Vec::new() } else { summary::protection_gaps(&state) };
+
+        // Clients poll for progress, and the gaps are too costly to compute that often.
+        let mut gaps = Vec::new();
+        if request.get_ref().progress {
+            let updates: Vec<_> =
+                transfers.iter_mut().map(|transfer| add_progress(&self.0, transfer)).collect();
+            join_all(updates).await;
+        } else {
+            gaps = summary::protection_gaps(&state);
+            gaps.retain(|gap| visible.includes(&gap.volume.deployment));
+        }
+
         Ok(Response::new(pb::ListTransfersResponse {
             transfers: transfers.into_iter().map(Into::into).collect(),
-            gaps: gaps
-                .into_iter()
-                .filter(|gap| visible.includes(&gap.volume.deployment))
-                .map(Into::into)
-                .collect(),
+            gaps: gaps.into_iter().map(Into::into).collect(),
             copies: copies.into_iter().map(Into::into).collect(),
         }))
     }
@@ -125,14 +124,10 @@ impl VolumeTransfers for TransferService {
         let request = request.into_inner();
         let (membership, state) = self.0.state()?;
         let id = find_transfer(&state, &who, &request.id)?.id.clone();
+
         let event = TransferEvent::Fail(format!("cancelled by {}", who.identity));
-        membership
-            .submit(
-                &who,
-                &request.request_id,
-                Command::AdvanceTransfer(AdvanceTransfer { id, step: None, event }),
-            )
-            .await?;
+        let command = Command::AdvanceTransfer(AdvanceTransfer { id, step: None, event });
+        membership.submit(&who, &request.request_id, command).await?;
         Ok(Response::new(pb::CancelTransferResponse {}))
     }
 
@@ -145,13 +140,14 @@ impl VolumeTransfers for TransferService {
         let (membership, state) = self.0.state()?;
         let (copy, volume) = find_copied(&state, &who, &request.copy, &request.volume)?;
         audit_download(&membership, &who, volume, ("copy", &copy.id)).await?;
+
         let holder = reach_volume_data(&self.0, &copy.node)?;
         let archive = holder.pack_volume(&copy.id, &volume.name).await?;
+
         if copy.role == CopyRole::Temporary {
             // The node keeps its files while they are open.
-            membership
-                .submit(&who, "", Command::RemoveCopy(RemoveCopy { id: copy.id.clone() }))
-                .await?;
+            let command = Command::RemoveCopy(RemoveCopy { id: copy.id.clone() });
+            membership.submit(&who, "", command).await?;
         }
         Ok(data::respond(&self.0, archive))
     }
@@ -163,8 +159,11 @@ impl VolumeTransfers for TransferService {
         let who = caller(&request)?;
         let mut input = data::read_chunks(request.into_inner());
         let (_, state) = self.0.state()?;
+
+        // The first chunk is the id of the transfer.
         let id = input.try_next().await?.unwrap_or_default();
         let transfer = find_transfer(&state, &who, &String::from_utf8_lossy(&id))?;
+
         reach_volume_data(&self.0, &transfer.to)?.unpack_archive(&transfer.id, input).await?;
         Ok(Response::new(pb::UploadVolumeResponse {}))
     }
@@ -173,13 +172,11 @@ impl VolumeTransfers for TransferService {
         &self,
         request: Request<pb::ListVolumeBackupsRequest>,
     ) -> Result<Response<pb::ListVolumeBackupsResponse>, Status> {
-        let found = backups::list(
-            &self.0,
-            &self.0.state()?.1,
-            &caller(&request)?,
-            request.get_ref().volume.as_deref(),
-        )
-        .await?;
+        let who = caller(&request)?;
+        let (_, state) = self.0.state()?;
+
+        let volume = request.get_ref().volume.as_deref();
+        let found = backups::list(&self.0, &state, &who, volume).await?;
         Ok(Response::new(pb::ListVolumeBackupsResponse {
             backups: found.backups.into_iter().map(Into::into).collect(),
             problems: found.problems,
@@ -193,11 +190,15 @@ impl VolumeTransfers for TransferService {
         let who = caller(&request)?;
         let request = request.into_inner();
         let (membership, state) = self.0.state()?;
-        let (_, dump) =
-            backups::choose(&self.0, &state, &who, &request.volume, request.at, true).await?;
+
+        let at = request.at.map(Timestamp);
+        let query = BackupQuery { volume: &request.volume, at, is_dump: true };
+        let dump = backups::choose(&self.0, &state, &who, &query).await?.backup;
         for stored in &dump.volumes {
             audit_download(&membership, &who, &stored.volume, ("backup", &dump.id)).await?;
         }
+
+        // A dump without a node is in the bucket, which every node can read.
         let node = dump.node.clone().unwrap_or_else(|| self.0.node.clone());
         let output = reach_volume_data(&self.0, &node)?.read_dump(&dump).await?;
         Ok(data::respond(&self.0, output))
@@ -208,9 +209,10 @@ impl VolumeTransfers for TransferService {
         request: Request<pb::TestTargetsRequest>,
     ) -> Result<Response<pb::TestTargetsResponse>, Status> {
         permit_unlimited(&caller(&request)?)?;
-        Ok(Response::new(pb::TestTargetsResponse {
-            targets: backups::test_targets(&self.0, &self.0.state()?.1).await?,
-        }))
+        let (_, state) = self.0.state()?;
+
+        let targets = backups::test_targets(&self.0, &state).await?;
+        Ok(Response::new(pb::TestTargetsResponse { targets }))
     }
 }
 
@@ -233,11 +235,18 @@ async fn audit_download(
         .map(drop)
 }
 
+/// Returns whether the caller may see all volumes of a transfer and of its backup.
+fn is_visible(transfer: &VolumeTransfer, visible: &VisibleDeployments) -> bool {
+    let stored = transfer.backup.iter().flat_map(|backup| &backup.volumes);
+    let mut volumes = transfer.all_volumes().chain(stored.map(|stored| &stored.volume));
+    volumes.all(|volume| visible.includes(&volume.deployment))
+}
+
 /// Leaves out the volumes that the caller may not see.
 pub(super) fn hide_copies(copies: &mut Vec<VolumeCopy>, visible: &VisibleDeployments) {
-    copies
-        .iter_mut()
-        .for_each(|copy| copy.volumes.retain(|volume| visible.includes(&volume.deployment)));
+    for copy in copies.iter_mut() {
+        copy.volumes.retain(|volume| visible.includes(&volume.deployment));
+    }
     copies.retain(|copy| !copy.volumes.is_empty());
 }
 
@@ -247,34 +256,38 @@ fn find_transfer<'a>(
     who: &Principal,
     id: &str,
 ) -> Result<&'a VolumeTransfer, ApiError> {
-    let of_volume = state
-        .transfers()
-        .filter(|t| !t.has_ended() && t.all_volumes().any(|volume| volume.id == id));
-    let unknown = || {
-        ApiError::new(ErrorCode::VolumeNotFound, format!("there is no running transfer {id}"))
-            .with("hint", "`jaco volume transfers` lists them")
+    let newest_of_volume = || {
+        let running = state.transfers().filter(|transfer| !transfer.has_ended());
+        running
+            .filter(|transfer| transfer.all_volumes().any(|volume| volume.id == id))
+            .max_by_key(|transfer| transfer.started_at)
     };
-    let transfer = state
-        .transfer(id)
-        .or_else(|| of_volume.max_by_key(|t| t.started_at))
-        .ok_or_else(unknown)?;
-    permit_volumes(state, who, transfer.all_volumes()).map(|()| transfer)
+    let Some(transfer) = state.transfer(id).or_else(newest_of_volume) else {
+        let message = format!("there is no running transfer {id}");
+        return Err(ApiError::new(ErrorCode::VolumeNotFound, message)
+            .with("hint", "`jaco volume transfers` lists them"));
+    };
+
+    permit_volumes(state, who, transfer.all_volumes())?;
+    Ok(transfer)
 }
 
-impl TransferService {
-    async fn add_progress(&self, transfer: &mut VolumeTransfer) {
-        let node = if transfer.kind.is_recovery()
-            || matches!(transfer.phase, TransferPhase::Archiving | TransferPhase::Installing)
-        {
-            &transfer.to
-        } else {
-            transfer.interrupted_volumes().0
-        };
-        let Ok(data) = reach_volume_data(&self.0, node) else { return };
-        let asked = tokio::time::timeout(PROGRESS_TIMEOUT, data.read_progress(&transfer.id)).await;
-        if let Ok(Ok(reported)) = asked {
-            transfer.sent_bytes = reported.sent_bytes;
-            transfer.reason = reported.reason;
-        }
+/// Adds what only the working node knows about a running transfer. The state has no progress,
+/// because every update would be an entry in the log.
+async fn add_progress(api: &Arc<Api>, transfer: &mut VolumeTransfer) {
+    if transfer.has_ended() || transfer.has_succeeded() {
+        return;
+    }
+
+    let is_at_target = transfer.kind.is_recovery()
+        || matches!(transfer.phase, TransferPhase::Archiving | TransferPhase::Installing);
+    let node = if is_at_target { &transfer.to } else { transfer.interrupted_volumes().0 };
+
+    // If the node is slow or down, the caller still gets the phase.
+    let Ok(data) = reach_volume_data(api, node) else { return };
+    let response = data.read_progress(&transfer.id);
+    if let Ok(Ok(reported)) = tokio::time::timeout(PROGRESS_TIMEOUT, response).await {
+        transfer.sent_bytes = reported.sent_bytes;
+        transfer.reason = reported.reason;
     }
 }
