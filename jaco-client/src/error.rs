@@ -4,7 +4,7 @@ use std::{io, path::PathBuf, time::Duration};
 
 use jaco_api::{
     convert::has_error_code,
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Hazard, InvalidName, Span},
 };
 
@@ -200,6 +200,16 @@ impl Error {
             Self::Name(_) => Some(ErrorCode::ValidationFailed),
             Self::Manifest(e) => Some(e.code()),
             Self::NotReached { .. } => Some(ErrorCode::RolloutFailed),
+            _ => None,
+        }
+    }
+
+    /// Returns the specific case of the [code](Self::code), if it has several. Nodes before 0.1.3
+    /// report none.
+    #[must_use]
+    pub fn subcode(&self) -> Option<ErrorSubcode> {
+        match self {
+            Self::Api(error) => error.subcode(),
             _ => None,
         }
     }

@@ -70,7 +70,7 @@ pub use files::{FileSet, SetFile};
 pub use forward::Forwarded;
 pub use images::{ClusterImages, ImageLayers, ImageTransfer, PushedImage};
 pub use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     manifest::{ComposeFiles, Diagnostic, Severity},
     model::{self, Hazard},
 };

@@ -68,7 +68,7 @@ impl Client {
     /// Removes a target with its undelivered messages.
     ///
     /// # Errors
-    /// `validation_failed` if it does not exist.
+    /// `validation_failed` with the subcode `notification_target_not_found`.
     pub async fn remove_notification_target(&self, name: &str) -> Result<(), Error> {
         self.call(Idempotent::Yes, &select(name), |c, r| async move {
             NotificationsClient::new(c).remove(r).await

@@ -1,9 +1,12 @@
 //! The closed set of error codes and the error value that crosses every border.
 
+mod subcode;
+
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::subcode::ErrorSubcode;
 use crate::diagnostic::{Diagnostic, Severity};
 
 macro_rules! codes {

@@ -9,7 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::{error::ErrorCode, model::AuditKind};
+use jaco_api::{
+    error::{ErrorCode, ErrorSubcode},
+    model::AuditKind,
+};
 
 fn page(name: &str) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name)
@@ -31,13 +34,23 @@ fn every_error_code_is_documented() {
          <!-- Made by `cargo xtask docs` from jaco_api::error; edits are overwritten. -->\n\n\
          Errors are printed as `Error: <code>: <message>`, and sent as `google.rpc.Status` with\n\
          `ErrorInfo { reason: <code>, domain: \"jaco.sh\" }`. Codes are added, never renamed. Replicas\n\
-         that do not run have one of them as their reason.\n",
+         that do not run have one of them as their reason.\n\n\
+         Some codes have subcodes, which tell their cases apart. A subcode is the detail\n\
+         `subcode` of an error, and `Error::subcode` in the SDK. Nodes before 0.1.3 send none.\n",
     );
     for code in ErrorCode::ALL {
         let grpc = format!("{:?}", code.grpc());
         let _ = write!(text, "\n## `{code}`\n\n{} gRPC: `{grpc}`.\n", code.meaning().trim());
         if !code.hint().is_empty() {
             let _ = write!(text, "\nRemedy: {}.\n", code.hint());
+        }
+
+        let subcodes: Vec<_> = ErrorSubcode::ALL.iter().filter(|sub| sub.code() == *code).collect();
+        if !subcodes.is_empty() {
+            text.push_str("\n| Subcode | Meaning |\n|---|---|\n");
+        }
+        for subcode in subcodes {
+            let _ = writeln!(text, "| `{subcode}` | {} |", subcode.meaning());
         }
     }
     compare("errors.md", &text);

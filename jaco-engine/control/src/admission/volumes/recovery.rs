@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         CopyRole, Node, NodeId, NodeName, Timestamp, TransferKind, VolumeBackup, VolumeRef,
         VolumeTransfer,
@@ -26,6 +26,7 @@ impl<'a> TransferPlanner<'a> {
         let record = self.find(id, None)?;
         if state.backup_policy(&state.volume_ref(record)).is_off {
             return Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{id} has `backup: off`"),
                 "remove that from jaco.yaml, or use `jaco volume export`",
             ));
@@ -34,6 +35,7 @@ impl<'a> TransferPlanner<'a> {
         let has_data = !state.is_awaited_volume(&record.volume.name);
         let Some(node) = state.node(record.volume.node).filter(|_| has_data) else {
             return Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{id} has lost its data"),
                 format!("run `jaco volume restore {id}`"),
             ));
@@ -50,6 +52,7 @@ impl<'a> TransferPlanner<'a> {
         let from = state.node_name(record.volume.node);
         if !state.is_down(&from) {
             return Err(refuse(
+                ErrorSubcode::SourceNotDown,
                 format!("{id} is on {from}, which is not down"),
                 format!("`jaco volume move {id}` moves it without losing writes"),
             ));
@@ -64,6 +67,7 @@ impl<'a> TransferPlanner<'a> {
         };
         let transfer = planned.map_err(|reason| {
             refuse(
+                ErrorSubcode::CopyNotPromotable,
                 format!("cannot promote {id}: {reason}"),
                 "`jaco volume copies` and `jaco volume backups` show what is left of it",
             )
@@ -222,6 +226,7 @@ impl<'a> TransferPlanner<'a> {
         let group = self.state.data_group(record);
         if let Some(VolumeRef { id, .. }) = group.volumes.iter().find(|v| !restored.contains(v)) {
             return Err(refuse(
+                ErrorSubcode::TargetUnsuitable,
                 format!("the services also use {id}, which is on {from} and would not be restored"),
                 format!(
                     "restore on {from}, or give its volumes up with \
@@ -264,6 +269,7 @@ impl<'a> TransferPlanner<'a> {
         }
 
         Err(refuse(
+            ErrorSubcode::TargetUnsuitable,
             format!("cannot restore {}: {}", VolumeRef::join(&group.volumes), reasons.join("; ")),
             "apply a placement that allows a ready node",
         ))

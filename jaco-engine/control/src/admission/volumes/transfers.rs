@@ -1,7 +1,7 @@
 //! Authorizes and plans transfers of volumes. Permissions follow the owners of the volumes.
 
 use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         CopyConsistency, DeploymentName, Feature, Node, NodeName, Principal, TransferKind,
         VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer,
@@ -17,8 +17,8 @@ use crate::{
     state::{DataGroup, State, VolumeRecord, is_host_path},
 };
 
-pub(super) fn refuse(message: String, hint: impl ToString) -> ApiError {
-    ApiError::new(ErrorCode::TransferFailed, message).with("hint", hint.to_string())
+pub(super) fn refuse(subcode: ErrorSubcode, message: String, hint: impl ToString) -> ApiError {
+    ApiError::from_subcode(subcode, message).with("hint", hint.to_string())
 }
 
 /// Checks that the caller may read and replace volumes. External volumes, and directories that no
@@ -53,7 +53,8 @@ pub(crate) fn find_copied<'a>(
     volume: &str,
 ) -> Result<(&'a VolumeCopy, &'a VolumeRef), ApiError> {
     let unknown = || {
-        ApiError::new(ErrorCode::VolumeNotFound, format!("{volume} has no complete copy {copy}"))
+        let message = format!("{volume} has no complete copy {copy}");
+        ApiError::from_subcode(ErrorSubcode::CopyNotFound, message)
             .with("hint", "`jaco volume copies` lists them")
     };
     let complete = state.copy(copy).filter(|copy| copy.taken_at.is_some()).ok_or_else(unknown)?;
@@ -120,17 +121,21 @@ impl<'a> TransferPlanner<'a> {
 
         match records[..] {
             [] => Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{id} is a spare, or is being removed"),
                 "`jaco volume list` shows its state",
             )),
             [first, ..] if self.state.volume_kind(first) == VolumeKind::Network => Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{id} is a network volume"),
                 "its services can run on any node; copy its data on its server",
             )),
             [only] => Ok(only),
-            _ => {
-                Err(refuse(format!("several nodes have a volume {id}"), "choose one with `--node`"))
-            }
+            _ => Err(refuse(
+                ErrorSubcode::VolumeAmbiguous,
+                format!("several nodes have a volume {id}"),
+                "choose one with `--node`",
+            )),
         }
     }
 
@@ -142,7 +147,11 @@ impl<'a> TransferPlanner<'a> {
     ) -> Result<(VolumeRef, NodeName), ApiError> {
         let record = self.find(id, node)?;
         if self.state.volume_kind(record) == VolumeKind::File {
-            return Err(refuse(format!("{id} is a single file"), "use `jaco cp`"));
+            return Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
+                format!("{id} is a single file"),
+                "use `jaco cp`",
+            ));
         }
 
         let volume = self.state.volume_ref(record);
@@ -161,6 +170,7 @@ impl<'a> TransferPlanner<'a> {
         let mut dependants = self.state.dependants_of_volume(own);
         if dependants.any(|(.., service)| !service.schedule.describes_storage()) {
             return Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{} was applied by an earlier version", volume.deployment),
                 "apply it again first",
             ));
@@ -169,6 +179,7 @@ impl<'a> TransferPlanner<'a> {
         let mut others = self.state.local_volumes_on(own.volume.node).filter(|other| *other != own);
         if others.any(|other| shares_data(&other.location(), &own.location())) {
             return Err(refuse(
+                ErrorSubcode::VolumeNotTransferable,
                 format!("{} overlaps another recorded directory of {node}", volume.id),
                 "export it, and import it into a named volume",
             ));
@@ -182,6 +193,7 @@ impl<'a> TransferPlanner<'a> {
         for (deployment, service, planned) in &group.services {
             if planned.schedule.is_global() {
                 return Err(refuse(
+                    ErrorSubcode::VolumeNotTransferable,
                     format!(
                         "{deployment}/{service} is global, so it has its own volumes on each node"
                     ),
@@ -196,6 +208,7 @@ impl<'a> TransferPlanner<'a> {
                     "{deployment}/{service} also writes to {path}, which belongs to {from}"
                 );
                 return Err(refuse(
+                    ErrorSubcode::VolumeNotTransferable,
                     message,
                     "mount it read-only, or import its data into a named volume",
                 ));
@@ -246,6 +259,7 @@ impl<'a> TransferPlanner<'a> {
                 reasons.join("; ")
             };
             return Err(refuse(
+                ErrorSubcode::TargetUnsuitable,
                 format!("cannot move {ids}: {reasons}"),
                 "choose another node, or apply a placement that allows the node",
             ));
@@ -300,6 +314,7 @@ impl<'a> TransferPlanner<'a> {
         let is_same_volume = import.volumes == transfer.volumes && import.to == transfer.from;
         if is_same_volume && copy.is_none() {
             return Err(refuse(
+                ErrorSubcode::TargetUnsuitable,
                 format!("cannot clone {id} into itself"),
                 "name another destination, or a copy with `--copy`",
             ));

@@ -2,7 +2,7 @@
 
 use jaco_api::{
     convert::parse,
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Feature, FileName, Notification, NotificationChannel, Principal, ProblemKind},
     pb::{self, notifications_server::Notifications},
 };
@@ -109,8 +109,8 @@ impl Notifications for MonitoringService {
         let (membership, state) = self.0.state()?;
         let at = self.0.clock.now();
         let target = state.monitoring().targets.get(&name).ok_or_else(|| {
-            ApiError::new(
-                ErrorCode::ValidationFailed,
+            ApiError::from_subcode(
+                ErrorSubcode::NotificationTargetNotFound,
                 format!("there is no notification target {name}"),
             )
             .with("hint", "`jaco notify list` shows the targets")
@@ -134,7 +134,11 @@ impl Notifications for MonitoringService {
 
     async fn remove(&self, request: Request<pb::NotificationTargetRequest>) -> Targets {
         let (who, request) = authorize(request)?;
-        self.change(&who, &request.request_id, UpdateMonitoring::SetTarget(request.name, None))
-            .await
+        let removal = UpdateMonitoring::SetTarget(request.name, None);
+
+        // A removal is invalid only if the target does not exist.
+        self.change(&who, &request.request_id, removal).await.map_err(|status| {
+            ApiError::from(status).or_subcode(ErrorSubcode::NotificationTargetNotFound).into()
+        })
     }
 }

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         BackupTarget, DeploymentName, Node, Principal, Timestamp, VolumeBackup, VolumeBackupList,
     },
@@ -174,9 +174,9 @@ pub(super) async fn choose(
     permit_change(who, &owner)?;
 
     let VolumeBackupList { backups, problems, .. } = list(api, state, who, Some(id)).await?;
-    let refuse = |message: String| {
+    let refuse = |subcode, message: String| {
         let message = [vec![message], problems.clone()].concat().join("; ");
-        ApiError::new(ErrorCode::TransferFailed, message)
+        ApiError::from_subcode(subcode, message)
             .with("hint", format!("`jaco volume backups {id}` lists the times that `--at` takes"))
     };
 
@@ -187,7 +187,13 @@ pub(super) async fn choose(
     let Some(backup) = newest else {
         let noun = if query.is_dump { "dump" } else { "backup" };
         let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
-        return Err(refuse(format!("{id} has no {noun}{until}")));
+        // It may be in a repository that was not read.
+        let subcode = if problems.is_empty() {
+            ErrorSubcode::BackupNotFound
+        } else {
+            ErrorSubcode::BackupUnavailable
+        };
+        return Err(refuse(subcode, format!("{id} has no {noun}{until}")));
     };
 
     let recorded = state
@@ -200,12 +206,13 @@ pub(super) async fn choose(
         && recorded > backup.taken_at
     {
         let message = format!("the newest backup of {id}, from {recorded}, is not available");
-        return Err(refuse(message));
+        return Err(refuse(ErrorSubcode::BackupUnavailable, message));
     }
 
     if backup.is_dump && !query.is_dump {
         let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
-        return Err(refuse(format!("the backup of {id} is a dump")).with("hint", hint));
+        return Err(refuse(ErrorSubcode::BackupIsDump, format!("the backup of {id} is a dump"))
+            .with("hint", hint));
     }
 
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;

@@ -2,7 +2,7 @@
 
 use jaco_api::{
     convert::parse,
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{Node, Timestamp, TransferKind, VolumeTransfer},
     pb,
 };
@@ -139,7 +139,10 @@ impl TransferService {
 
         // A recovery works without its source, and the size of a dump is unknown until it has run.
         if !first.kind.is_recovery() && first.kind != TransferKind::Dump {
-            let estimate = reach_volume_data(&self.0, &first.from)?.measure(first).await?;
+            let estimate = reach_volume_data(&self.0, &first.from)?
+                .measure(first)
+                .await
+                .map_err(|error| error.or_subcode(ErrorSubcode::VolumeNotTransferable))?;
             estimate.apply_to(&mut measured);
         }
 
@@ -156,7 +159,7 @@ impl TransferService {
         }
 
         // The first alternative is the best target, so its refusal matters most.
-        Err(errors.swap_remove(0))
+        Err(errors.swap_remove(0).or_subcode(ErrorSubcode::TargetUnsuitable))
     }
 
     async fn check_target(&self, planned: &VolumeTransfer) -> Result<(), ApiError> {

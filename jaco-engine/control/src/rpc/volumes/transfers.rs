@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorSubcode},
     model::{
         AuditKind, CopyRole, Principal, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
         VolumeTransfer,
@@ -264,7 +264,7 @@ fn find_transfer<'a>(
     };
     let Some(transfer) = state.transfer(id).or_else(newest_of_volume) else {
         let message = format!("there is no running transfer {id}");
-        return Err(ApiError::new(ErrorCode::VolumeNotFound, message)
+        return Err(ApiError::from_subcode(ErrorSubcode::TransferNotFound, message)
             .with("hint", "`jaco volume transfers` lists them"));
     };
 
