@@ -37,7 +37,7 @@ const NEXT_SSH_DELAY: Duration = Duration::from_secs(5);
 /// | find the addresses of services | [`ports`](Self::ports), [`route`](Self::route), and `routes` in the status of a deployment |
 /// | work inside containers | [`exec`](Self::exec), [`copy_in`](Self::copy_in), [`copy_out`](Self::copy_out), [`forward`](Self::forward) |
 /// | manage nodes | [`nodes`](Self::nodes), [`set_availability`](Self::set_availability), [`remove_node`](Self::remove_node) |
-/// | list and remove volumes | [`volumes`](Self::volumes), [`remove_volume`](Self::remove_volume) |
+/// | list, move, back up or remove volumes | [`volumes`](Self::volumes), [`volume`](Self::volume) |
 /// | send images without a registry | [`push_image`](Self::push_image) |
 /// | manage secrets, configs and tokens | [`set_file`](Self::set_file), [`issue_token`](Self::issue_token) |
 #[derive(Clone)]

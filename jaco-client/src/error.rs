@@ -5,7 +5,7 @@ use std::{io, path::PathBuf, time::Duration};
 use jaco_api::{
     convert::has_error_code,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{Hazard, InvalidName, Span},
+    model::{Hazard, InvalidName, Span, TransferId},
 };
 
 use crate::{Goal, ManifestError, context::ContextError, hint::hint};
@@ -166,6 +166,15 @@ pub enum Error {
         /// The reason.
         source: Box<dyn std::error::Error + Send + Sync>,
     },
+    /// A transfer has not ended within the time limit of a wait. The cluster continues with it.
+    #[error("the transfer {id} did not complete within {}", Span::from(*after))]
+    #[non_exhaustive]
+    TransferNotInTime {
+        /// The transfer.
+        id: TransferId,
+        /// The time limit.
+        after: Duration,
+    },
 }
 
 /// Formats reasons as the end of a sentence.
@@ -245,6 +254,9 @@ impl Error {
                     _ => "is jacod running here?",
                 })
             }
+            Self::TransferNotInTime { .. } => {
+                Some("the transfer continues; wait again, or call `TransferHandle::cancel`")
+            }
             Self::TrustMissing => {
                 Some("set JACO_CA_CERT or JACO_CA_FINGERPRINT, or call `Builder::trust`")
             }
@@ -266,6 +278,14 @@ impl Error {
     /// Returns true when another server may answer.
     pub(crate) const fn is_unreachable(&self) -> bool {
         matches!(self, Self::Connect { .. })
+    }
+
+    /// Adds a subcode to an error of the cluster that has the matching code and no subcode yet.
+    pub(crate) fn or_subcode(self, subcode: ErrorSubcode) -> Self {
+        match self {
+            Self::Api(error) => Self::Api(error.or_subcode(subcode)),
+            other => other,
+        }
     }
 
     pub(crate) fn answer(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {

@@ -51,7 +51,8 @@ pub(crate) fn hint(code: ErrorCode) -> Option<&'static str> {
             "`Error::hazards` lists the hazards; `Manifest::allow` accepts one"
         }
         ErrorCode::VolumeMissing => {
-            "put the volume back or restore it, call `Client::adopt_volumes` if another node has it, or `Client::forget_volume` to start empty"
+            "put the volume back or restore it, call `Client::adopt_volumes` if another node \
+             has it, or `VolumeHandle::forget` to start empty"
         }
         ErrorCode::RegistryUnreachable => {
             "check the name of the registry; `NewRegistryLogin::unchecked` stores the credentials without verifying them"

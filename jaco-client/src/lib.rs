@@ -32,6 +32,7 @@ mod monitoring;
 mod networks;
 mod node;
 mod notifications;
+mod ports;
 mod retry;
 mod routes;
 mod ssh;
@@ -46,10 +47,8 @@ mod tls;
 mod tls;
 mod token;
 mod top;
-mod transfers;
 mod trust;
 mod upgrades;
-mod volume_backups;
 mod volumes;
 mod wait;
 mod watch;
@@ -72,7 +71,7 @@ pub use images::{ClusterImages, ImageLayers, ImageTransfer, PushedImage};
 pub use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     manifest::{ComposeFiles, Diagnostic, Severity},
-    model::{self, Hazard},
+    model::{self, CopyId, Hazard, TransferId, VolumeId},
 };
 pub use local_file::FileError;
 // For the command line, which writes other files in the same way.
@@ -90,8 +89,15 @@ pub use status_view::StatusView;
 pub use tasks::{CreatedTask, TaskOptions};
 pub use token::{IssueToken, IssuedToken};
 pub use top::{NodeTop, ReplicaTop, Top};
-pub use transfers::TransferOptions;
 pub use trust::{InvalidFingerprint, Trust};
 pub use upgrades::Release;
+#[allow(deprecated, reason = "released programs use it")]
+#[doc(hidden)]
+pub use volumes::compat::TransferOptions;
+pub use volumes::{
+    CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions, ImportOptions,
+    MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions, StartedTransfer,
+    TransferHandle, VolumeBackupOptions, VolumeExport, VolumeHandle,
+};
 pub use wait::{Goal, NodeGoal, Verdict, Wait, WaitResult};
 pub use watch::{EventQuery, StatusBatch, StatusQuery};

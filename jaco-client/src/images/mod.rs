@@ -215,7 +215,7 @@ impl Client {
             drop(sender);
             None
         } else {
-            let transfer = self.transfer(image, &missing).map_err(Error::answer)?;
+            let transfer = self.plan_image_transfer(image, &missing).map_err(Error::answer)?;
             Some(tokio::task::spawn_blocking(move || {
                 let sent = source(&transfer, &|next| {
                     let bytes = match &next {
@@ -253,7 +253,7 @@ impl Client {
     }
 
     /// Returns what is to be sent of an image.
-    fn transfer(
+    fn plan_image_transfer(
         &self,
         image: &StoredImage,
         missing: &pb::MissingLayersResponse,

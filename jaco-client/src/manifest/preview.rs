@@ -12,7 +12,7 @@ use jaco_api::{
 };
 
 use super::{Manifest, ResolvedManifest};
-use crate::{Client, Error, TransferOptions, call::request_id, retry::Idempotent};
+use crate::{Client, CloneOptions, Error, call::request_id, retry::Idempotent};
 
 /// The result of [`Client::clone_into_preview`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -98,18 +98,19 @@ impl Client {
                 }
                 _ => false,
             };
-            if is_mounted {
-                // On the same node, the placement of the same services allows it.
-                let options = TransferOptions {
-                    from: Some(volume.summary.node.clone()),
-                    ..TransferOptions::with_target(volume.summary.node)
-                };
-                let transfer = self
-                    .clone_volume(&volume.id, &format!("{}/{key}", spec.deployment), &options)
-                    .await?;
-                self.wait_for_transfer(&transfer.id, &mut on_progress).await?;
+            if !is_mounted {
+                result.skipped.push(volume.id);
+                continue;
             }
-            if is_mounted { &mut result.cloned } else { &mut result.skipped }.push(volume.id);
+
+            // On the same node, the placement of the same services allows it.
+            let node = &volume.summary.node;
+            let options =
+                CloneOptions::new().with_source_node(node.clone()).with_target_node(node.clone());
+            let destination = self.volume(format!("{}/{key}", spec.deployment));
+            let transfer = destination.start_clone_from(volume.volume_id(), &options).await?;
+            transfer.follow(&mut on_progress).await?;
+            result.cloned.push(volume.id);
         }
         Ok(Some(result))
     }

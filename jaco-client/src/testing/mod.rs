@@ -153,6 +153,8 @@ pub struct Tables {
 pub struct FakeCluster {
     tables: Arc<Mutex<Tables>>,
     transfers: Arc<Mutex<TransferTables>>,
+    /// Wakes the streams that follow a transfer.
+    transfer_changes: watch::Sender<()>,
     monitoring: Arc<Mutex<MonitoringTables>>,
     version: watch::Sender<u64>,
 }
@@ -162,6 +164,7 @@ impl Default for FakeCluster {
         Self {
             tables: Arc::default(),
             transfers: Arc::default(),
+            transfer_changes: watch::Sender::new(()),
             monitoring: Arc::default(),
             version: watch::Sender::new(1),
         }

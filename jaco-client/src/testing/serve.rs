@@ -13,8 +13,8 @@ use jaco_api::pb::{
     nodes_server::NodesServer, notifications_server::NotificationsServer,
     registries_server::RegistriesServer, resources_server::ResourcesServer,
     routes_server::RoutesServer, tasks_server::TasksServer, token_server::TokenServer,
-    upgrades_server::UpgradesServer, volume_transfers_server::VolumeTransfersServer,
-    watch_server::WatchServer,
+    transfer_progress_server::TransferProgressServer, upgrades_server::UpgradesServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -33,6 +33,7 @@ impl FakeCluster {
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
             .add_service(VolumeTransfersServer::new(self.clone()))
+            .add_service(TransferProgressServer::new(self.clone()))
             .add_service(MonitoringServer::new(self.clone()))
             .add_service(NotificationsServer::new(self.clone()))
             .add_service(TasksServer::new(self.clone()))

@@ -1,15 +1,18 @@
-//! Transfers of the fake cluster. They succeed immediately.
+//! Transfers of the fake cluster. They succeed immediately, unless the tables hold them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
-    error::ErrorCode,
+    error::{ApiError, ErrorCode, ErrorSubcode},
     model::{CopyConsistency, TransferKind, TransferPhase},
-    pb::{self, volume_transfers_server::VolumeTransfers},
+    pb::{
+        self, transfer_progress_server::TransferProgress, volume_transfers_server::VolumeTransfers,
+    },
     sync::LockExt as _,
 };
-use tonic::{Request, Response, Streaming};
+use tokio_stream::wrappers::WatchStream;
+use tonic::{Request, Response, Status, Streaming};
 
 use super::{
     FakeCluster,
@@ -30,59 +33,122 @@ pub struct TransferTables {
     pub gaps: Vec<pb::ProtectionGap>,
     /// The content of volumes as tar archives or dumps, by id.
     pub archives: BTreeMap<String, Vec<u8>>,
+    /// Leaves new transfers queued, until the test sets their phase or they are cancelled. Their
+    /// effect on the other tables is still immediate.
+    pub holds_transfers: bool,
+    /// Errors for the next attempts to follow a transfer, in order. After `version_mismatch`, the
+    /// client polls the list of transfers, as it does with a node of 0.1.2.
+    pub watch_refusals: VecDeque<ApiError>,
 }
 
 impl FakeCluster {
-    /// Reads or changes the transfers, the copies and the content of volumes.
+    /// Reads or changes the transfers, the copies and the content of volumes. Waits for transfers
+    /// receive the change.
     pub fn edit_transfers<T>(&self, change: impl FnOnce(&mut TransferTables) -> T) -> T {
-        change(&mut self.transfers.lock_anyway())
+        let value = change(&mut self.transfers.lock_anyway());
+        self.transfer_changes.send_replace(());
+        value
     }
 
-    fn transfer(
+    fn start_transfer(
         &self,
         request: &pb::StartTransfersRequest,
         volume: &mut pb::VolumeSummary,
     ) -> pb::VolumeTransfer {
         let mut tables = self.transfers.lock_anyway();
-        let is_move = request.kind == TransferKind::Move.as_str();
-        let source = pb::VolumeRef {
-            id: volume.id.clone(),
-            name: volume.name.clone(),
-            deployment: volume.deployment.clone(),
-        };
-        let transfer = pb::VolumeTransfer {
-            id: format!("{:012x}", tables.transfers.len() + 1),
-            kind: request.kind.clone(),
-            phase: TransferPhase::Queued.to_string(),
-            from: volume.node.clone(),
-            to: request
-                .to
-                .clone()
-                .unwrap_or_else(|| if is_move { "other" } else { &volume.node }.to_owned()),
-            destination: request
-                .destination
-                .clone()
-                .map(|id| pb::VolumeRef { id, ..source.clone() }),
-            volumes: vec![source],
-            backup: tables
-                .backups
-                .last()
-                .cloned()
-                .filter(|_| matches!(&*request.kind, "backup" | "restore")),
-            consistency: CopyConsistency::default().to_string(),
-            total_bytes: volume.size_bytes.unwrap_or_default(),
-            ..Default::default()
-        };
-        if !request.dry_run {
-            let cloned = request.destination.clone().zip(tables.archives.get(&volume.id).cloned());
-            tables.archives.extend(cloned);
-            tables.transfers.push(pb::VolumeTransfer {
-                phase: TransferPhase::Done.to_string(),
-                ..transfer.clone()
-            });
-            volume.node.clone_from(if is_move { &transfer.to } else { &transfer.from });
+        let transfer = plan_transfer(&tables, request, volume);
+        if request.dry_run {
+            return transfer;
         }
+
+        if let Some(destination) = &request.destination
+            && let Some(content) = tables.archives.get(&volume.id).cloned()
+        {
+            tables.archives.insert(destination.clone(), content);
+        }
+        if request.kind == TransferKind::Move.as_str() {
+            volume.node.clone_from(&transfer.to);
+        }
+
+        let mut stored = transfer.clone();
+        if !tables.holds_transfers {
+            stored.phase = TransferPhase::Done.to_string();
+        }
+        tables.transfers.push(stored);
         transfer
+    }
+}
+
+fn plan_transfer(
+    tables: &TransferTables,
+    request: &pb::StartTransfersRequest,
+    volume: &pb::VolumeSummary,
+) -> pb::VolumeTransfer {
+    let kind = TransferKind::from_name(&request.kind);
+    let source = pb::VolumeRef {
+        id: volume.id.clone(),
+        name: volume.name.clone(),
+        deployment: volume.deployment.clone(),
+    };
+    let to = match (&request.to, kind) {
+        (Some(to), _) => to.clone(),
+        (None, Some(TransferKind::Move)) => "other".to_owned(),
+        (None, _) => volume.node.clone(),
+    };
+    let backup = match kind {
+        Some(TransferKind::Backup | TransferKind::Restore) => tables.backups.last().cloned(),
+        _ => None,
+    };
+
+    pb::VolumeTransfer {
+        id: format!("{:012x}", tables.transfers.len() + 1),
+        kind: request.kind.clone(),
+        phase: TransferPhase::Queued.to_string(),
+        from: volume.node.clone(),
+        to,
+        destination: request.destination.clone().map(|id| pb::VolumeRef { id, ..source.clone() }),
+        volumes: vec![source],
+        backup,
+        consistency: CopyConsistency::default().to_string(),
+        total_bytes: volume.size_bytes.unwrap_or_default(),
+        ..Default::default()
+    }
+}
+
+/// Fails the running transfers that have this id, or a volume with this id.
+fn cancel_transfers(tables: &mut TransferTables, id: &str) {
+    for transfer in &mut tables.transfers {
+        let is_meant = transfer.id == id || transfer.volumes.iter().any(|volume| volume.id == id);
+        let phase = TransferPhase::from_name(&transfer.phase);
+        let has_ended = matches!(phase, Some(TransferPhase::Done | TransferPhase::Failed));
+
+        if is_meant && !has_ended {
+            transfer.phase = TransferPhase::Failed.to_string();
+            transfer.reason = Some("cancelled".to_owned());
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl TransferProgress for FakeCluster {
+    type WatchStream = Rows<pb::VolumeTransfer>;
+
+    /// It is a part of waiting, so it is not recorded as a call.
+    async fn watch(&self, r: Request<pb::WatchTransferRequest>) -> Answer<Self::WatchStream> {
+        if let Some(error) = self.edit_transfers(|t| t.watch_refusals.pop_front()) {
+            return Err(error.into());
+        }
+
+        let id = r.into_inner().id;
+        let fake = self.clone();
+        let updates = WatchStream::new(self.transfer_changes.subscribe()).map(move |()| {
+            let tables = fake.transfers.lock_anyway();
+            tables.transfers.iter().find(|transfer| transfer.id == id).cloned().ok_or_else(|| {
+                let message = format!("there is no transfer {id}");
+                Status::from(ApiError::from_subcode(ErrorSubcode::TransferNotFound, message))
+            })
+        });
+        Ok(Response::new(updates.boxed()))
     }
 }
 
@@ -102,7 +168,8 @@ impl VolumeTransfers for FakeCluster {
                 id.is_none_or(|id| id == v.id)
                     && request.from.as_ref().is_none_or(|from| *from == v.node)
             });
-            let transfers: Vec<_> = chosen.map(|volume| self.transfer(request, volume)).collect();
+            let transfers: Vec<_> =
+                chosen.map(|volume| self.start_transfer(request, volume)).collect();
             match id.filter(|_| transfers.is_empty()) {
                 Some(id) => Err(not_found(ErrorCode::VolumeNotFound, &format!("volume {id}"))),
                 None => Ok(pb::StartTransfersResponse { transfers }),
@@ -129,12 +196,10 @@ impl VolumeTransfers for FakeCluster {
         r: Request<pb::ListVolumeBackupsRequest>,
     ) -> Answer<pb::ListVolumeBackupsResponse> {
         let mut backups = self.edit_transfers(|t| t.backups.clone());
-        backups.retain(|b| {
-            r.get_ref()
-                .volume
-                .iter()
-                .all(|id| b.volumes.iter().flat_map(|v| &v.volume).any(|v| v.id == *id))
-        });
+        if let Some(id) = &r.get_ref().volume {
+            backups.retain(|b| b.volumes.iter().flat_map(|v| &v.volume).any(|v| v.id == *id));
+        }
+
         self.answer(&r, "list backups".to_owned(), |_| {
             Ok(pb::ListVolumeBackupsResponse { backups, problems: Vec::new() })
         })
@@ -164,6 +229,7 @@ impl VolumeTransfers for FakeCluster {
         r: Request<pb::CancelTransferRequest>,
     ) -> Answer<pb::CancelTransferResponse> {
         self.answer(&r, format!("cancel transfer {}", r.get_ref().id), |_| {
+            self.edit_transfers(|tables| cancel_transfers(tables, &r.get_ref().id));
             Ok(pb::CancelTransferResponse {})
         })
     }

@@ -68,7 +68,15 @@ impl resources_server::Resources for FakeCluster {
     async fn remove_volume(&self, r: Request<RemoveVolumeRequest>) -> Answer<RemoveVolumeResponse> {
         let RemoveVolumeRequest { name, force, node, .. } = r.get_ref();
         self.answer(&r, format!("remove volume {name} {force}{}", format_node(node)), |t| {
-            remove_rows(t, name, node).map(|()| RemoveVolumeResponse {})
+            let is_copy = self.edit_transfers(|transfers| {
+                let before = transfers.copies.len();
+                transfers.copies.retain(|copy| copy.id != *name);
+                transfers.copies.len() < before
+            });
+            if !is_copy {
+                remove_rows(t, name, node)?;
+            }
+            Ok(RemoveVolumeResponse {})
         })
     }
 
@@ -87,7 +95,8 @@ impl resources_server::Resources for FakeCluster {
     async fn forget_volume(&self, r: Request<ForgetVolumeRequest>) -> Answer<ForgetVolumeResponse> {
         let ForgetVolumeRequest { name, node, .. } = r.get_ref();
         self.answer(&r, format!("forget volume {name}{}", format_node(node)), |t| {
-            remove_rows(t, name, node).map(|()| ForgetVolumeResponse {})
+            remove_rows(t, name, node)?;
+            Ok(ForgetVolumeResponse {})
         })
     }
 

@@ -11,8 +11,8 @@ use jaco_api::{
     },
 };
 use jaco_client::{
-    Apply, AuditFilter, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice, StatusQuery,
-    Wait, WaitResult, testing::FakeCluster,
+    Apply, AuditFilter, Client, Error, EventQuery, Goal, IssueToken, LogQuery, Notice,
+    RemoveVolumeOptions, StatusQuery, Wait, WaitResult, testing::FakeCluster,
 };
 
 fn deployment(revision: u64, state: DeploymentState, running: u32) -> DeploymentStatus {
@@ -423,14 +423,23 @@ fn cluster_with_copies(id: &str) -> FakeCluster {
 
 #[tokio::test]
 async fn a_volume_is_removed_from_one_node_only_if_the_daemon_can_do_that() {
-    let node = "node-a".parse().unwrap();
+    let node: jaco_client::model::NodeName = "node-a".parse().unwrap();
     let old = cluster_with_copies("");
-    let error = old.client().remove_volume_from("jaco_shop_data", &node, false).await.unwrap_err();
+    let error = old
+        .client()
+        .volume("jaco_shop_data")
+        .remove(&RemoveVolumeOptions::new().with_node(node.clone()))
+        .await
+        .unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::VersionMismatch));
     assert_eq!(old.calls(), ["volumes"]);
 
     let client = cluster_with_copies("shop/data").client();
-    client.remove_volume_from("shop/data", &node, false).await.unwrap();
+    client
+        .volume("shop/data")
+        .remove(&RemoveVolumeOptions::new().with_node(node.clone()))
+        .await
+        .unwrap();
     let remaining = client.volume_details(false).await.unwrap();
     assert_eq!(remaining.iter().map(|v| v.summary.node.as_str()).collect::<Vec<_>>(), ["node-b"]);
 }
@@ -438,10 +447,10 @@ async fn a_volume_is_removed_from_one_node_only_if_the_daemon_can_do_that() {
 #[tokio::test]
 async fn the_id_that_is_shown_for_a_volume_of_an_old_daemon_removes_it() {
     let client = cluster_with_copies("").client();
-    let error = client.remove_volume("shop/other", false).await.unwrap_err();
+    let error = client.volume("shop/other").remove(&RemoveVolumeOptions::new()).await.unwrap_err();
     assert_eq!(error.code(), Some(ErrorCode::VolumeNotFound));
     let id = client.volume_details(true).await.unwrap().remove(0).id;
     assert_eq!(id, "shop/data");
-    client.remove_volume(&id, false).await.unwrap();
+    client.volume(id.as_str()).remove(&RemoveVolumeOptions::new()).await.unwrap();
     assert!(client.volumes().await.unwrap().is_empty());
 }

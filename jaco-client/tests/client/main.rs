@@ -11,3 +11,4 @@ mod restarts;
 mod streams;
 mod transfer_options;
 mod trust;
+mod volumes;

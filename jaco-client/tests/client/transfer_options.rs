@@ -1,5 +1,7 @@
 //! The calls that share `TransferOptions` honour or refuse each option.
 
+#![allow(deprecated, reason = "these tests are about the deprecated calls")]
+
 use std::io;
 
 use bytes::Bytes;

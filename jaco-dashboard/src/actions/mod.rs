@@ -3,8 +3,8 @@
 mod plans;
 
 use jaco_client::{
-    Error, ErrorCode, TaskOptions, TransferOptions,
-    model::{Availability, DeploymentName, Role, ServiceName},
+    Error, ErrorCode, MoveOptions, RestoreOptions, TaskOptions, VolumeBackupOptions,
+    model::{Availability, DeploymentName, NodeName, Role, ServiceName, Timestamp},
 };
 use maud::{Markup, html};
 
@@ -89,12 +89,14 @@ impl Action {
     }
 }
 
-fn read_transfer_options(visit: &Visit, dry_run: bool) -> Result<TransferOptions, Error> {
-    let mut options = TransferOptions::default();
-    options.to = visit.fields.parse("to")?;
-    options.at = visit.fields.parse("at")?;
-    options.dry_run = dry_run;
-    Ok(options)
+fn read_move_options(visit: &Visit) -> Result<MoveOptions, Error> {
+    Ok(MoveOptions::new().with_target_node(visit.fields.parse::<NodeName>("to")?))
+}
+
+fn read_restore_options(visit: &Visit) -> Result<RestoreOptions, Error> {
+    Ok(RestoreOptions::new()
+        .with_target_node(visit.fields.parse::<NodeName>("to")?)
+        .with_latest_time(visit.fields.parse::<Timestamp>("at")?))
 }
 
 pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
@@ -131,12 +133,12 @@ pub(crate) async fn perform(visit: &Visit) -> Result<String, Error> {
         Action::Uncordon => {
             drop(client.set_availability(&name.parse()?, Availability::Active, false).await?)
         }
-        Action::BackUp => drop(client.back_up_volume(name).await?),
-        Action::Move => {
-            drop(client.move_volume(name, &read_transfer_options(visit, false)?).await?)
+        Action::BackUp => {
+            drop(client.volume(name).start_backup(&VolumeBackupOptions::new()).await?)
         }
+        Action::Move => drop(client.volume(name).start_move(&read_move_options(visit)?).await?),
         Action::Restore => {
-            drop(client.restore_volume(name, None, &read_transfer_options(visit, false)?).await?)
+            drop(client.volume(name).start_restore(&read_restore_options(visit)?).await?)
         }
         _ => Box::pin(change_deployment(action, visit, name)).await?,
     }

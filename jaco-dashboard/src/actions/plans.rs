@@ -6,7 +6,7 @@ use jaco_client::{
 };
 use maud::{Markup, html};
 
-use super::{Action, parse_service, read_transfer_options};
+use super::{Action, parse_service, read_move_options, read_restore_options};
 use crate::{
     html::{chip, differences},
     visit::{Visit, refuse},
@@ -122,15 +122,15 @@ async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error>
 
 async fn plan_transfer(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
     let client = &visit.client;
-    let options = read_transfer_options(visit, true)?;
+    let requested = visit.fields.parse::<NodeName>("to")?;
     let mut plan = ActionPlan::default();
     let planned = if action == Action::Move {
-        client.move_volume(name, &options).await
+        client.volume(name).plan_move(&read_move_options(visit)?).await
     } else {
-        client.restore_volume(name, None, &options).await
+        client.volume(name).plan_restore(&read_restore_options(visit)?).await
     };
     let nodes = client.nodes().await?;
-    let chosen = planned.as_ref().ok().map(|transfer| &transfer.to).or(options.to.as_ref());
+    let chosen = planned.as_ref().ok().map(|transfer| &transfer.to).or(requested.as_ref());
     plan.details = html! { div { small { "Target node" } nav.periods aria-label="Target node" {
         @for node in nodes.iter().map(|row| &row.node.name) {
             a href=(visit.link_with("to", node.as_str())) aria-current=[(chosen == Some(node)).then_some("true")] { (node) }

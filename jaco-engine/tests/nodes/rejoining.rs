@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs::File, net::SocketAddr, path::PathBuf};
 
 use jaco_api::model::{NodeStatus, Timestamp};
 use jaco_backup::{BackupArchive, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore};
-use jaco_client::{Apply, Goal, JoinToken, Wait, WaitResult};
+use jaco_client::{Apply, ForgetVolumeOptions, Goal, JoinToken, Wait, WaitResult};
 use jaco_engine::node::{
     IngressOptions,
     testing::{MemorySocketStore, interrupt_rejoin},
@@ -225,7 +225,7 @@ async fn a_container_that_the_host_has_lost_is_created_again() {
         format!("{replicas:?}").contains("VolumeMissing").then_some(())
     })
     .await;
-    restored.client().forget_volume("shop/data", None).await.unwrap();
+    restored.client().volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     eventually(&restored.client(), "the container", |_| {
         let is_there =
             runs(&restored.runtime).keys().any(|name| name.starts_with("jaco.shop.web."));

@@ -181,6 +181,7 @@ pub use volumes::backup::{
 pub use volumes::copy_policy::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
 };
+pub use volumes::ids::{CopyId, TransferId, VolumeId};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_system_path,
     is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,

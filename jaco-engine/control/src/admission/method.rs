@@ -44,6 +44,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Images" | "jaco.v1.Networks" | "jaco.v1.VolumeTransfers", "List")
         | ("jaco.v1.Resources", "Volumes" | "Ports")
         | ("jaco.v1.VolumeTransfers", "ListBackups")
+        | ("jaco.v1.TransferProgress", "Watch")
         | ("jaco.v1.Monitoring", "Problems" | "Explain" | "History" | "Identify")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")

@@ -125,7 +125,14 @@ async fn wrong_targets_and_limited_administrators_are_refused() {
             ErrorCode::ValidationFailed
         );
     }
-    assert_eq!(code(client.remove_notification_target("ops").await), ErrorCode::ValidationFailed);
+    for result in [
+        client.remove_notification_target("ops").await,
+        client.test_notification_target("ops").await,
+    ] {
+        let error = result.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::ValidationFailed));
+        assert_eq!(error.subcode(), Some(jaco_client::ErrorSubcode::NotificationTargetNotFound));
+    }
     let results = [
         limited.add_notification_target("ops", Default::default()).await,
         limited.notification_targets().await.map(drop),

@@ -5,7 +5,6 @@ use std::sync::LazyLock;
 use futures::TryStreamExt as _;
 use jaco_api::model::{VolumeBackup, VolumeTransfer};
 use jaco_backup::RecoveryKey;
-use jaco_client::TransferOptions;
 
 use super::{copies::from_copy, moves::NODES, *};
 
@@ -61,13 +60,17 @@ impl Site {
     }
 
     pub(super) async fn back_up(&self, id: &str) -> Result<VolumeBackup, Error> {
-        let backup = *self.finish(self.laptop.back_up_volume(id).await).await?.backup.unwrap();
+        let backup = *self
+            .finish(self.laptop.volume(id).start_backup(&VolumeBackupOptions::new()).await)
+            .await?
+            .backup
+            .unwrap();
         check_with_restic(&backup);
         Ok(backup)
     }
 
-    pub(super) async fn restore(&self, options: &TransferOptions) -> Result<VolumeTransfer, Error> {
-        self.finish(self.laptop.restore_volume("shop/data", None, options).await).await
+    pub(super) async fn restore(&self, options: &RestoreOptions) -> Result<VolumeTransfer, Error> {
+        self.finish(self.laptop.volume("shop/data").start_restore(options).await).await
     }
 
     async fn list_backups(&self) -> Vec<VolumeBackup> {
@@ -89,7 +92,7 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
     for nodes in [1, 2] {
         let (site, _shop) = Site::with_shop(nodes, &database("")).await;
         let before = site.container("shop/db");
-        let mut options = TransferOptions::default();
+        let mut options = RestoreOptions::new();
         assert_mentions(site.restore(&options).await, "has no backup");
         assert_mentions(site.laptop.protection_gaps().await, "shop/data");
         let first = site.back_up("shop/data").await.unwrap();
@@ -101,9 +104,14 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
         );
         assert_eq!(site.laptop.protection_gaps().await.unwrap(), []);
 
-        site.finish(site.laptop.restore_volume("shop/data", Some("drill/data"), &options).await)
-            .await
-            .unwrap();
+        site.finish(
+            site.laptop
+                .volume("drill/data")
+                .start_restore(&RestoreOptions::new().with_backup_of(VolumeId::from("shop/data")))
+                .await,
+        )
+        .await
+        .unwrap();
         Project::new("drill", &database("")).deploy(&site.laptop).await;
         assert_eq!(
             (site.read("drill/db", "/db"), site.container("shop/db")),
@@ -111,14 +119,17 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
         );
 
         fs::write(site.files("shop/db", "/db").join("redo"), "").unwrap();
-        options.at = Some(jaco_api::model::Timestamp(first.taken_at.0 | 1));
+        options = options.with_latest_time(jaco_api::model::Timestamp(first.taken_at.0 | 1));
         let restored = site.restore(&options).await.unwrap();
         assert!(
             site.read("shop/db", "/db") == "first"
                 && !site.files("shop/db", "/db").join("redo").exists()
         );
         site.finish(
-            site.laptop.clone_volume("shop/data", "shop/data", &from_copy(&restored.id)).await,
+            site.laptop
+                .volume("shop/data")
+                .start_clone_from("shop/data", &from_copy(&restored.id))
+                .await,
         )
         .await
         .unwrap();
@@ -130,10 +141,10 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
 async fn a_volume_is_restored_on_another_node_and_after_its_deletion() {
     let (site, shop) = Site::with_shop(2, &database("")).await;
     site.back_up("shop/data").await.unwrap();
-    site.restore(&TransferOptions::with_target(node("a"))).await.unwrap();
+    site.restore(&RestoreOptions::new().with_target_node(node("a"))).await.unwrap();
     assert_eq!((site.container("shop/db").0, &*site.read("shop/db", "/db")), (0, "first"));
     site.delete("shop", true).await;
-    site.restore(&TransferOptions::default()).await.unwrap();
+    site.restore(&RestoreOptions::new()).await.unwrap();
     shop.deploy(&site.laptop).await;
     assert_eq!(site.read("shop/db", "/db"), "first");
 }
@@ -155,7 +166,7 @@ async fn every_kind_of_volume_is_restored_when_its_node_is_down_or_removed() {
         }
         site.reason("jaco volume restore shop/").await;
         assert!(site.nodes[0].runtime.containers().is_empty());
-        site.restore(&TransferOptions::default()).await.unwrap();
+        site.restore(&RestoreOptions::new()).await.unwrap();
         shop.deploy(&site.laptop).await;
         assert_eq!(targets.map(|target| site.read("shop/db", target)), targets);
         site.back_up("shop/data").await.unwrap();
@@ -169,7 +180,7 @@ async fn a_service_with_a_backup_starts_empty_only_on_request() {
     let full = site.back_up("shop/data").await.unwrap();
     site.local().remove_node(&node("b"), true).await.unwrap();
     site.reason("jaco volume forget shop/data").await;
-    site.laptop.forget_volume("shop/data", None).await.unwrap();
+    site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     site.reason("began empty").await;
     site.back_up("shop/data").await.unwrap();
     let empty = site.back_up("shop/data").await.unwrap();
@@ -222,10 +233,17 @@ async fn a_failed_or_empty_dump_is_no_backup_and_prunes_nothing() {
     assert!(
         site.nodes[0].node.metrics().await.contains("volume_backup_failed{volume=\"shop/data\"} 1")
     );
-    let dump: Vec<_> =
-        site.laptop.read_dump("shop/data", None).await.unwrap().try_collect().await.unwrap();
+    let dump: Vec<_> = site
+        .laptop
+        .volume("shop/data")
+        .read_dump(&DumpOptions::new())
+        .await
+        .unwrap()
+        .try_collect()
+        .await
+        .unwrap();
     assert_eq!(dump.concat(), b"rows\n");
-    assert_mentions(site.restore(&TransferOptions::default()).await, "--dump");
+    assert_mentions(site.restore(&RestoreOptions::new()).await, "--dump");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -241,18 +259,20 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
         .max_by_key(|pack| pack.metadata().unwrap().len())
         .unwrap();
     let mut bytes = fs::read(&pack).unwrap();
-    let mut options = TransferOptions::default();
+    let mut options = RestoreOptions::new();
     bytes[5000] ^= 1;
     fs::write(pack, bytes).unwrap();
 
     assert_mentions(site.restore(&options).await, "damaged files: ./table");
     assert_eq!(site.container("shop/db"), before);
-    options.partial = true;
+    options = options.with_partial(true);
     assert_mentions(site.restore(&options).await.unwrap().reason, "left out: ./table");
     assert_eq!(site.read("shop/db", "/db"), "first");
 
     site.write("shop/db", "/db", &"row".repeat(3000));
-    site.finish(site.laptop.back_up_volume("shop/data").await).await.unwrap();
+    site.finish(site.laptop.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await)
+        .await
+        .unwrap();
     assert_mentions(site.laptop.protection_gaps().await, "older backups may be incomplete");
     assert_eq!(site.list_backups().await.len(), 2);
 }
@@ -261,7 +281,7 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
 async fn missing_preconditions_are_named_before_anything_is_paused() {
     let (site, shop) = Site::with_shop(1, &database("")).await;
     assert_mentions(
-        site.laptop.promote_volume("shop/data", &TransferOptions::default()).await,
+        site.laptop.volume("shop/data").start_promotion(&PromoteOptions::new()).await,
         "not down",
     );
     assert_mentions(
@@ -276,7 +296,33 @@ async fn missing_preconditions_are_named_before_anything_is_paused() {
         .await
         .unwrap();
     assert_mentions(site.local().test_backup_targets().await, "backup_credentials");
-    assert_mentions(site.laptop.back_up_volume("shop/data").await, "backup_credentials");
+    assert_mentions(
+        site.laptop.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await,
+        "backup_credentials",
+    );
     site.local().set_setting("recovery_key", "").await.unwrap();
-    assert_eq!(code(site.laptop.back_up_volume("shop/data").await), ErrorCode::RecoveryKeyMissing);
+    assert_eq!(
+        code(site.laptop.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await),
+        ErrorCode::RecoveryKeyMissing
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_keeps_its_code_and_has_the_obstacle_as_its_subcode() {
+    let (site, _shop) = Site::with_shop(1, &database("")).await;
+    let volume = site.laptop.volume("shop/data");
+
+    for (result, subcode) in [
+        (volume.plan_move(&MoveOptions::new()).await, ErrorSubcode::TargetUnsuitable),
+        (volume.plan_restore(&RestoreOptions::new()).await, ErrorSubcode::BackupNotFound),
+        (volume.plan_promotion(&PromoteOptions::new()).await, ErrorSubcode::SourceNotDown),
+    ] {
+        let error = result.unwrap_err();
+        assert_eq!(error.code(), Some(ErrorCode::TransferFailed));
+        assert_eq!(error.subcode(), Some(subcode));
+    }
+
+    let unknown = volume.plan_clone_from("shop/data", &from_copy("mistyped")).await.unwrap_err();
+    assert_eq!(unknown.code(), Some(ErrorCode::VolumeNotFound));
+    assert_eq!(unknown.subcode(), Some(ErrorSubcode::CopyNotFound));
 }

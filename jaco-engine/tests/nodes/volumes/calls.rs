@@ -34,7 +34,7 @@ async fn make_every_call(site: &Site) {
 
     site.configure(&shop, "backup: {dump: echo rows}").await;
     site.back_up("shop/data").await.unwrap();
-    let dump = through_b.read_dump("shop/data", None).await.unwrap();
+    let dump = through_b.volume("shop/data").read_dump(&DumpOptions::new()).await.unwrap();
     assert_eq!(dump.try_collect::<Vec<_>>().await.unwrap().concat(), b"rows\n");
 
     for to in [0, 1] {

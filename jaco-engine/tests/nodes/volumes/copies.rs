@@ -2,33 +2,30 @@
 
 use bytes::Bytes;
 use futures::{TryStreamExt as _, stream};
-use jaco_api::model::{CopyRole, VolumeCopy, VolumeTransfer};
-use jaco_client::TransferOptions;
+use jaco_api::model::{CopyId, CopyRole, VolumeCopy};
 
 use super::{moves::NODES, *};
 
 pub(super) async fn export(
     client: &Client,
     id: &str,
-    options: &TransferOptions,
+    options: &ExportOptions,
 ) -> Result<Bytes, Error> {
-    Ok(client
-        .export_volume(id, options, |_| ())
-        .await?
-        .try_collect::<Vec<_>>()
-        .await?
-        .concat()
-        .into())
+    let archive = client.volume(id).start_export(options).await?.download().await?;
+    let chunks: Vec<_> = archive.try_collect().await?;
+    Ok(chunks.concat().into())
 }
 
-pub(super) async fn import(client: &Client, id: &str, tar: Bytes) -> Result<VolumeTransfer, Error> {
-    client.import_volume(id, &TransferOptions::default(), stream::iter([Ok(tar)])).await
+pub(super) async fn import(
+    client: &Client,
+    id: &str,
+    tar: Bytes,
+) -> Result<StartedTransfer, Error> {
+    client.volume(id).start_import(stream::iter([Ok(tar)]), &ImportOptions::new()).await
 }
 
-pub(super) fn from_copy(id: &str) -> TransferOptions {
-    let mut options = TransferOptions::default();
-    options.copy = Some(id.to_owned());
-    options
+pub(super) fn from_copy(id: &str) -> CloneOptions {
+    CloneOptions::new().with_copy(CopyId::from(id))
 }
 
 async fn wait_for_copy(site: &Site, is_expected: impl Fn(&VolumeCopy) -> bool) -> VolumeCopy {
@@ -42,7 +39,7 @@ async fn wait_for_copy(site: &Site, is_expected: impl Fn(&VolumeCopy) -> bool) -
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
     let site = Site::start(&NODES[..2]).await;
-    let usual = TransferOptions::default();
+    let usual = ExportOptions::new();
     let client = &site.laptop;
     let shop = Project::new("shop", &database(""));
     shop.write("jaco.yaml", &placed_on("b")).deploy(client).await;
@@ -57,6 +54,9 @@ async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
         ErrorCode::TransferFailed
     );
     assert_eq!(code(import(client, "shop/dtaa", tar.clone()).await), ErrorCode::VolumeNotFound);
+    let plan = client.volume("shop/data").plan_import(&ImportOptions::new()).await.unwrap();
+    assert_eq!(plan.services, ["shop/db"]);
+    assert!(client.transfers().await.unwrap().iter().all(|transfer| transfer.id != plan.id));
     assert_eq!(site.container("shop/db"), before);
 
     let imported = site.finish(import(client, "shop/data", tar).await).await.unwrap();
@@ -66,14 +66,17 @@ async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
     );
     site.finish(
         client
-            .clone_volume("shop/data", "staging/data", &TransferOptions::with_target(node("a")))
+            .volume("staging/data")
+            .start_clone_from("shop/data", &CloneOptions::new().with_target_node(node("a")))
             .await,
     )
     .await
     .unwrap();
-    site.finish(client.clone_volume("shop/data", "shop/data", &from_copy(&imported.id)).await)
-        .await
-        .unwrap();
+    site.finish(
+        client.volume("shop/data").start_clone_from("shop/data", &from_copy(&imported.id)).await,
+    )
+    .await
+    .unwrap();
     Project::new("staging", &database("")).deploy(client).await;
     assert_eq!([site.read("shop/db", "/db"), site.read("staging/db", "/db")], ["second", "first"]);
 }
@@ -81,10 +84,17 @@ async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_team_reaches_neither_a_volume_nor_its_copies() {
     let site = Site::start(&NODES[..2]).await;
-    let usual = TransferOptions::default();
+    let usual = ExportOptions::new();
     Project::new("shop", &database("")).deploy(&site.laptop).await;
-    let moved = site.finish(site.laptop.move_volume("shop/data", &usual).await).await.unwrap();
-    site.finish(site.laptop.clone_volume("shop/data", "blog/data", &usual).await).await.unwrap();
+    let moved = site
+        .finish(site.laptop.volume("shop/data").start_move(&MoveOptions::new()).await)
+        .await
+        .unwrap();
+    site.finish(
+        site.laptop.volume("blog/data").start_clone_from("shop/data", &CloneOptions::new()).await,
+    )
+    .await
+    .unwrap();
     let other = site.connect("blogger", &["blog"]).await;
     let old = from_copy(&moved.id);
     let tar = export(&other, "blog/data", &usual).await.unwrap();
@@ -99,23 +109,38 @@ async fn another_team_reaches_neither_a_volume_nor_its_copies() {
     );
     assert!(!format!("{lists:?}").contains("shop") && lists.0.unwrap().backups.len() == 1);
     let codes = [
-        code(other.move_volume("shop/data", &usual).await),
-        code(other.move_volumes_from(&moved.to, &usual).await),
+        code(other.volume("shop/data").start_move(&MoveOptions::new()).await),
+        code(other.start_evacuation(&moved.to, &EvacuateOptions::new()).await),
         code(export(&other, "jaco_shop_data", &usual).await),
-        code(export(&other, "shop/data", &old).await),
+        code(export(&other, "shop/data", &usual.clone().with_copy(moved.previous_data())).await),
         code(import(&other, "shop/data", tar.clone()).await),
         code(import(&other, "wiki/data", tar).await),
-        code(other.clone_volume("shop/data", "blog/data", &usual).await),
-        code(other.clone_volume("shop/data", "blog/data", &old).await),
-        code(other.clone_volume("blog/data", "shop/data", &usual).await),
-        code(other.back_up_volume("shop/data").await),
-        code(other.restore_volume("shop/data", Some("blog/data"), &usual).await),
-        code(other.restore_volume("blog/data", Some("shop/data"), &usual).await),
-        code(other.read_dump("shop/data", None).await.map(drop)),
-        code(other.promote_volume("shop/data", &usual).await),
+        code(other.volume("blog/data").start_clone_from("shop/data", &CloneOptions::new()).await),
+        code(other.volume("blog/data").start_clone_from("shop/data", &old).await),
+        code(other.volume("shop/data").start_clone_from("blog/data", &CloneOptions::new()).await),
+        code(other.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await),
+        code(
+            other
+                .volume("blog/data")
+                .start_restore(&RestoreOptions::new().with_backup_of(VolumeId::from("shop/data")))
+                .await,
+        ),
+        code(
+            other
+                .volume("shop/data")
+                .start_restore(&RestoreOptions::new().with_backup_of(VolumeId::from("blog/data")))
+                .await,
+        ),
+        code(other.volume("shop/data").read_dump(&DumpOptions::new()).await.map(drop)),
+        code(other.volume("shop/data").start_promotion(&PromoteOptions::new()).await),
         code(other.test_backup_targets().await),
-        code(other.cancel_transfer(&moved.id).await),
-        code(other.remove_volume(&moved.id, true).await),
+        code(other.transfer(moved.id.as_str()).cancel().await),
+        code(
+            other
+                .volume(moved.id.as_str())
+                .remove(&RemoveVolumeOptions::new().with_force(true))
+                .await,
+        ),
     ];
     assert_eq!(codes, [ErrorCode::PermissionDenied; 17]);
     assert!(
@@ -169,7 +194,7 @@ async fn a_standing_copy_reports_its_failures_and_shortens_a_move() {
     configure("copy: off, consistency: stop").await;
     site.volume("shop/data", |volume| volume.copies.len() == 1).await;
     site.finish(
-        site.laptop.clone_volume("shop/data", "test/data", &TransferOptions::default()).await,
+        site.laptop.volume("test/data").start_clone_from("shop/data", &CloneOptions::new()).await,
     )
     .await
     .unwrap();
@@ -189,9 +214,11 @@ async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
     let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
     site.local().remove_node(&node("c"), true).await.unwrap();
     wait_for_copy(&site, |new| new.id != copy.id && new.taken_at.is_some()).await;
-    site.finish(site.laptop.clone_volume("shop/data", "shop/data", &from_copy(&copy.id)).await)
-        .await
-        .unwrap();
+    site.finish(
+        site.laptop.volume("shop/data").start_clone_from("shop/data", &from_copy(&copy.id)).await,
+    )
+    .await
+    .unwrap();
     assert_eq!(site.read("shop/db", "/db"), "precious");
 }
 
@@ -231,7 +258,7 @@ async fn a_parent_directory_shows_the_data_that_has_replaced_a_directory_in_it()
     let admin = site.local();
     let project = Project::new("shop", &format!("services: {{{db}}}"));
     project.write("data/db/rows", "exported").deploy(&admin).await;
-    let tar = export(&admin, "shop/./data/db", &TransferOptions::default()).await.unwrap();
+    let tar = export(&admin, "shop/./data/db", &ExportOptions::new()).await.unwrap();
     site.finish(import(&admin, "shop/./data/db", tar).await).await.unwrap();
     let backup = "backup: {image: 'dump:1', volumes: ['./data:/backup:ro']}";
     project.write("compose.yaml", &format!("services: {{{db}, {backup}}}")).deploy(&admin).await;

@@ -155,7 +155,7 @@ async fn the_volume_of_compose_is_taken_over_once_its_containers_are_down() {
     site.delete("my-shop", true).await;
     let kept = site.volume("my-shop/data", |volume| volume.state == VolumeState::Kept).await;
     assert!(kept.origin == VolumeOrigin::Adopted && site.has_volume(1, "my_shop_data"));
-    site.laptop.remove_volume("my-shop/data", false).await.unwrap();
+    site.laptop.volume("my-shop/data").remove(&RemoveVolumeOptions::new()).await.unwrap();
     eventually(&site.local(), "the removal", |c| async move {
         c.volumes().await.ok()?.is_empty().then_some(())
     })

@@ -67,7 +67,8 @@ async fn the_volume_of_a_failed_database_is_not_forgotten() {
     Project::new("shop", &compose).deploy(&site.laptop).await;
     site.nodes[0].runtime.exit("jaco.shop.db.1", 1);
     site.reason("state: Failed").await;
-    let refusal = site.laptop.forget_volume("shop/data", None).await.unwrap_err();
+    let refusal =
+        site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap_err();
     assert_eq!(refusal.code(), Some(ErrorCode::Conflict));
 }
 
@@ -95,7 +96,10 @@ async fn a_replica_waits_for_a_vanished_volume_until_it_is_forgotten() {
     let project = Project::new("shop", &database(""));
     let shop = site.local().deployment_named("shop");
     project.deploy(&site.laptop).await;
-    assert_eq!(code(site.laptop.forget_volume("shop/data", None).await), ErrorCode::Conflict);
+    assert_eq!(
+        code(site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await),
+        ErrorCode::Conflict
+    );
     shop.stop().await.unwrap().wait().await.unwrap();
     site.nodes[0].runtime.remove_volume("jaco_shop_data").await.unwrap();
     drop(shop.start().await.unwrap());
@@ -107,7 +111,7 @@ async fn a_replica_waits_for_a_vanished_volume_until_it_is_forgotten() {
     );
     assert!(!site.has_volume(0, "jaco_shop_data"));
 
-    site.laptop.forget_volume("shop/data", None).await.unwrap();
+    site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     site.reason("began empty: shop/data was forgotten").await;
 }
 
@@ -187,7 +191,7 @@ async fn a_forgotten_volume_keeps_its_data() {
     Project::new("shop", &database("")).deploy(&site.laptop).await;
     fs::write(site.files("shop/db", "/db").join("rows"), "1").unwrap();
     shop.stop().await.unwrap().wait().await.unwrap();
-    site.laptop.forget_volume("shop/data", None).await.unwrap();
+    site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     shop.start().await.unwrap().wait().await.unwrap();
     assert!(site.files("shop/db", "/db").join("rows").exists());
     assert!(!format!("{:?}", shop.replicas().await.unwrap()).contains("began empty"));
@@ -230,8 +234,8 @@ async fn a_new_shared_volume_does_not_draw_a_service_away_from_its_anonymous_one
     drop(site.laptop.deploy(&project.manifest()).await.unwrap());
     site.reason("db.1_state, which is on a").await;
     assert_eq!(site.container("shop/db"), before);
-    let to = jaco_client::TransferOptions::with_target(node("b"));
-    site.finish(site.laptop.move_volume("shop/db.1:/state", &to).await).await.unwrap();
+    let to = MoveOptions::new().with_target_node(node("b"));
+    site.finish(site.laptop.volume("shop/db.1:/state").start_move(&to).await).await.unwrap();
     project.deploy(&site.laptop).await;
     assert_eq!((site.container("shop/db").0, &*site.read("shop/db", "/state")), (1, "rows"));
 }

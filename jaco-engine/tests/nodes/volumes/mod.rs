@@ -16,7 +16,12 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 use jaco_api::model::{
     Hazard, Mount, MountSource, NodeName, Role, VolumeDetails, VolumeOrigin, VolumeState,
 };
-use jaco_client::{Applied, IssueToken, Manifest, StatusQuery, Trust};
+use jaco_client::{
+    Applied, CloneOptions, DumpOptions, ErrorSubcode, EvacuateOptions, ExportOptions,
+    ForgetVolumeOptions, ImportOptions, IssueToken, Manifest, MoveOptions, PromoteOptions,
+    RemoveVolumeOptions, RestoreOptions, StartedTransfer, StatusQuery, Trust, VolumeBackupOptions,
+    VolumeId,
+};
 use jaco_runtime::{
     ContainerRuntime as _,
     container::{VolumeRequest, label},

@@ -1,7 +1,6 @@
 //! Volumes move to other nodes with their services.
 
 use jaco_api::model::{Availability, CopyRole, TransferPhase, VolumeTransfer};
-use jaco_client::TransferOptions;
 
 use super::*;
 
@@ -11,11 +10,9 @@ impl Site {
     /// Waits for a transfer, and then for all replicas.
     pub(super) async fn finish(
         &self,
-        started: Result<VolumeTransfer, Error>,
+        started: Result<StartedTransfer, Error>,
     ) -> Result<VolumeTransfer, Error> {
-        let result =
-            tokio::time::timeout(TEST_TIMEOUT, self.laptop.wait_for_transfer(&started?.id, |_| ()))
-                .await;
+        let result = tokio::time::timeout(TEST_TIMEOUT, started?.wait()).await;
         let Ok(result) = result else { panic!("{:#?}", self.laptop.transfers().await) };
         eventually(&self.laptop, "all replicas", |client| async move {
             let view = client.status(&StatusQuery::default()).await.ok()?;
@@ -29,7 +26,10 @@ impl Site {
 
     pub(super) async fn move_to(&self, id: &str, to: usize) -> Result<VolumeTransfer, Error> {
         self.finish(
-            self.laptop.move_volume(id, &TransferOptions::with_target(node(NODES[to]))).await,
+            self.laptop
+                .volume(id)
+                .start_move(&MoveOptions::new().with_target_node(node(NODES[to])))
+                .await,
         )
         .await
     }
@@ -101,7 +101,7 @@ volumes: {data: {}, dumps: {}}";
     assert_eq!(site.container("shop/web"), web);
     let copies = site.volume("shop/data", |volume| volume.copies.len() == 2).await.copies;
     assert!(copies.iter().all(|copy| copy.role == CopyRole::Previous && copy.expires_at.is_some()));
-    site.laptop.remove_volume(&copies[0].id, false).await.unwrap();
+    site.laptop.remove_copy(copies[0].copy_id()).await.unwrap();
     site.wait_for_directories(usize::from(copies[0].node == "b"), 0).await;
     site.delete("shop", true).await;
     site.wait_for_directories(usize::from(copies[1].node == "b"), 0).await;
@@ -117,7 +117,8 @@ async fn a_directory_of_a_host_outlives_that_host() {
     project.write("pg/rows", "live").deploy(&site.nodes[1].client()).await;
     let blocked = admin.set_availability(&b, Availability::Draining, false).await;
     assert!(format!("{blocked:?}").contains("--move-data"), "{blocked:?}");
-    let moves = admin.move_volumes_from(&b, &TransferOptions::with_target(node("c"))).await;
+    let moves =
+        admin.start_evacuation(&b, &EvacuateOptions::new().with_target_node(node("c"))).await;
     site.finish(moves.map(|mut moves| moves.remove(0))).await.unwrap();
     project.write("pg/rows", "outdated");
     assert!(!project.deploy(&site.nodes[1].client()).await.changed);
@@ -170,12 +171,12 @@ async fn a_cancelled_move_restarts_the_service_on_its_cordoned_node() {
     let home = site.container("shop/db").0;
     site.nodes[home].runtime.delay(jaco_runtime::testing::Op::Stop, Duration::from_secs(3));
     site.local().set_availability(&node(NODES[home]), Availability::Cordoned, false).await.unwrap();
-    let started = site.laptop.move_volume("shop/data", &TransferOptions::default()).await;
+    let started = site.laptop.volume("shop/data").start_move(&MoveOptions::new()).await;
     eventually(&site.laptop, "the stop", |c| async move {
         c.transfers().await.ok()?.pop().filter(|t| t.phase == TransferPhase::Stopped)
     })
     .await;
-    site.laptop.cancel_transfer("shop/data").await.unwrap();
+    site.laptop.volume("shop/data").cancel_transfer().await.unwrap();
     assert!(site.finish(started).await.unwrap_err().to_string().contains("cancelled by ci"));
     assert_eq!(
         (site.container("shop/db").0, site.read("shop/db", "/db")),
@@ -218,14 +219,14 @@ volumes: {data: {}}";
     site.laptop.deploy(&project.manifest()).await.unwrap().wait().await.unwrap_err();
     let id = "shop.migrate.1".parse().unwrap();
     let before = site.laptop.replica(&id).await.unwrap();
-    let started = site.laptop.move_volume("shop/data", &TransferOptions::default()).await.unwrap();
-    site.laptop.wait_for_transfer(&started.id, |_| ()).await.unwrap();
+    let started = site.laptop.volume("shop/data").start_move(&MoveOptions::new()).await.unwrap();
+    let moved = started.wait().await.unwrap();
     let after = site.laptop.replica(&id).await.unwrap();
     assert_eq!(
         (after.node, after.generation, after.state),
-        (started.to.clone(), before.generation, before.state)
+        (moved.to.clone(), before.generation, before.state)
     );
-    assert!(site.nodes[usize::from(started.to == "b")].runtime.containers().is_empty());
+    assert!(site.nodes[usize::from(moved.to == "b")].runtime.containers().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -234,6 +235,26 @@ async fn a_single_file_of_a_host_is_refused_with_a_way_out() {
     let project =
         Project::new("shop", "services: {db: {image: 'pg:15', volumes: ['./app.db:/app.db']}}");
     project.write("app.db", "rows").deploy(&site.local()).await;
-    let error = site.local().move_volume("shop/./app.db", &TransferOptions::default()).await;
+    let error = site.local().volume("shop/./app.db").start_move(&MoveOptions::new()).await;
     assert!(format!("{error:?}").contains("is not a directory"), "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_follows_a_transfer_for_those_who_may_see_it() {
+    let site = Site::start(&NODES[..2]).await;
+    Project::new("shop", &database("")).deploy(&site.laptop).await;
+    let other_team = site.connect("blogger", &["blog"]).await;
+    let started = site.laptop.volume("shop/data").start_move(&MoveOptions::new()).await.unwrap();
+
+    let elsewhere = site.nodes[1].client().transfer(started.id());
+    assert_eq!(elsewhere.wait_at_most(TEST_TIMEOUT).await.unwrap().phase, TransferPhase::Done);
+
+    for error in [
+        other_team.transfer(started.id()).wait_at_most(TEST_TIMEOUT).await.unwrap_err(),
+        site.laptop.transfer("mistyped").wait_at_most(TEST_TIMEOUT).await.unwrap_err(),
+        site.laptop.volume("shop/data").cancel_transfer().await.unwrap_err(),
+    ] {
+        assert_eq!(error.code(), Some(ErrorCode::VolumeNotFound));
+        assert_eq!(error.subcode(), Some(ErrorSubcode::TransferNotFound));
+    }
 }

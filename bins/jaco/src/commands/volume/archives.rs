@@ -4,17 +4,17 @@ use std::{
     fs::File,
     io::{self, IsTerminal as _, Write as _},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
+use bytes::Bytes;
 use clap::Args;
-use futures::{StreamExt as _, TryStreamExt as _};
-use jaco_api::model::{CopyConsistency, NodeName};
-use jaco_client::{Client, TransferOptions};
+use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId};
+use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions};
+use tempfile::TempPath;
 
-use super::{
-    follow::show_progress,
-    transfers::{TransferWait, finish},
-};
+use super::{follow::show_progress, report::finish, transfers::TransferWait};
 use crate::{
     archive::chunks::{CopyProgress, read_chunks},
     args::{complete, time},
@@ -28,13 +28,13 @@ use crate::{
 pub struct ExportArgs {
     /// Volume ID, such as shop/data.
     #[arg(value_name = "VOLUME", add = complete::volumes())]
-    volume: String,
+    volume: VolumeId,
     /// File to write (default: standard output).
     #[arg(long = "output", value_name = "FILE")]
     file: Option<PathBuf>,
     /// Read this copy instead of the volume; see `jaco volume copies`.
     #[arg(long, value_name = "ID")]
-    copy: Option<String>,
+    copy: Option<CopyId>,
     /// Source node, if several nodes have the volume.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     node: Option<NodeName>,
@@ -63,7 +63,7 @@ pub struct ExportArgs {
 pub struct ImportArgs {
     /// ID of the volume to replace or create, such as shop/data.
     #[arg(value_name = "VOLUME", add = complete::volumes())]
-    volume: String,
+    volume: VolumeId,
     /// Tar archive to read, plain or with gzip (default: standard input).
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
@@ -89,19 +89,46 @@ fn choose_file<'a>(
     }
 }
 
-/// Opens a private file that gets its name when it is complete. A device or a pipe is written directly.
-fn create(path: &Path) -> io::Result<(File, Option<tempfile::TempPath>)> {
-    if path.starts_with("/dev/fd")
-        || path == "/dev/stdout"
-        || path.metadata().is_ok_and(|status| !status.is_file())
-    {
-        return Ok((File::create(path)?, None));
+/// The file of an export. A regular file gets its name only when it is complete.
+struct ExportFile<'a> {
+    path: &'a Path,
+    file: File,
+    /// The temporary name; absent for a device or a pipe, which is written directly.
+    draft: Option<TempPath>,
+}
+
+impl<'a> ExportFile<'a> {
+    fn create(path: &'a Path) -> Result<Self, Error> {
+        let fail = |source| cannot_write(path, source);
+        let is_stream = path.starts_with("/dev/fd")
+            || path == "/dev/stdout"
+            || path.metadata().is_ok_and(|status| !status.is_file());
+        if is_stream {
+            return Ok(Self { path, file: File::create(path).map_err(fail)?, draft: None });
+        }
+
+        let directory = path.with_file_name("");
+        let private = tempfile::Builder::new().prefix(".jaco-export").tempfile_in(directory);
+        let (file, draft) = private.map_err(fail)?.into_parts();
+        Ok(Self { path, file, draft: Some(draft) })
     }
-    let (file, draft) = tempfile::Builder::new()
-        .prefix(".jaco-export")
-        .tempfile_in(path.with_file_name(""))?
-        .into_parts();
-    Ok((file, Some(draft)))
+
+    fn write(&mut self, chunk: &[u8]) -> Result<(), Error> {
+        self.file.write_all(chunk).map_err(|source| cannot_write(self.path, source))
+    }
+
+    /// Gives a regular file its name, and returns that name.
+    fn complete(self) -> Result<Option<&'a Path>, Error> {
+        let Some(draft) = self.draft else { return Ok(None) };
+
+        self.file.sync_all().map_err(|source| cannot_write(self.path, source))?;
+        draft.persist(self.path).map_err(|failure| cannot_write(self.path, failure.error))?;
+        Ok(Some(self.path))
+    }
+}
+
+fn cannot_write(path: &Path, source: io::Error) -> Error {
+    Error::Local { operation: "write", path: path.to_owned(), source }
 }
 
 pub(super) async fn export(
@@ -109,56 +136,59 @@ pub(super) async fn export(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
+    // A file that cannot be created must fail the command before the volume's writers are paused.
     let path = choose_file(args.file.as_deref(), out.terminal.is_some(), "--output")?;
-    let fail = |source| Error::Local {
-        operation: "write",
-        path: args.file.clone().unwrap_or_default(),
-        source,
-    };
-    let mut file = path.map(create).transpose().map_err(fail)?;
-    let mut options = TransferOptions::default();
-    options.from = args.node;
-    options.copy = args.copy;
-    let mut show = show_progress(out);
-    let mut is_live = false;
-    let mut archive = if args.dump {
-        client
-            .read_dump(&args.volume, args.at.map(|at| time::point(&at, out.now())).transpose()?)
-            .await?
-    } else {
-        let exporting = client.export_volume(&args.volume, &options, |transfer| {
-            is_live = transfer.consistency == CopyConsistency::Live;
-            show(transfer);
-        });
-        exporting.await?
-    };
-    drop(show);
-    if is_live {
-        out.warn("the archive is not of one instant, because the volume has `consistency: live`");
-    }
+    let mut file = path.map(ExportFile::create).transpose()?;
+    let mut archive = open_download(&args, client, out).await?;
+
     let progress = CopyProgress::new(out);
     let mut bytes = 0;
     while let Some(chunk) = archive.try_next().await? {
         match &mut file {
-            Some((file, _)) => file.write_all(&chunk).map_err(fail)?,
+            Some(file) => file.write(&chunk)?,
             None => out.bytes(&chunk)?,
         }
         progress.add(chunk.len());
         bytes += chunk.len() as u64;
     }
     drop(progress);
-    let (Some(path), Some((file, Some(draft)))) = (path, file) else { return out.flush() };
-    file.sync_all().and_then(|()| Ok(draft.persist(path)?)).map_err(fail)?;
+
+    // A stream may be standard output, where a report would damage the archive.
+    let Some(file) = file else { return out.flush() };
+    let Some(path) = file.complete()? else { return out.flush() };
+
+    let volume = args.volume.as_str();
     let report =
-        serde_json::json!({"volume": args.volume, "file": path.to_string_lossy(), "bytes": bytes});
-    out.result(&report, |out| {
-        out.line(&format!(
-            "Exported {} to {} ({})",
-            args.volume,
-            path.display(),
-            style::bytes(bytes)
-        ))
-    })
+        serde_json::json!({"volume": volume, "file": path.to_string_lossy(), "bytes": bytes});
+    let line = format!("Exported {volume} to {} ({})", path.display(), style::bytes(bytes));
+    out.result(&report, |out| out.line(&line))
+}
+
+/// Returns the volume's dump, or its archive as soon as its node has prepared that.
+async fn open_download(
+    args: &ExportArgs,
+    client: &Client,
+    out: &Output,
+) -> Result<BoxStream<'static, Result<Bytes, jaco_client::Error>>, Error> {
+    let volume = client.volume(&args.volume);
+    if args.dump {
+        let latest_time = args.at.as_deref().map(|at| time::point(at, out.now())).transpose()?;
+        return Ok(volume.read_dump(&DumpOptions::new().with_latest_time(latest_time)).await?);
+    }
+
+    let options =
+        ExportOptions::new().with_source_node(args.node.clone()).with_copy(args.copy.clone());
+    let export = volume.start_export(&options).await?;
+
+    if let Some(transfer) = export.transfer() {
+        let done = transfer.wait_with_progress(Duration::MAX, show_progress(out)).await?;
+        if done.consistency == CopyConsistency::Live {
+            out.warn(
+                "the archive is not of one instant, because the volume has `consistency: live`",
+            );
+        }
+    }
+    Ok(export.download().await?)
 }
 
 pub(super) async fn import(
@@ -166,22 +196,21 @@ pub(super) async fn import(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let archive =
-        match choose_file(args.input.as_deref(), io::stdin().is_terminal(), "--input")? {
-            Some(path) => read_chunks(tokio::fs::File::open(path).await.map_err(|source| {
-                Error::Local { operation: "read", path: path.to_owned(), source }
-            })?)
-            .boxed(),
-            None => read_chunks(tokio::io::stdin()).boxed(),
-        };
-    let options = args.node.map(TransferOptions::with_target).unwrap_or_default();
+    let volume = client.volume(args.volume);
+    let options = ImportOptions::new().with_target_node(args.node);
+
+    let archive = match choose_file(args.input.as_deref(), io::stdin().is_terminal(), "--input")? {
+        Some(path) => read_chunks(open_archive(path).await?).boxed(),
+        None => read_chunks(tokio::io::stdin()).boxed(),
+    };
     let progress = CopyProgress::new(out);
-    let transfer = client
-        .import_volume(
-            &args.volume,
-            &options,
-            archive.inspect_ok(move |chunk| progress.add(chunk.len())),
-        )
-        .await?;
-    finish(&transfer, args.wait.wait, client, out).await
+    let archive = archive.inspect_ok(move |chunk| progress.add(chunk.len()));
+
+    let started = volume.start_import(archive, &options).await?;
+    finish(started.accepted(), args.wait.wait, client, out).await
+}
+
+async fn open_archive(path: &Path) -> Result<tokio::fs::File, Error> {
+    let opened = tokio::fs::File::open(path).await;
+    opened.map_err(|source| Error::Local { operation: "read", path: path.to_owned(), source })
 }

@@ -1,10 +1,13 @@
 //! Implements `jaco volume backup`, `restore` and `promote`.
 
 use clap::Args;
-use jaco_api::model::{CopyConsistency, NodeName, VolumeRef};
-use jaco_client::{Client, TransferOptions};
+use jaco_api::model::{CopyConsistency, NodeName, VolumeId, VolumeRef, VolumeTransfer};
+use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
-use super::transfers::{TransferWait, announce};
+use super::{
+    report::{announce, print_dry_run},
+    transfers::TransferWait,
+};
 use crate::{
     args::{complete, time},
     error::Error,
@@ -16,7 +19,7 @@ use crate::{
 pub struct BackupVolumeArgs {
     /// Volume ID, such as shop/data.
     #[arg(value_name = "VOLUME", add = complete::volumes())]
-    volume: String,
+    volume: VolumeId,
     #[command(flatten)]
     wait: TransferWait,
 }
@@ -44,7 +47,7 @@ pub struct RestoreVolumeArgs {
     node: Option<NodeName>,
     /// Restore only this volume, into the volume with this ID.
     #[arg(long = "as", value_name = "DEPLOYMENT/NAME", add = complete::volumes())]
-    destination: Option<String>,
+    destination: Option<VolumeId>,
     /// Leave out the files that are damaged in the backup, instead of failing.
     #[arg(long)]
     partial: bool,
@@ -58,15 +61,10 @@ pub(super) async fn back_up(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let transfer = client.back_up_volume(&args.volume).await?;
-    announce(
-        &transfer,
-        &format!("Backing up {}", VolumeRef::join(&transfer.volumes)),
-        &args.wait,
-        client,
-        out,
-    )
-    .await
+    let started = client.volume(args.volume).start_backup(&VolumeBackupOptions::new()).await?;
+
+    let line = format!("Backing up {}", VolumeRef::join(&started.accepted().volumes));
+    announce(started.accepted(), &line, args.wait.wait, client, out).await
 }
 
 pub(super) async fn restore(
@@ -74,28 +72,49 @@ pub(super) async fn restore(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let mut options = TransferOptions::default();
-    options.to = args.node;
-    options.partial = args.partial;
-    options.dry_run = args.dry_run;
-    options.at = args.at.map(|at| time::point(&at, out.now())).transpose()?;
-    let transfer =
-        client.restore_volume(&args.subject.volume, args.destination.as_deref(), &options).await?;
-    transfer.reason.iter().for_each(|warning| out.warn(warning));
-    if transfer.consistency == CopyConsistency::Live {
+    let latest_time = args.at.map(|at| time::point(&at, out.now())).transpose()?;
+    let mut options = RestoreOptions::new()
+        .with_target_node(args.node)
+        .with_latest_time(latest_time)
+        .with_partial(args.partial);
+
+    let replaced = if let Some(destination) = args.destination {
+        options = options.with_backup_of(args.subject.volume);
+        client.volume(destination)
+    } else {
+        client.volume(args.subject.volume)
+    };
+
+    if args.dry_run {
+        let plan = replaced.plan_restore(&options).await?;
+        warn_about_backup(&plan, out);
+        return print_dry_run(&plan, &format!("restore {}", describe_restore(&plan)), out);
+    }
+
+    let started = replaced.start_restore(&options).await?;
+    warn_about_backup(started.accepted(), out);
+    let line = format!("Restoring {}", describe_restore(started.accepted()));
+    announce(started.accepted(), &line, args.subject.wait.wait, client, out).await
+}
+
+fn warn_about_backup(restore: &VolumeTransfer, out: &Output) {
+    if let Some(warning) = &restore.reason {
+        out.warn(warning);
+    }
+    if restore.consistency == CopyConsistency::Live {
         out.warn("the backup is not of one instant, because it was taken with `consistency: live`");
     }
-    let volumes = VolumeRef::join(&transfer.volumes);
-    let size = style::bytes(transfer.total_bytes);
-    let plan = format!(
-        "{volumes} ({size}) on {} from the backup of {}",
-        transfer.to,
-        transfer.backup.clone().unwrap_or_default().taken_at
-    );
-    if args.dry_run {
-        return out.result(&transfer, |out| out.line(&format!("Would restore {plan}")));
+}
+
+fn describe_restore(restore: &VolumeTransfer) -> String {
+    let volumes = VolumeRef::join(&restore.volumes);
+    let size = style::bytes(restore.total_bytes);
+    let target = format!("{volumes} ({size}) on {}", restore.to);
+
+    match &restore.backup {
+        Some(backup) => format!("{target} from the backup of {}", backup.taken_at),
+        None => target,
     }
-    announce(&transfer, &format!("Restoring {plan}"), &args.subject.wait, client, out).await
 }
 
 pub(super) async fn promote(
@@ -103,14 +122,21 @@ pub(super) async fn promote(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let mut options = TransferOptions::default();
-    options.dry_run = args.dry_run;
-    let transfer = client.promote_volume(&args.subject.volume, &options).await?;
-    let loss = transfer.reason.as_deref().unwrap_or_default();
-    let plan =
-        format!("the copy of {} on {}; {loss}", VolumeRef::join(&transfer.volumes), transfer.to);
+    let volume = client.volume(args.subject.volume);
+    let options = PromoteOptions::new();
+
     if args.dry_run {
-        return out.result(&transfer, |out| out.line(&format!("Would promote {plan}")));
+        let plan = volume.plan_promotion(&options).await?;
+        return print_dry_run(&plan, &format!("promote {}", describe_promotion(&plan)), out);
     }
-    announce(&transfer, &format!("Promoting {plan}"), &args.subject.wait, client, out).await
+
+    let started = volume.start_promotion(&options).await?;
+    let line = format!("Promoting {}", describe_promotion(started.accepted()));
+    announce(started.accepted(), &line, args.subject.wait.wait, client, out).await
+}
+
+fn describe_promotion(promotion: &VolumeTransfer) -> String {
+    let volumes = VolumeRef::join(&promotion.volumes);
+    let loss = promotion.reason.as_deref().unwrap_or_default();
+    format!("the copy of {volumes} on {}; {loss}", promotion.to)
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use jaco_api::model::{ReplicaState, TransferPhase, VolumeTransfer};
+use jaco_api::model::{ReplicaState, ReplicaStatus, TransferPhase, VolumeTransfer};
 use jaco_client::{Client, StatusQuery};
 
 use crate::{
@@ -18,7 +18,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The time in which services must be healthy on their new data.
 const START_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Returns a function that shows a transfer as a bar on a terminal, and as occasional lines elsewhere.
+/// Returns a function that shows a transfer as a bar on a terminal, and as occasional lines
+/// elsewhere.
 pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<> {
     let bar = if out.draws { ProgressBar::no_length() } else { ProgressBar::hidden() }
         .with_finish(ProgressFinish::AndClear);
@@ -26,6 +27,7 @@ pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<>
         ProgressStyle::with_template("{msg} {wide_bar} {bytes}/{total_bytes} {eta}")
             .expect("the template is valid"),
     );
+
     let stderr = out.stderr();
     let mut logged = Instant::now();
     let mut reason = None;
@@ -37,10 +39,14 @@ pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<>
         } else {
             transfer.phase.as_str()
         });
-        if let Some(new) = transfer.reason.as_ref().filter(|_| transfer.reason != reason) {
+
+        if let Some(new) = &transfer.reason
+            && transfer.reason != reason
+        {
             bar.suspend(|| stderr.say(new));
             reason = Some(new.clone());
         }
+
         if bar.is_hidden() && logged.elapsed() > LOG_INTERVAL {
             logged = Instant::now();
             stderr.say(&format!(
@@ -53,16 +59,21 @@ pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<>
     }
 }
 
+/// Waits without a time limit until a transfer has succeeded and its services run.
 pub(super) async fn wait_for(
     transfer: &VolumeTransfer,
     client: &Client,
     out: &Output,
 ) -> Result<VolumeTransfer, Error> {
-    let done = client.wait_for_transfer(&transfer.id, show_progress(out)).await?;
-    wait_for_services(&done, client).await.map(|()| done)
+    let handle = client.transfer(transfer.transfer_id());
+    let done = handle.wait_with_progress(Duration::MAX, show_progress(out)).await?;
+
+    wait_for_services(&done, client).await?;
+    Ok(done)
 }
 
-/// Waits until a time limit or Ctrl-C. The signal no longer ends the process, so this must be the last wait of a command.
+/// Waits until a time limit or Ctrl-C. The signal no longer ends the process, so this must be the
+/// last wait of a command.
 pub(super) async fn follow(
     transfer: &VolumeTransfer,
     limit: Option<Duration>,
@@ -83,38 +94,46 @@ pub(super) async fn follow(
     })
 }
 
+/// Returns whether a replica has to start on the data of a transfer, and does not run yet.
+fn is_awaited(replica: &ReplicaStatus, transfer: &VolumeTransfer) -> bool {
+    let service = format!("{}/{}", replica.id.deployment, replica.id.service);
+    let is_scheduled_run = replica.tick.is_some();
+
+    replica.node == transfer.to
+        && !is_scheduled_run
+        && transfer.services.contains(&service)
+        && !matches!(replica.state, ReplicaState::Running | ReplicaState::Completed)
+}
+
+fn describe_replica(replica: &ReplicaStatus) -> String {
+    match &replica.reason {
+        Some(reason) => format!("{}: {}", replica.id, reason.message),
+        None => format!("{}: {}", replica.id, replica.state.as_str()),
+    }
+}
+
 async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
     let query = StatusQuery::default();
     let mut waiting = Vec::new();
     let settled = client.follow(&query, |view| {
-        let own = view.replicas().filter(|r| {
-            r.node == transfer.to
-                && r.tick.is_none()
-                && transfer.services.contains(&format!("{}/{}", r.id.deployment, r.id.service))
-        });
-        let own: Vec<_> = own
-            .filter(|r| !matches!(r.state, ReplicaState::Running | ReplicaState::Completed))
-            .collect();
-        waiting = own
-            .iter()
-            .map(|r| {
-                format!(
-                    "{}: {}",
-                    r.id,
-                    r.reason.as_ref().map_or(r.state.as_str(), |reason| &reason.message)
-                )
-            })
-            .collect();
-        if own.is_empty() || own.iter().any(|r| r.state == ReplicaState::Failed) {
+        let awaited: Vec<_> = view.replicas().filter(|r| is_awaited(r, transfer)).collect();
+        waiting = awaited.iter().copied().map(describe_replica).collect();
+
+        if awaited.is_empty() || awaited.iter().any(|r| r.state == ReplicaState::Failed) {
             ControlFlow::Break(())
         } else {
             ControlFlow::Continue(())
         }
     });
-    tokio::time::timeout(START_TIMEOUT, settled).await.ok().transpose()?;
+
+    // When the time is over, the last view has the replicas that do not run.
+    if let Ok(result) = tokio::time::timeout(START_TIMEOUT, settled).await {
+        result?;
+    }
     if waiting.is_empty() {
         return Ok(());
     }
+
     Err(Error::Refused {
         message: format!(
             "the data is on {}, but its services are not running: {}",

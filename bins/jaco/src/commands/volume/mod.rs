@@ -3,11 +3,12 @@
 mod archives;
 mod backups;
 pub(crate) mod follow;
+mod report;
 pub(crate) mod transfers;
 
 use clap::Subcommand;
 use jaco_api::model::NodeName;
-use jaco_client::Client;
+use jaco_client::{Client, ForgetVolumeOptions, RemoveVolumeOptions};
 use serde::Serialize;
 
 use crate::{
@@ -31,8 +32,9 @@ pub enum Command {
     },
     /// Move a volume and its services to another node.
     #[command(
-        after_help = "The data is copied while the services run; they stop only for the last changes. Everything that \
-                      shared volumes or sidecars tie together moves together. The previous data stays for a week."
+        after_help = "The data is copied while the services run; they stop only for the last \
+                      changes. Services that share a volume move together, with their sidecars. \
+                      The previous data stays for a week."
     )]
     Move(transfers::MoveArgs),
     /// Write one instant of a volume as a tar archive.
@@ -52,13 +54,13 @@ pub enum Command {
         volume: Option<String>,
     },
     /// Replace a volume with a backup, and restart its services.
-    #[command(
-        after_help = "Without --as, the other volumes of the same backup are restored too. The previous data stays for a week."
-    )]
+    #[command(after_help = "Without --as, the other volumes of the same backup are restored too. \
+                      The previous data stays for a week.")]
     Restore(backups::RestoreVolumeArgs),
     /// Start the services of a volume on its standing copy, because its node is down.
     #[command(
-        after_help = "Writes since the copy are lost. If the node returns, its data is kept as a diverged copy."
+        after_help = "Writes since the copy are lost. If the node returns, its data is kept as a \
+                      diverged copy."
     )]
     Promote(backups::PromoteArgs),
     /// List standing copies, and the previous data of moved or replaced volumes.
@@ -140,7 +142,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
     match command {
         Command::List => volumes::run(client, out).await,
         Command::Inspect { volumes } => volumes::inspect(&volumes, client, out).await,
-        Command::Move(args) => transfers::run_move(&args, client, out).await,
+        Command::Move(args) => transfers::run_move(args, client, out).await,
         Command::Export(args) => archives::export(args, client, out).await,
         Command::Import(args) => archives::import(args, client, out).await,
         Command::Clone(args) => transfers::run_clone(args, client, out).await,
@@ -171,14 +173,17 @@ async fn adopt(
     out: &mut Output,
 ) -> Result<(), Error> {
     client.adopt_volumes(volumes, node).await?;
+
     out.result(&VolumeAdoptionReport { volumes, node, adopted: true }, |out| {
-        volumes
-            .iter()
-            .try_for_each(|volume| out.line(&format!("Adopted volume {volume} on {node}")))
+        for volume in volumes {
+            out.line(&format!("Adopted volume {volume} on {node}"))?;
+        }
+        Ok(())
     })?;
     out.flush()?;
     out.say(&format!(
-        "The services move to {node}; `jaco status` shows their progress. A previous copy is kept as a spare."
+        "The services move to {node}; `jaco status` shows their progress. \
+         A previous copy is kept as a spare."
     ));
     Ok(())
 }
@@ -189,7 +194,8 @@ async fn forget(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    client.forget_volume(volume, node).await?;
+    client.volume(volume).forget(&ForgetVolumeOptions::new().with_node(node.cloned())).await?;
+
     let place = node.map(|node| format!(" on {node}")).unwrap_or_default();
     let report = ForgottenVolumeReport { volume, node, forgotten: true };
     out.result(&report, |out| out.line(&format!("Forgot volume {volume}{place}")))?;
@@ -207,10 +213,10 @@ async fn remove(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    match node {
-        Some(node) => client.remove_volume_from(volume, node, force).await?,
-        None => client.remove_volume(volume, force).await?,
-    }
+    // The cluster also removes a copy by this request, if no volume has the name.
+    let options = RemoveVolumeOptions::new().with_node(node.cloned()).with_force(force);
+    client.volume(volume).remove(&options).await?;
+
     let place = node.map(|node| format!(" from {node}")).unwrap_or_default();
     let report = VolumeRemovalReport { volume, node, removed: true };
     out.item(&report, |out| out.line(&format!("Removing volume {volume}{place}")))

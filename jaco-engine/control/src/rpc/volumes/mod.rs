@@ -4,6 +4,7 @@ mod backups;
 pub(super) mod data;
 pub(super) mod inventories;
 mod planning;
+mod progress;
 pub(super) mod transfers;
 
 use std::sync::Arc;

@@ -236,7 +236,7 @@ async fn audit_download(
 }
 
 /// Returns whether the caller may see all volumes of a transfer and of its backup.
-fn is_visible(transfer: &VolumeTransfer, visible: &VisibleDeployments) -> bool {
+pub(super) fn is_visible(transfer: &VolumeTransfer, visible: &VisibleDeployments) -> bool {
     let stored = transfer.backup.iter().flat_map(|backup| &backup.volumes);
     let mut volumes = transfer.all_volumes().chain(stored.map(|stored| &stored.volume));
     volumes.all(|volume| visible.includes(&volume.deployment))
@@ -259,7 +259,7 @@ fn find_transfer<'a>(
     let newest_of_volume = || {
         let running = state.transfers().filter(|transfer| !transfer.has_ended());
         running
-            .filter(|transfer| transfer.all_volumes().any(|volume| volume.id == id))
+            .filter(|transfer| transfer.all_volumes().any(|v| v.id == id || v.name == id))
             .max_by_key(|transfer| transfer.started_at)
     };
     let Some(transfer) = state.transfer(id).or_else(newest_of_volume) else {
@@ -274,7 +274,7 @@ fn find_transfer<'a>(
 
 /// Adds what only the working node knows about a running transfer. The state has no progress,
 /// because every update would be an entry in the log.
-async fn add_progress(api: &Arc<Api>, transfer: &mut VolumeTransfer) {
+pub(super) async fn add_progress(api: &Arc<Api>, transfer: &mut VolumeTransfer) {
     if transfer.has_ended() || transfer.has_succeeded() {
         return;
     }

@@ -4,7 +4,7 @@ use jaco_api::{
     manifest::ResolveOptions,
     model::{Digest, Hazard, VolumeDetails, VolumeKind, VolumeState},
 };
-use jaco_client::Error;
+use jaco_client::{Error, ForgetVolumeOptions, RemoveVolumeOptions};
 
 use super::manifest::resolve;
 use crate::{
@@ -47,7 +47,9 @@ impl Operator {
         let Some(volume) = self.find_volumes(deployment, source).await?.pop() else {
             return Ok(Answer::Refused("no such volume".to_owned()));
         };
-        self.through.remove_volume(&volume.id, true).await.map(|()| Answer::Done(None))
+        let options = RemoveVolumeOptions::new().with_force(true);
+        self.through.volume(volume.volume_id()).remove(&options).await?;
+        Ok(Answer::Done(None))
     }
 
     /// Lets the services use a spare of a volume.
@@ -69,7 +71,12 @@ impl Operator {
         let mut answer = Answer::Refused("no missing volume".to_owned());
         for (name, node) in &self.missing_volumes {
             // After an error, other volumes may have been forgotten, so the result is not a refusal.
-            if let Err(error) = self.through.forget_volume(name, Some(node)).await {
+            if let Err(error) = self
+                .through
+                .volume(name.as_str())
+                .forget(&ForgetVolumeOptions::new().with_node(node.clone()))
+                .await
+            {
                 return Ok(Answer::Failed(error.to_string()));
             }
             answer = Answer::Done(None);

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path, time::Duration};
 
 use jaco_api::model::TransferPhase;
-use jaco_client::{Apply, TransferOptions};
+use jaco_client::{Apply, MoveOptions};
 use jaco_engine::testing::cluster::host_name;
 use jaco_runtime::{container::RuntimeError, testing::Op};
 use jaco_sim::{run::scratch, world::streams::Streams};
@@ -100,10 +100,12 @@ async fn disturb_move(fault: MoveFault, step: u32, outage: Duration) {
     let leader = sim.leader().unwrap();
     let id = sim
         .client(leader)
-        .move_volume("shop/data", &TransferOptions::with_target(host_name(target)))
+        .volume("shop/data")
+        .start_move(&MoveOptions::new().with_target_node(host_name(target)))
         .await
         .unwrap()
-        .id;
+        .id()
+        .to_string();
     counter
         .write_until(&sim, 1, |_| sim.state(leader).transfer(&id).is_some_and(|t| t.step >= step))
         .await;

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, time::Duration};
 
 use jaco_api::model::{CopyRole, Span, TransferKind};
-use jaco_client::TransferOptions;
+use jaco_client::{PromoteOptions, RestoreOptions, VolumeBackupOptions};
 use jaco_engine::testing::cluster::host_name;
 use jaco_runtime::container::ContainerStatus;
 use jaco_sim::{run::scratch, world::streams::Streams};
@@ -196,9 +196,12 @@ async fn an_old_copy_waits_for_its_promotion_which_survives_a_crash_at_any_step(
         let started = ledger
             .sim
             .client((source + 1) % HOSTS)
-            .promote_volume("shop/data", &TransferOptions::default())
+            .volume("shop/data")
+            .start_promotion(&PromoteOptions::new())
             .await
-            .unwrap();
+            .unwrap()
+            .accepted()
+            .clone();
         let target = (0..HOSTS).find(|at| host_name(*at) == started.to).unwrap();
         ledger
             .write_until(1, |own| {
@@ -221,19 +224,25 @@ async fn a_backup_or_a_restore_that_crashes_at_any_step_leaves_the_service_runni
         let key = jaco_backup::RecoveryKey::generate().recipient().to_string();
         ledger.sim.client(0).set_setting("recovery_key", &key).await.unwrap();
         ledger.settle().await;
-        ledger.sim.client(0).back_up_volume("shop/data").await.unwrap();
+        ledger
+            .sim
+            .client(0)
+            .volume("shop/data")
+            .start_backup(&VolumeBackupOptions::new())
+            .await
+            .unwrap();
         ledger.settle().await;
         for (step, victim) in (0..5).flat_map(|step| (0..HOSTS).map(move |victim| (step, victim))) {
             for is_restore in [false, true] {
                 println!("{consistency}: {victim} crashes at step {step}; restore: {is_restore}");
                 let client = ledger.sim.client(0);
                 let started = match is_restore {
-                    true => {
-                        client.restore_volume("shop/data", None, &TransferOptions::default()).await
+                    true => client.volume("shop/data").start_restore(&RestoreOptions::new()).await,
+                    false => {
+                        client.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await
                     }
-                    false => client.back_up_volume("shop/data").await,
                 };
-                let id = started.unwrap().id;
+                let id = started.unwrap().id().to_string();
                 ledger
                     .write_until(1, |own| {
                         own.sim

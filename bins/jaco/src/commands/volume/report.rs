@@ -1,0 +1,118 @@
+//! Prints the plans and the results of transfers.
+
+use std::{fmt::Write as _, time::Duration};
+
+use jaco_api::model::{TransferKind, VolumeRef, VolumeTransfer};
+use jaco_client::Client;
+
+use super::follow::follow;
+use crate::{
+    error::Error,
+    output::{Output, style},
+    resources::backups,
+};
+
+/// Describes a planned move or clone, for the end of a sentence.
+pub(super) fn describe_plan(transfer: &VolumeTransfer) -> String {
+    let VolumeTransfer { from, to, services, expected_downtime, .. } = transfer;
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let size = style::bytes(transfer.total_bytes);
+    let target = match &transfer.destination {
+        Some(volume) => format!("{} on {to}", volume.id),
+        None => to.to_string(),
+    };
+
+    let mut text = format!("{volumes} ({size}) from {from} to {target}");
+    if !services.is_empty() {
+        let _ = write!(text, "; expected downtime of {}: {expected_downtime}", services.join(", "));
+    }
+    if let Some(reason) = &transfer.reason {
+        let _ = write!(text, " ({reason})");
+    }
+    text
+}
+
+/// Describes a transfer that has succeeded.
+pub(super) fn describe_result(transfer: &VolumeTransfer) -> String {
+    if transfer.kind.is_backup()
+        && let Some(backup) = &transfer.backup
+    {
+        let volumes = backups::join_volumes(backup);
+        let size = style::bytes(backup.bytes());
+        let added = style::bytes(backup.added_bytes);
+        return format!("Backed up {volumes} to {} ({size}, {added} added)", backup.location());
+    }
+
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let sent = style::bytes(transfer.sent_bytes);
+    let to = &transfer.to;
+    match (transfer.kind, &transfer.destination) {
+        (TransferKind::Restore, _) => format!("Restored {volumes} on {to}"),
+        (TransferKind::Failover, _) => format!("Promoted the copy of {volumes} on {to}"),
+        (TransferKind::Clone, Some(destination)) => {
+            format!("Cloned {volumes} to {} on {to} ({sent} sent)", destination.id)
+        }
+        (TransferKind::Import, _) => format!("Imported {volumes} on {to} ({sent} sent)"),
+        _ => format!("Moved {volumes} to {to} ({sent} sent)"),
+    }
+}
+
+/// Prints the result of a dry run. `action` begins with a verb.
+pub(super) fn print_dry_run(
+    plan: &VolumeTransfer,
+    action: &str,
+    out: &mut Output,
+) -> Result<(), Error> {
+    out.result(plan, |out| out.line(&format!("Would {action}")))
+}
+
+/// Prints that a transfer has started, and follows it if the user waits.
+pub(super) async fn announce(
+    transfer: &VolumeTransfer,
+    line: &str,
+    wait: Option<Duration>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    if wait.is_some() {
+        out.say(line);
+        return finish(transfer, wait, client, out).await;
+    }
+
+    out.result(transfer, |out| out.line(line))?;
+    out.flush()?;
+    out.say("`jaco volume transfers --wait` follows it.");
+    Ok(())
+}
+
+/// Waits for a transfer, and prints its result.
+pub(super) async fn finish(
+    transfer: &VolumeTransfer,
+    limit: Option<Duration>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let done = follow(transfer, limit, client, out).await?;
+    out.result(&done, |out| out.line(&describe_result(&done)))?;
+    out.flush()?;
+
+    // A warning from the plan was printed before the wait.
+    if let Some(warning) = &done.reason
+        && done.reason != transfer.reason
+    {
+        out.warn(warning);
+    }
+
+    // The transfer has succeeded, so the command must not fail because this remark is missing.
+    let Ok(copies) = client.volume_copies().await else { return Ok(()) };
+    let previous = copies.iter().find(|copy| copy.copy_id() == done.previous_data());
+    if let Some(copy) = previous
+        && copy.expires_at.is_some()
+    {
+        out.say(&format!(
+            "The previous data stays on {} for a week; `jaco volume remove {}` deletes it.",
+            copy.node, copy.id
+        ));
+    }
+    Ok(())
+}

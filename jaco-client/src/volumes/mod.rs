@@ -1,0 +1,113 @@
+//! The calls for volumes, their copies, their backups and their transfers.
+//!
+//! `Client` has the calls for the whole cluster, [`VolumeHandle`] those for one volume, and
+//! [`TransferHandle`] those for one transfer.
+
+mod archives;
+mod backups;
+pub(crate) mod compat;
+mod handle;
+mod options;
+mod removal;
+mod transfer_handle;
+mod transfer_updates;
+mod transfers;
+
+use jaco_api::{
+    model::{NodeName, VolumeCopy, VolumeDetails, VolumeSummary},
+    pb::{self, resources_client::ResourcesClient},
+};
+use tonic::transport::Channel;
+
+pub use self::{
+    archives::VolumeExport,
+    handle::VolumeHandle,
+    options::{
+        CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions,
+        ImportOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions,
+        VolumeBackupOptions,
+    },
+    transfer_handle::{StartedTransfer, TransferHandle},
+};
+use crate::{
+    Client, Error,
+    call::{MAX_MESSAGE_BYTES, request_id},
+    retry::Idempotent,
+};
+
+pub(crate) fn resources(channel: Channel) -> ResourcesClient<Channel> {
+    ResourcesClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
+}
+
+/// Converts the messages of a response to the model.
+fn decode_all<M, T>(messages: Vec<M>) -> Result<Vec<T>, Error>
+where
+    T: TryFrom<M, Error: std::error::Error + Send + Sync + 'static>,
+{
+    messages.into_iter().map(|message| T::try_from(message).map_err(Error::answer)).collect()
+}
+
+/// # Volumes
+///
+/// [`volume`](Self::volume) returns a handle with the calls for one volume.
+impl Client {
+    /// Lists every volume, also those of deleted deployments, sorted by name.
+    ///
+    /// # Errors
+    /// `version_mismatch` when the node does not support the call.
+    pub async fn volumes(&self) -> Result<Vec<VolumeSummary>, Error> {
+        decode_all(self.list_volumes(false).await?)
+    }
+
+    /// Lists every volume on every node with the name that people know, its kind, state and users.
+    /// With `measure`, the nodes are asked for the sizes and whether the volumes still exist, which
+    /// takes longer. Nodes before 0.1.2 report no sizes, and only the users in the volume's own
+    /// deployment.
+    ///
+    /// # Errors
+    /// `version_mismatch` when the node does not support the call.
+    pub async fn volume_details(&self, measure: bool) -> Result<Vec<VolumeDetails>, Error> {
+        decode_all(self.list_volumes(measure).await?)
+    }
+
+    /// Lists the copies of volumes.
+    ///
+    /// # Errors
+    /// `version_mismatch` when the node does not support the call.
+    pub async fn volume_copies(&self) -> Result<Vec<VolumeCopy>, Error> {
+        decode_all(self.list_transfers(false).await?.copies)
+    }
+
+    /// Records that volumes are on a node; each name is an [id](VolumeDetails::id) or a name in the
+    /// container engine. The cluster checks that the node has the volumes, moves their services
+    /// there, and keeps the previous copies as spares. No data is copied.
+    ///
+    /// # Errors
+    /// `volume_not_found`, `unknown_node`; `version_mismatch` for nodes before 0.1.2.
+    pub async fn adopt_volumes(
+        &self,
+        names: &[impl AsRef<str>],
+        node: &NodeName,
+    ) -> Result<(), Error> {
+        let request = pb::AdoptVolumesRequest {
+            names: names.iter().map(|name| name.as_ref().to_owned()).collect(),
+            node: node.to_string(),
+            request_id: request_id(),
+        };
+        self.call(
+            Idempotent::Yes,
+            &request,
+            |c, r| async move { resources(c).adopt_volumes(r).await },
+        )
+        .await?;
+        Ok(())
+    }
+
+    async fn list_volumes(&self, measure: bool) -> Result<Vec<pb::VolumeSummary>, Error> {
+        let request = pb::ListVolumesRequest { measure };
+        let response = self
+            .call(Idempotent::Yes, &request, |c, r| async move { resources(c).volumes(r).await })
+            .await?;
+        Ok(response.volumes)
+    }
+}
