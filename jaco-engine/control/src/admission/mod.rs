@@ -63,7 +63,9 @@ pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity,
 };
 pub(crate) use volumes::transfer_options::check_transfer_options;
-pub(crate) use volumes::transfers::{TransferPlanner, find_copied, permit_volumes, remove_copy};
+pub(crate) use volumes::transfers::{
+    NodeOption, TransferPlanner, find_copied, permit_volumes, remove_copy,
+};
 pub(crate) use volumes::writers::data_warnings;
 pub use volumes::{
     ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery, pinned_host_paths,

@@ -10,11 +10,16 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId};
+use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions};
 use tempfile::TempPath;
 
-use super::{follow::show_progress, report::finish, transfers::TransferWait};
+use super::{
+    compat::{NodeAsSource, NodeAsTarget},
+    follow::show_progress,
+    report::{finish, print_dry_run},
+    transfers::TransferTimeLimit,
+};
 use crate::{
     archive::chunks::{CopyProgress, read_chunks},
     args::{complete, time},
@@ -37,9 +42,11 @@ pub struct ExportArgs {
     copy: Option<CopyId>,
     /// Source node, if several nodes have the volume.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
-    node: Option<NodeName>,
+    from: Option<NodeName>,
+    #[command(flatten)]
+    deprecated: NodeAsSource,
     /// Write the volume's newest dump instead; see `jaco volume backups`.
-    #[arg(long, conflicts_with_all = ["copy", "node"])]
+    #[arg(long, conflicts_with_all = ["copy", "from", "node"])]
     dump: bool,
     /// Use the newest dump up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
     #[arg(long, value_name = "TIME", requires = "dump")]
@@ -67,11 +74,16 @@ pub struct ImportArgs {
     /// Tar archive to read, plain or with gzip (default: standard input).
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
-    /// Node of the volume, if it is new or several nodes have it.
+    /// Target node, if the volume is new or several nodes have it.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
-    node: Option<NodeName>,
+    to: Option<NodeName>,
     #[command(flatten)]
-    wait: TransferWait,
+    deprecated: NodeAsTarget,
+    /// Show the volume, its node and its services without reading the archive or changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    limit: TransferTimeLimit,
 }
 
 /// Returns the file of an option, or `None` for the standard stream, which must not be a terminal.
@@ -176,8 +188,8 @@ async fn open_download(
         return Ok(volume.read_dump(&DumpOptions::new().with_latest_time(latest_time)).await?);
     }
 
-    let options =
-        ExportOptions::new().with_source_node(args.node.clone()).with_copy(args.copy.clone());
+    let from = args.from.clone().or(args.deprecated.read(out));
+    let options = ExportOptions::new().with_source_node(from).with_copy(args.copy.clone());
     let export = volume.start_export(&options).await?;
 
     if let Some(transfer) = export.transfer() {
@@ -197,7 +209,16 @@ pub(super) async fn import(
     out: &mut Output,
 ) -> Result<(), Error> {
     let volume = client.volume(args.volume);
-    let options = ImportOptions::new().with_target_node(args.node);
+    let options = ImportOptions::new().with_target_node(args.to.or(args.deprecated.read(out)));
+
+    if args.dry_run {
+        // A mistyped file would fail the real command.
+        if let Some(path) = args.input.as_deref().filter(|path| *path != "-") {
+            open_archive(path).await?;
+        }
+        let plan = volume.plan_import(&options).await?;
+        return print_dry_run(&plan, &describe_import(&plan), out);
+    }
 
     let archive = match choose_file(args.input.as_deref(), io::stdin().is_terminal(), "--input")? {
         Some(path) => read_chunks(open_archive(path).await?).boxed(),
@@ -207,7 +228,15 @@ pub(super) async fn import(
     let archive = archive.inspect_ok(move |chunk| progress.add(chunk.len()));
 
     let started = volume.start_import(archive, &options).await?;
-    finish(started.accepted(), args.wait.wait, client, out).await
+    finish(started.accepted(), args.limit.wait, client, out).await
+}
+
+fn describe_import(plan: &VolumeTransfer) -> String {
+    let action = format!("import into {} on {}", VolumeRef::join(&plan.volumes), plan.to);
+    if plan.services.is_empty() {
+        return action;
+    }
+    format!("{action}, and restart {}", plan.services.join(", "))
 }
 
 async fn open_archive(path: &Path) -> Result<tokio::fs::File, Error> {

@@ -5,6 +5,7 @@ use jaco_api::model::{CopyConsistency, NodeName, VolumeId, VolumeRef, VolumeTran
 use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
 use super::{
+    compat::NodeAsTarget,
     report::{announce, print_dry_run},
     transfers::TransferWait,
 };
@@ -42,9 +43,11 @@ pub struct RestoreVolumeArgs {
     /// Use the newest backup up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    /// Node to restore to (default: the volume's node, or another one if that is down).
+    /// Target node (default: the volume's node, or another one if that is down).
     #[arg(long, value_name = "NODE", add = complete::nodes())]
-    node: Option<NodeName>,
+    to: Option<NodeName>,
+    #[command(flatten)]
+    deprecated: NodeAsTarget,
     /// Restore only this volume, into the volume with this ID.
     #[arg(long = "as", value_name = "DEPLOYMENT/NAME", add = complete::volumes())]
     destination: Option<VolumeId>,
@@ -74,7 +77,7 @@ pub(super) async fn restore(
 ) -> Result<(), Error> {
     let latest_time = args.at.map(|at| time::point(&at, out.now())).transpose()?;
     let mut options = RestoreOptions::new()
-        .with_target_node(args.node)
+        .with_target_node(args.to.or(args.deprecated.read(out)))
         .with_latest_time(latest_time)
         .with_partial(args.partial);
 

@@ -2,6 +2,7 @@
 
 mod archives;
 mod backups;
+mod compat;
 pub(crate) mod follow;
 mod report;
 pub(crate) mod transfers;

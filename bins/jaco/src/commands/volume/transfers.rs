@@ -7,6 +7,7 @@ use jaco_api::model::{Availability, CopyId, NodeName, TransferKind, VolumeId, Vo
 use jaco_client::{Client, CloneOptions, EvacuateOptions, MoveOptions};
 
 use super::{
+    compat::NodeAsSource,
     follow::{follow, wait_for},
     report::{announce, describe_plan, describe_result, finish, print_dry_run},
 };
@@ -26,18 +27,29 @@ pub struct TransferWait {
     pub(super) wait: Option<Duration>,
 }
 
+/// The `--wait` of commands that always wait.
+#[derive(Debug, Args)]
+pub(super) struct TransferTimeLimit {
+    /// Stop waiting after DURATION; the transfer continues (default: no limit).
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "24h")]
+    pub(super) wait: Option<Duration>,
+}
+
 /// The arguments of `jaco volume move`.
 #[derive(Debug, Args)]
 pub struct MoveArgs {
     /// Volume ID, such as shop/data.
     #[arg(value_name = "VOLUME", add = complete::volumes())]
     volume: VolumeId,
+    /// Source node, if several nodes have the volume.
+    #[arg(long, value_name = "NODE", add = complete::nodes())]
+    from: Option<NodeName>,
     /// Target node (default: chosen by the cluster).
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
-    /// Source node, if several nodes have the volume.
-    #[arg(long, value_name = "NODE", add = complete::nodes())]
-    node: Option<NodeName>,
+    #[command(flatten)]
+    deprecated: NodeAsSource,
     /// Show the size and the expected downtime without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -48,14 +60,28 @@ pub struct MoveArgs {
 /// The arguments of `jaco volume clone`.
 #[derive(Debug, Args)]
 pub struct CloneArgs {
-    #[command(flatten)]
-    source: MoveArgs,
+    /// ID of the volume to read, such as shop/data.
+    #[arg(value_name = "VOLUME", add = complete::volumes())]
+    source: VolumeId,
     /// ID of the volume to replace or create, such as staging/data.
     #[arg(value_name = "DESTINATION", add = complete::volumes())]
     destination: VolumeId,
+    /// Source node, if several nodes have the volume.
+    #[arg(long, value_name = "NODE", add = complete::nodes())]
+    from: Option<NodeName>,
+    /// Target node, if the destination is new or several nodes have it.
+    #[arg(long, value_name = "NODE", add = complete::nodes())]
+    to: Option<NodeName>,
+    #[command(flatten)]
+    deprecated: NodeAsSource,
     /// Read this copy instead of the volume; see `jaco volume copies`.
     #[arg(long, value_name = "ID")]
     copy: Option<CopyId>,
+    /// Show the size and the expected downtime without changing anything.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    limit: TransferTimeLimit,
 }
 
 pub(super) async fn run_move(
@@ -64,7 +90,8 @@ pub(super) async fn run_move(
     out: &mut Output,
 ) -> Result<(), Error> {
     let volume = client.volume(args.volume);
-    let options = MoveOptions::new().with_source_node(args.node).with_target_node(args.to);
+    let from = args.from.or(args.deprecated.read(out));
+    let options = MoveOptions::new().with_source_node(from).with_target_node(args.to);
 
     if args.dry_run {
         let plan = volume.plan_move(&options).await?;
@@ -82,19 +109,18 @@ pub(super) async fn run_clone(
     out: &mut Output,
 ) -> Result<(), Error> {
     let destination = client.volume(args.destination);
-    let options = CloneOptions::new()
-        .with_source_node(args.source.node)
-        .with_target_node(args.source.to)
-        .with_copy(args.copy);
+    let from = args.from.or(args.deprecated.read(out));
+    let options =
+        CloneOptions::new().with_source_node(from).with_target_node(args.to).with_copy(args.copy);
 
-    if args.source.dry_run {
-        let plan = destination.plan_clone_from(args.source.volume, &options).await?;
+    if args.dry_run {
+        let plan = destination.plan_clone_from(args.source, &options).await?;
         return print_dry_run(&plan, &format!("clone {}", describe_plan(&plan)), out);
     }
 
-    let started = destination.start_clone_from(args.source.volume, &options).await?;
+    let started = destination.start_clone_from(args.source, &options).await?;
     out.say(&format!("Cloning {}", describe_plan(started.accepted())));
-    finish(started.accepted(), args.source.wait.wait, client, out).await
+    finish(started.accepted(), args.limit.wait, client, out).await
 }
 
 /// Cordons a node, lists its volumes, and moves them away. Returns when their services run

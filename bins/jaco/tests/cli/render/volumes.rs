@@ -1,7 +1,8 @@
 //! Tests the commands that show or change volumes, or take a node or a deployment away from them.
 
+use clap::{Parser as _, error::ErrorKind};
 use jaco_api::error::{ApiError, ErrorCode};
-use jaco_cli::output::Width;
+use jaco_cli::{cli::Cli, output::Width};
 use jaco_client::testing::{FakeCluster, pb};
 
 use super::{jaco, jaco_with, members::node_b, shop, stdout};
@@ -263,7 +264,7 @@ async fn backups_are_taken_listed_and_restored_and_gaps_are_named() {
     for line in [
         "volume backup shop/data --wait",
         "volume backups",
-        "volume restore shop/data --at 2d --node node-b --dry-run",
+        "volume restore shop/data --at 2d --to node-b --dry-run",
         "volume restore shop/data --at never",
         "backup --test-target",
     ] {
@@ -282,4 +283,45 @@ async fn backups_are_taken_listed_and_restored_and_gaps_are_named() {
             "{text}"
         );
     }
+}
+
+#[tokio::test]
+async fn the_deprecated_node_flag_keeps_its_meaning_and_its_output() {
+    // The volume is on both nodes, and the fake prefers node-a, so the output shows the selection.
+    for (command, flag, expected) in [
+        ("move shop/data --dry-run", "--from", "from node-b"),
+        ("clone shop/data staging/data --dry-run", "--from", "from node-b"),
+        ("export shop/data", "--from", ""),
+        ("import shop/data --dry-run", "--to", "on node-b"),
+        ("restore shop/data --dry-run", "--to", "on node-b"),
+    ] {
+        let run = async |flag: &str| {
+            let line = format!("volume {command} {flag} node-b");
+            jaco(&shop_with_volumes(), &Vec::from_iter(line.split(' '))).await
+        };
+        let current = run(flag).await;
+        let deprecated = run("--node").await;
+
+        assert!(current.contains(expected) && !current.contains("[stderr]"), "{current}");
+        assert_eq!(stdout(&deprecated), current);
+        assert!(deprecated.contains(&format!("use `{flag} node-b`")), "{deprecated}");
+
+        let both = format!("jaco volume {command} {flag} node-a --node node-b");
+        let error = Cli::try_parse_from(both.split(' ')).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ArgumentConflict, "{command}");
+    }
+}
+
+#[tokio::test]
+async fn a_dry_run_of_an_import_changes_nothing() {
+    let fake = shop_with_volumes();
+    fake.edit(|t| t.volumes.truncate(1));
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("data.tar").display().to_string();
+    let command = ["volume", "import", "shop/data", "--input", &file, "--dry-run"];
+    assert!(jaco(&fake, &command).await.contains("cannot read"));
+
+    std::fs::write(&file, "rows").unwrap();
+    assert_eq!(jaco(&fake, &command).await, "Would import into shop/data on node-b\n");
+    assert!(fake.edit_transfers(|t| t.transfers.is_empty() && t.archives.is_empty()));
 }

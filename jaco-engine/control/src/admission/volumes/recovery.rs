@@ -10,7 +10,7 @@ use jaco_api::{
     },
 };
 
-use super::transfers::{TransferPlanner, permit_volumes, refuse};
+use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
 use crate::{
     scheduler::{
         backups,
@@ -23,7 +23,7 @@ use crate::{
 impl<'a> TransferPlanner<'a> {
     pub(crate) fn plan_backup(&self, id: &str, now: Timestamp) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
-        let record = self.find(id, None)?;
+        let record = self.find(id, NodeOption::Absent)?;
         if state.backup_policy(&state.volume_ref(record)).is_off {
             return Err(refuse(
                 ErrorSubcode::VolumeNotTransferable,
@@ -48,7 +48,7 @@ impl<'a> TransferPlanner<'a> {
 
     pub(crate) fn plan_promotion(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
-        let record = self.find(id, None)?;
+        let record = self.find(id, NodeOption::Absent)?;
         let from = state.node_name(record.volume.node);
         if !state.is_down(&from) {
             return Err(refuse(
@@ -163,7 +163,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     fn find_destination(&self, id: &str, nearest: &NodeName) -> Result<VolumeRef, ApiError> {
-        match self.find(id, None) {
+        match self.find(id, NodeOption::Absent) {
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 let (volume, _) = self.plan_volume(id, nearest).ok_or(error)?;
                 Ok(volume)

@@ -94,6 +94,25 @@ pub(crate) fn remove_copy(
     }
 }
 
+/// The option of a request that selects a volume's node, if several nodes have the volume.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum NodeOption {
+    From,
+    To,
+    /// This kind of transfer has no such option.
+    Absent,
+}
+
+impl NodeOption {
+    const fn hint(self) -> &'static str {
+        match self {
+            Self::From => "choose one with `--from`",
+            Self::To => "choose one with `--to`",
+            Self::Absent => "`jaco volume export --from NODE` saves the data of one node",
+        }
+    }
+}
+
 /// Plans the transfers of one request.
 pub(crate) struct TransferPlanner<'a> {
     pub(crate) state: &'a State,
@@ -115,7 +134,12 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Finds the volume that services use.
-    pub(crate) fn find(&self, id: &str, node: Option<&Node>) -> Result<&'a VolumeRecord, ApiError> {
+    pub(crate) fn find(&self, id: &str, option: NodeOption) -> Result<&'a VolumeRecord, ApiError> {
+        let node = match option {
+            NodeOption::From => self.from,
+            NodeOption::To => self.to,
+            NodeOption::Absent => None,
+        };
         let mut records = find_changeable(self.state, self.who, id, node)?;
         records.retain(|record| !record.spare && !record.volume.removing);
 
@@ -134,18 +158,14 @@ impl<'a> TransferPlanner<'a> {
             _ => Err(refuse(
                 ErrorSubcode::VolumeAmbiguous,
                 format!("several nodes have a volume {id}"),
-                "choose one with `--node`",
+                option.hint(),
             )),
         }
     }
 
     /// Finds a volume that is exported or replaced on its own.
-    fn find_single(
-        &self,
-        id: &str,
-        node: Option<&Node>,
-    ) -> Result<(VolumeRef, NodeName), ApiError> {
-        let record = self.find(id, node)?;
+    fn find_single(&self, id: &str, option: NodeOption) -> Result<(VolumeRef, NodeName), ApiError> {
+        let record = self.find(id, option)?;
         if self.state.volume_kind(record) == VolumeKind::File {
             return Err(refuse(
                 ErrorSubcode::VolumeNotTransferable,
@@ -278,7 +298,7 @@ impl<'a> TransferPlanner<'a> {
         };
 
         let Some(copy) = copy else {
-            let (volume, node) = self.find_single(id, self.from)?;
+            let (volume, node) = self.find_single(id, NodeOption::From)?;
             let mut transfer = plan(volume, node);
             transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
             return Ok(transfer);
@@ -334,7 +354,7 @@ impl<'a> TransferPlanner<'a> {
         id: &str,
         nearest: &NodeName,
     ) -> Result<VolumeTransfer, ApiError> {
-        let (volume, to) = match self.find_single(id, self.to) {
+        let (volume, to) = match self.find_single(id, NodeOption::To) {
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 self.plan_volume(id, nearest).ok_or(error)?
             }

@@ -13,7 +13,9 @@ use super::{
     transfers::TransferService,
 };
 use crate::{
-    admission::{TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes},
+    admission::{
+        NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,
+    },
     state::VolumeRecord,
 };
 
@@ -42,7 +44,7 @@ impl TransferService {
 
         let planned = match kind {
             TransferKind::Move => {
-                let record = planner.find(id, planner.from)?;
+                let record = planner.find(id, NodeOption::From)?;
                 return Ok(vec![self.plan_move(planner, record).await?]);
             }
             TransferKind::Restore => {
