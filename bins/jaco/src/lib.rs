@@ -29,7 +29,10 @@ mod upgrades;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::{
+    CommandFactory as _, FromArgMatches as _,
+    error::{ContextKind, ContextValue},
+};
 use jaco_client::SshDestination;
 
 use crate::{
@@ -58,7 +61,7 @@ pub fn main() -> ExitCode {
         .and_then(|matches| Cli::from_arg_matches(&matches))
     {
         Ok(cli) => cli,
-        Err(e) => return usage(&help::suggest_alternative(&e).unwrap_or(e)),
+        Err(e) => return usage(&explain_usage_error(e)),
     };
     let mut out = Output::of_process(&cli.global, &env);
     output::log::start(&cli.global, &env);
@@ -72,8 +75,33 @@ pub fn main() -> ExitCode {
     runtime.shutdown_background();
     match result.and_then(|()| out.flush()) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(e) => out.fail(&e),
+        Err(e) => {
+            let code = out.fail(&e);
+            if e.exit_code() != 0
+                && let Some(hint) = explain_wait()
+            {
+                out.hint(&hint);
+            }
+            code
+        }
     }
+}
+
+/// Returns a hint if the arguments of the process have a time limit that `--wait` did not get.
+fn explain_wait() -> Option<String> {
+    let words = std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned());
+    args::detached_wait::explain_detached_wait(&words.collect::<Vec<_>>())
+}
+
+/// Replaces an error of the parser with a better one, if its cause is a common mistake.
+fn explain_usage_error(mut error: clap::Error) -> clap::Error {
+    if let Some(alternative) = help::suggest_alternative(&error) {
+        return alternative;
+    }
+    if let Some(hint) = explain_wait() {
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
+    }
+    error
 }
 
 fn usage(error: &clap::Error) -> ExitCode {

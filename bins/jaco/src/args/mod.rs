@@ -2,6 +2,7 @@
 
 pub mod change;
 pub mod complete;
+pub(crate) mod detached_wait;
 pub(crate) mod hazards;
 pub mod images;
 pub mod preview;

@@ -76,6 +76,18 @@ fn value_name(arg: &clap::Arg) -> String {
     }
 }
 
+/// Returns what follows the name of an option, as `--help` shows it.
+fn format_value(arg: &clap::Arg) -> String {
+    if !arg.get_action().takes_values() {
+        return String::new();
+    }
+
+    let separator = if arg.is_require_equals_set() { '=' } else { ' ' };
+    let value = format!("{separator}<{}>", value_name(arg));
+    let is_optional = arg.get_num_args().is_some_and(|count| count.min_values() == 0);
+    if is_optional { format!("[{value}]") } else { value }
+}
+
 fn options(command: &Command, global: bool, text: &mut String) {
     let shown: Vec<_> = command
         .get_arguments()
@@ -91,10 +103,7 @@ fn options(command: &Command, global: bool, text: &mut String) {
         if arg.is_positional() {
             let _ = write!(name, "`<{}>`", value_name(arg));
         } else {
-            let value = match arg.get_action().takes_values() {
-                true => format!(" <{}>", value_name(arg)),
-                false => String::new(),
-            };
+            let value = format_value(arg);
             let _ = match (arg.get_short(), arg.get_long()) {
                 (Some(short), None) => write!(name, "`-{short}{value}`"),
                 (Some(short), Some(long)) => write!(name, "`-{short}`, `--{long}{value}`"),

@@ -37,3 +37,20 @@ fn the_version_names_the_commit_if_the_build_knows_it() {
         assert_eq!(String::from_utf8(output.stdout).unwrap(), expected, "{arguments:?}");
     }
 }
+
+#[test]
+fn a_time_limit_without_an_equals_sign_is_explained() {
+    for (line, code) in [("apply --wait 10m", 1), ("volume move shop/data --wait 10m", 2)] {
+        let output = Command::new(env!("CARGO_BIN_EXE_jaco"))
+            .args(line.split(' '))
+            .env_clear()
+            .env("HOME", "/nonexistent")
+            .env("JACO_SOCKET", "/nonexistent/jaco.sock")
+            .output()
+            .unwrap();
+
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(stderr.contains("needs an equals sign: `--wait=10m`"), "{stderr}");
+        assert_eq!(output.status.code(), Some(code), "{stderr}");
+    }
+}
