@@ -1,4 +1,5 @@
-//! Decodes `volumes` of `jaco.yaml`, and attaches its options to the services that mount the volumes.
+//! Decodes `volumes` of `jaco.yaml`, and attaches its options to the services that mount the
+//! volumes.
 
 mod protection;
 
@@ -159,54 +160,40 @@ fn decode_hook(
 }
 
 impl CopyDraft {
-    /// Attaches the options to a document. Relative paths have a volume only once the daemon `knows_storage`.
+    /// Attaches the options to a document. Relative paths have a volume only once the daemon
+    /// `knows_storage`.
     pub(super) fn attach(
         &self,
         document: &mut DeploymentDefinition,
         knows_storage: bool,
         report: &mut ProblemList<'_>,
     ) {
-        let key = self.key.trim_end_matches('/');
-        let named =
-            document.volumes.iter().map(|(key, spec)| (spec.engine_name.as_str(), key.as_str()));
-        let known: Vec<_> = named
-            .chain(document.services.values().flat_map(|(schedule, _)| schedule.relative_paths()))
-            .collect();
-        let Some(name) =
-            known.iter().find(|(_, other)| *other == key).map(|(name, _)| (*name).to_owned())
-        else {
-            let near = suggest::nearest(key, known.iter().map(|(_, key)| *key))
-                .map(|near| format!("did you mean `{near}`?"));
-            if knows_storage || !key.starts_with(['.', '~']) {
-                let hint = near.unwrap_or_else(|| "use a key of `volumes` in the compose file, or a relative directory such as `./data`".to_owned());
-                report.error_hint(
-                    self.mark,
-                    format!("no service mounts the volume `{}`", cut(key)),
-                    hint,
-                );
-            }
-            return;
-        };
+        let Some(name) = self.find_volume(document, knows_storage, report) else { return };
+
+        let has_backup = self.policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
+        let is_copied = has_backup || self.policy.interval.is_some();
         let is_remote = document
             .volumes
             .values()
             .any(|spec| spec.engine_name == name && network_address(&spec.driver_opts).is_some());
+
         let mut writers = Vec::new();
-        for (service, (schedule, spec)) in document
-            .services
-            .iter_mut()
-            .filter(|(_, (schedule, _))| schedule.volumes.contains(&name))
-        {
-            let has_backup = self.policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
-            if (has_backup || self.policy.interval.is_some()) && (is_remote || schedule.is_global())
-            {
+        for (service, (schedule, spec)) in &mut document.services {
+            if !schedule.volumes.contains(&name) {
+                continue;
+            }
+            if is_copied && (is_remote || schedule.is_global()) {
                 return report.error(
                     self.mark,
                     "network volumes and volumes of global services cannot have a standing copy or backups",
                 );
             }
             schedule.copy_policies.insert(name.clone(), self.policy.clone());
-            let is_written = |source: &MountSource| matches!(source, MountSource::Volume { name: other, .. } if *other == name);
+
+            let is_written = |source: &MountSource| match source {
+                MountSource::Volume { name: other, .. } => *other == name,
+                _ => false,
+            };
             let writes = if knows_storage {
                 schedule.written_data().contains(&&*name)
             } else {
@@ -216,32 +203,70 @@ impl CopyDraft {
                 writers.push((service.as_str(), &mut spec.labels));
             }
         }
+
         let names = Vec::from_iter(writers.iter().map(|(service, _)| *service)).join(", ");
         for CopyHookDraft { point, mark, service, hook } in &self.hooks {
-            let mut chosen = writers
+            if point.is_some() && self.policy.consistency == CopyConsistency::Stop {
+                report.error_hint(
+                    *mark,
+                    "hooks do not run with `consistency: stop`",
+                    "use `pre_stop` and `post_start` in the compose file",
+                );
+                continue;
+            }
+            if writers.is_empty() {
+                let message =
+                    "no long-running service writes to the volume, so the hook cannot run";
+                report.error(*mark, message);
+                continue;
+            }
+
+            // Exactly one writer must fit.
+            let mut fitting = writers
                 .iter_mut()
                 .filter(|(name, _)| service.as_ref().is_none_or(|service| service == name));
-            match (chosen.next(), chosen.next()) {
-                _ if point.is_some() && self.policy.consistency == CopyConsistency::Stop => report
-                    .error_hint(
-                        *mark,
-                        "hooks do not run with `consistency: stop`",
-                        "use `pre_stop` and `post_start` in the compose file",
-                    ),
-                (Some((_, labels)), None) => match point {
-                    Some(point) => point.add(hook.clone(), labels),
-                    None => BackupPolicy::set_dump(&name, hook, labels),
-                },
-                _ if names.is_empty() => report.error(
-                    *mark,
-                    "no long-running service writes to the volume, so the hook cannot run",
-                ),
-                _ => report.error_hint(
+            let (Some((_, labels)), None) = (fitting.next(), fitting.next()) else {
+                report.error_hint(
                     *mark,
                     "the hook needs a service that writes to the volume",
                     format!("set `service` to one of: {names}"),
-                ),
+                );
+                continue;
+            };
+            match point {
+                Some(point) => point.add(hook.clone(), labels),
+                None => BackupPolicy::set_dump(&name, hook, labels),
             }
         }
+    }
+
+    /// Returns the engine's name for the volume with this entry's key, and reports an unknown key.
+    fn find_volume(
+        &self,
+        document: &DeploymentDefinition,
+        knows_storage: bool,
+        report: &mut ProblemList<'_>,
+    ) -> Option<String> {
+        let key = self.key.trim_end_matches('/');
+        let named =
+            document.volumes.iter().map(|(key, spec)| (spec.engine_name.as_str(), key.as_str()));
+        let relative =
+            document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
+        let known: Vec<_> = named.chain(relative).collect();
+        if let Some((name, _)) = known.iter().find(|(_, other)| *other == key) {
+            return Some((*name).to_owned());
+        }
+
+        let is_relative_path = key.starts_with(['.', '~']);
+        if is_relative_path && !knows_storage {
+            return None;
+        }
+
+        let hint = match suggest::nearest(key, known.iter().map(|(_, key)| *key)) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None => "use a key of `volumes` in the compose file, or a relative directory such as `./data`".to_owned(),
+    };
+        report.error_hint(self.mark, format!("no service mounts the volume `{}`", cut(key)), hint);
+        None
     }
 }

@@ -1,4 +1,5 @@
-//! Handles the services that bring their own proxy: those on ports 80 and 443, and those that watch the engine.
+//! Handles the services that bring their own proxy: those on ports 80 and 443, and those that watch
+//! the engine.
 
 use jaco_model::model::{
     NetworkSpec, Password, RouteDefinition, RouteSettings, ServiceName, TlsMode, TlsPassthrough,
@@ -8,8 +9,8 @@ use super::Merge;
 use crate::{compose::ServiceDraft, privilege::reaches_engine, traefik};
 
 impl Merge<'_, '_, '_> {
-    /// Gives the domains that no route claims to the services that publish port 80 or 443, because the ingress has these ports
-    /// on every node. Skips services with routes.
+    /// Gives the domains that no route claims to the services that publish port 80 or 443, because
+    /// the ingress has these ports on every node. Skips services with routes.
     pub(super) fn web_ports(&mut self, routes: &mut Vec<RouteDefinition<Password>>) {
         let compose = self.compose;
         let routed = self.jaco.list_routed_services();
@@ -21,8 +22,11 @@ impl Merge<'_, '_, '_> {
                 draft.web_ports.iter().map(move |(port, mark)| (name, draft, port, *mark))
             })
             .collect();
+
+        // Each port goes to the first service that publishes it, and port 80 is handled before 443.
         ports.sort_by_key(|(_, _, port, _)| port.published);
         ports.dedup_by_key(|(_, _, port, _)| port.published);
+
         for (name, draft, port, mark) in ports {
             let target = port.target;
             let is_tls = port.published == Some(443);
@@ -35,6 +39,7 @@ impl Merge<'_, '_, '_> {
             }
             let at = present.unwrap_or(routes.len() - 1);
             let RouteDefinition { tls, options, .. } = &mut routes[at];
+
             let message = if is_tls && *tls == TlsMode::Off && *options == RouteSettings::default()
             {
                 options.passthrough = Some(TlsPassthrough {
@@ -57,16 +62,17 @@ impl Merge<'_, '_, '_> {
                     port.published.unwrap_or_default()
                 )
             };
-            let hint = match is_tls {
-                _ if traefik::is_traefik(draft) => {
-                    "`routes_from_labels: traefik` in jaco.yaml lets the ingress replace this proxy"
-                        .to_owned()
-                }
-                true => "it sees a node as the client, unless the port has `x-jaco-proxy-protocol`"
-                    .to_owned(),
-                false => format!(
+
+            let hint = if traefik::is_traefik(draft) {
+                "`routes_from_labels: traefik` in jaco.yaml lets the ingress replace this proxy"
+                    .to_owned()
+            } else if is_tls {
+                "it sees a node as the client, unless the port has `x-jaco-proxy-protocol`"
+                    .to_owned()
+            } else {
+                format!(
                     "name the domain in jaco.yaml: `routes: [{{domain: shop.example, service: {name}, port: {target}}}]`"
-                ),
+                )
             };
             if compose.preview.is_none() {
                 self.report.within(&format!("services.{name}.ports"), |report| {
@@ -87,6 +93,7 @@ impl Merge<'_, '_, '_> {
         else {
             return;
         };
+
         let named = self
             .compose
             .networks
@@ -98,6 +105,7 @@ impl Merge<'_, '_, '_> {
                 jaco_model::model::NetworkName::default_network(),
             )
         });
+
         let message = format!(
             "`{name}` sees only its own node's engine, where containers and networks have other names: starting a container on `{usual}` fails"
         );

@@ -1,6 +1,8 @@
-//! Turns a manifest into a preview, which shares no storage, network, port or domain with any other deployment.
+//! Turns a manifest into a preview, which shares no storage, network, port or domain with any other
+//! deployment.
 //!
-//! The client marks the compose document, and both the client and the daemon then isolate it in the same way.
+//! The client marks the compose document, and both the client and the daemon then isolate it in the
+//! same way.
 
 mod routes;
 
@@ -27,6 +29,8 @@ use crate::{
 /// Not an `x-` key, so that a daemon without previews refuses the document.
 const KEY: &str = "jaco-preview";
 const DEFAULT_LIMIT: u32 = 10;
+/// The number of names that a warning lists.
+const MAX_SHOWN_NAMES: usize = 10;
 
 /// A manifest's request to run as a preview.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,19 +86,26 @@ pub(super) fn detach(
     jaco: Option<&JacoDraft>,
     report: &mut ProblemList<'_>,
 ) -> Option<PreviewRequest> {
-    let (entry, jaco) = root.take(KEY).zip(jaco)?;
-    let sent =
-        entry.value.as_text().and_then(|json| serde_json::from_str::<PreviewSpec>(json).ok());
-    let spec = sent.and_then(|sent| PreviewSpec::new(sent.of, &sent.name, sent.ttl).ok());
-    let spec = spec.filter(|spec| jaco.deployment.as_ref() == Some(&spec.deployment));
-    if spec.is_none() {
-        report.error_hint(
-            entry.mark,
-            format!("`{KEY}` does not describe this deployment"),
-            "use `jaco apply --preview`",
-        );
+    let entry = root.take(KEY)?;
+    let jaco = jaco?;
+
+    if let Some(spec) = parse_mark(&entry.value)
+        && jaco.deployment.as_ref() == Some(&spec.deployment)
+    {
+        let limit = jaco.previews.limit.unwrap_or(DEFAULT_LIMIT);
+        return Some(PreviewRequest { spec, limit });
     }
-    Some(PreviewRequest { spec: spec?, limit: jaco.previews.limit.unwrap_or(DEFAULT_LIMIT) })
+
+    let message = format!("`{KEY}` does not describe this deployment");
+    report.error_hint(entry.mark, message, "use `jaco apply --preview`");
+    None
+}
+
+/// Returns `None` if the mark is malformed.
+fn parse_mark(mark: &YamlNode) -> Option<PreviewSpec> {
+    let sent: PreviewSpec = serde_json::from_str(mark.as_text()?).ok()?;
+    // The client is not trusted, so the constructor checks the values and derives the name again.
+    PreviewSpec::new(sent.of, &sent.name, sent.ttl).ok()
 }
 
 /// Gives a preview its own volumes instead of shared ones and of directories of the hosts.
@@ -106,7 +117,10 @@ pub(super) fn isolate_storage(
     if compose.preview.is_none() {
         return;
     }
+
+    // A preview has no standing copies, backups or failover.
     jaco.volumes.clear();
+
     let mut replaced = Vec::new();
     for (key, volume) in &mut compose.volumes {
         if volume.external || volume.name.is_some() || !volume.driver_opts.is_empty() {
@@ -117,6 +131,7 @@ pub(super) fn isolate_storage(
         volume.driver = String::new();
         volume.driver_opts = BTreeMap::new();
     }
+
     for draft in compose.services.values_mut().flat_map(|service| &mut service.mounts) {
         if let MountSource::Bind { path, .. } = &draft.mount.source
             && path.starts_with('/')
@@ -134,10 +149,12 @@ pub(super) fn isolate_storage(
             compose.volumes.entry(key).or_default();
         }
     }
+
     note("gets its own volumes for", replaced, report);
 }
 
-/// Isolates the rest of a preview. Refuses access to the hosts, which would lead to other deployments.
+/// Isolates the rest of a preview. Refuses access to the hosts, which would lead to other
+/// deployments.
 pub(super) fn isolate(
     document: &mut DeploymentDefinition,
     spec: &PreviewSpec,
@@ -146,38 +163,42 @@ pub(super) fn isolate(
 ) {
     routes::rename(document, spec, jaco, report);
     let variables = list_preview_variables(document, spec);
-    let [mut networks, mut ports, mut schedules]: [Vec<String>; 3] = Default::default();
+
+    let mut networks = Vec::new();
     for network in document.networks.values_mut() {
         networks.extend(network.stop_sharing());
         network.leave();
         network.set_host_access(false);
     }
+
+    let mut ports = Vec::new();
+    let mut schedules = Vec::new();
     for (name, (schedule, container)) in &mut document.services {
-        ports.extend(
-            schedule
-                .ports
-                .iter_mut()
-                .filter_map(|port| port.published.take())
-                .map(|port| port.to_string()),
-        );
+        for port in &mut schedule.ports {
+            if let Some(published) = port.published.take() {
+                ports.push(published.to_string());
+            }
+        }
         ports.extend(schedule.bound_ports.drain(..).map(|port| port.address.to_string()));
 
         if schedule.cron.is_some() {
             schedule.replicas = 0;
             schedules.push(name.to_string());
         }
+
         // A proxy that watches the engine would send it the requests of production.
-        container.labels.retain(|label, _| {
-            !["traefik.", "caddy"].iter().any(|proxy| label.to_ascii_lowercase().starts_with(proxy))
-        });
+        container.labels.retain(|label, _| !is_proxy_label(label));
         container.environment.remove("VIRTUAL_HOST");
-        container
-            .environment
-            .extend(variables.iter().map(|(name, value)| (name.clone(), Some(value.clone()))));
+
+        for (name, value) in &variables {
+            container.environment.insert(name.clone(), Some(value.clone()));
+        }
     }
+
     note("gets its own networks for", networks, report);
     note("does not publish", ports, report);
     note("suspends the schedule of", schedules, report);
+
     let rights = host_rights(document, &BindAllowlist::default());
     if !rights.is_empty() {
         let message =
@@ -190,19 +211,24 @@ pub(super) fn isolate(
     }
 }
 
+fn is_proxy_label(label: &str) -> bool {
+    let label = label.to_ascii_lowercase();
+    label.starts_with("traefik.") || label.starts_with("caddy")
+}
+
+/// Warns that the preview differs from its deployment in these things, if there are any.
 fn note(change: &str, mut names: Vec<String>, report: &mut ProblemList<'_>) {
+    if names.is_empty() {
+        return;
+    }
     names.sort();
     names.dedup();
-    if !names.is_empty() {
-        let shown: Vec<_> = names.iter().take(10).map(|name| format!("`{}`", cut(name))).collect();
-        report.warn(
-            Mark::default(),
-            format!(
-                "the preview {change} {}{}",
-                shown.join(", "),
-                if names.len() > shown.len() { " and more" } else { "" }
-            ),
-            None,
-        );
+
+    let shown: Vec<_> =
+        names.iter().take(MAX_SHOWN_NAMES).map(|name| format!("`{}`", cut(name))).collect();
+    let mut message = format!("the preview {change} {}", shown.join(", "));
+    if names.len() > MAX_SHOWN_NAMES {
+        message.push_str(" and more");
     }
+    report.warn(Mark::default(), message, None);
 }

@@ -1,6 +1,6 @@
 //! Gives a preview its own domains, and tells its application about them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{DeploymentDefinition, Password, PreviewSpec, RouteDefinition, TlsMode};
 
@@ -11,31 +11,34 @@ use crate::{
     yaml::YamlNode,
 };
 
-/// Returns the route of the application itself: the first one for a whole domain that does not redirect.
+/// Returns the route of the application itself: the first one for a whole domain that does not
+/// redirect.
 fn find_main(document: &DeploymentDefinition) -> Option<&RouteDefinition<Password>> {
     document.routes.iter().min_by_key(|route| {
         (route.options.redirect_to.is_some(), route.domain.starts_with('*'), route.path != "/")
     })
 }
 
-/// Returns the variables of an isolated preview: `JACO_PREVIEW` and, if it has routes, `JACO_URL`, `JACO_DOMAIN` and
-/// `JACO_URL_<SERVICE>`.
+/// Returns the variables of an isolated preview: `JACO_PREVIEW` and, if it has routes, `JACO_URL`,
+/// `JACO_DOMAIN` and `JACO_URL_<SERVICE>`.
 #[must_use]
 pub(crate) fn list_preview_variables(
     document: &DeploymentDefinition,
     spec: &PreviewSpec,
 ) -> BTreeMap<String, String> {
-    let served = document.routes.iter().rev().filter(|route| route.options.redirect_to.is_none());
-    let name = |route: &RouteDefinition<_>| {
-        route.service.as_str().to_ascii_uppercase().replace(['-', '.'], "_")
-    };
-    let main = find_main(document)
-        .into_iter()
-        .flat_map(|route| [("JACO_URL", route.url()), ("JACO_DOMAIN", route.domain.clone())]);
-    let fixed = main
-        .chain([("JACO_PREVIEW", spec.name.clone())])
-        .map(|(name, value)| (name.to_owned(), value));
-    served.map(|route| (format!("JACO_URL_{}", name(route)), route.url())).chain(fixed).collect()
+    let mut variables = BTreeMap::from([("JACO_PREVIEW".to_owned(), spec.name.clone())]);
+
+    if let Some(main) = find_main(document) {
+        variables.insert("JACO_URL".to_owned(), main.url());
+        variables.insert("JACO_DOMAIN".to_owned(), main.domain.clone());
+    }
+
+    // A service's first route is its URL.
+    for route in document.routes.iter().filter(|route| route.options.redirect_to.is_none()) {
+        let service = route.service.as_str().to_ascii_uppercase().replace(['-', '.'], "_");
+        variables.entry(format!("JACO_URL_{service}")).or_insert_with(|| route.url());
+    }
+    variables
 }
 
 /// Moves the routes, and the redirects between them, to the preview's domains.
@@ -45,46 +48,13 @@ pub(super) fn rename(
     jaco: &JacoDraft,
     report: &mut ProblemList<'_>,
 ) {
-    let main = find_main(document).map(|route| route.domain.clone()).unwrap_or_default();
-    let mut domains: BTreeMap<String, String> = BTreeMap::new();
-    for route in &document.routes {
-        if !domains.contains_key(&route.domain) {
-            let new = choose_domain(&route.domain, &main, spec, jaco.previews.domain.as_deref());
-            report.within("the preview's domain", |report| {
-                place::domain(&YamlNode::text(Mark::default(), &new), report)
-            });
-            domains.insert(route.domain.clone(), new);
-        }
-    }
-    let mut originals = BTreeMap::new();
-    if let Some((old, new)) =
-        domains.iter().find(|(old, new)| originals.insert(*new, *old).is_some())
-    {
-        report.error_hint(
-            Mark::default(),
-            format!("{old} and another domain would both become {new}"),
-            "remove `previews.domain` from jaco.yaml",
-        );
-    }
-    if let (Some(local), None) = (domains.get(""), &jaco.previews.domain) {
-        let hint = "set `previews.domain` in jaco.yaml".to_owned();
-        report.warn(
-            Mark::default(),
-            format!("the route for every domain becomes {local}, which only the nodes can resolve"),
-            Some(hint),
-        );
-    }
+    let domains = choose_domains(document, spec, jaco, report);
+    check_domains(&domains, jaco, report);
+
     for route in &mut document.routes {
         route.domain = domains[&route.domain].clone();
-        let parent = route.domain.split_once('.').map(|(_, parent)| parent);
-        route.tls = match (&route.tls, &jaco.previews.tls) {
-            _ if route.options.passthrough.is_some() => TlsMode::Off,
-            (_, Some(tls)) => tls.clone(),
-            (TlsMode::Imported(name), None) if name.strip_prefix("*.") != parent => {
-                if jaco.acme_off { TlsMode::Off } else { TlsMode::Auto }
-            }
-            (tls, None) => tls.clone(),
-        };
+        route.tls = choose_tls(route, jaco);
+
         if let Some(redirect) = &mut route.options.redirect_to
             && let Some(host) = redirect.url.split(['/', ':', '?', '#']).nth(3)
             && let Some(new) = domains.get(&host.to_ascii_lowercase())
@@ -94,7 +64,83 @@ pub(super) fn rename(
     }
 }
 
-/// Returns the preview's counterpart of a domain. Below a `parent`, each is a single label, so that one wildcard covers them.
+/// Maps each domain of the routes to the preview's, and reports those that are not valid.
+fn choose_domains(
+    document: &DeploymentDefinition,
+    spec: &PreviewSpec,
+    jaco: &JacoDraft,
+    report: &mut ProblemList<'_>,
+) -> BTreeMap<String, String> {
+    let main = find_main(document).map_or("", |route| route.domain.as_str());
+
+    let mut domains = BTreeMap::new();
+    for route in &document.routes {
+        if domains.contains_key(&route.domain) {
+            continue;
+        }
+        let new = choose_domain(&route.domain, main, spec, jaco.previews.domain.as_deref());
+        report.within("the preview's domain", |report| {
+            place::domain(&YamlNode::text(Mark::default(), &new), report)
+        });
+        domains.insert(route.domain.clone(), new);
+    }
+    domains
+}
+
+fn check_domains(
+    domains: &BTreeMap<String, String>,
+    jaco: &JacoDraft,
+    report: &mut ProblemList<'_>,
+) {
+    let mut taken = BTreeSet::new();
+    for (old, new) in domains {
+        if !taken.insert(new) {
+            report.error_hint(
+                Mark::default(),
+                format!("{old} and another domain would both become {new}"),
+                "remove `previews.domain` from jaco.yaml",
+            );
+            break;
+        }
+    }
+
+    if jaco.previews.domain.is_none()
+        && let Some(local) = domains.get("")
+    {
+        let hint = "set `previews.domain` in jaco.yaml".to_owned();
+        report.warn(
+            Mark::default(),
+            format!("the route for every domain becomes {local}, which only the nodes can resolve"),
+            Some(hint),
+        );
+    }
+}
+
+/// Returns the TLS mode of a route that has the preview's domain already.
+fn choose_tls(route: &RouteDefinition<Password>, jaco: &JacoDraft) -> TlsMode {
+    if route.options.passthrough.is_some() {
+        return TlsMode::Off;
+    }
+    if let Some(tls) = &jaco.previews.tls {
+        return tls.clone();
+    }
+
+    // An imported certificate covers the new domain only if it is the wildcard of its parent.
+    let parent = route.domain.split_once('.').map(|(_, parent)| parent);
+    match &route.tls {
+        TlsMode::Imported(name) if name.strip_prefix("*.") != parent => {
+            if jaco.acme_off {
+                TlsMode::Off
+            } else {
+                TlsMode::Auto
+            }
+        }
+        tls => tls.clone(),
+    }
+}
+
+/// Returns the preview's counterpart of a domain. Below a `parent`, each is a single label, so that
+/// one wildcard covers them.
 fn choose_domain(
     domain: &str,
     main: &str,
@@ -102,20 +148,20 @@ fn choose_domain(
     parent: Option<&str>,
 ) -> String {
     if let Some(rest) = domain.strip_prefix("*.") {
-        let own = parent
-            .map_or_else(|| format!("{name}.{rest}"), |parent| format!("{deployment}.{parent}"));
-        return format!("*.{own}");
+        return match parent {
+            Some(parent) => format!("*.{deployment}.{parent}"),
+            None => format!("*.{name}.{rest}"),
+        };
     }
+
     match parent {
         None if domain.is_empty() => format!("{deployment}.localhost"),
         None => format!("{name}.{domain}"),
         Some(parent) if domain == main => format!("{deployment}.{parent}"),
         Some(parent) => {
             let own = domain.strip_suffix(&format!(".{main}")).unwrap_or(domain);
-            format!(
-                "{deployment}-{}.{parent}",
-                if own.is_empty() { "default" } else { own }.replace('.', "-")
-            )
+            let label = if own.is_empty() { "default".to_owned() } else { own.replace('.', "-") };
+            format!("{deployment}-{label}.{parent}")
         }
     }
 }
