@@ -29,7 +29,8 @@ pub(crate) struct NodeVolumes {
 }
 
 impl NodeVolumes {
-    /// Lists the volumes of the engine and the recorded host paths, with the facts that a query asks for.
+    /// Lists the volumes of the engine and the recorded host paths, with the facts that a query
+    /// asks for.
     pub(crate) async fn take_inventory(
         &self,
         query: &VolumeQuery,
@@ -37,6 +38,7 @@ impl NodeVolumes {
         let state = self.membership.state.newest();
         let mut inventory = NodeInventory::default();
         inventory.mounts_subpaths = self.runtime.mounts_subpaths();
+
         let is_recorded = |name: &str| state.volume_record(name, self.membership.id).is_some();
         for volume in self.runtime.volumes().await? {
             if is_recorded(&volume.name) || !has_random_name(&volume.name) {
@@ -44,9 +46,12 @@ impl NodeVolumes {
                 inventory.volumes.insert(volume.name, found);
             }
         }
-        for volume in
-            state.volumes().filter(|v| v.node == self.membership.id && is_host_path(&v.name))
-        {
+
+        // The data of a recorded host path is in the volume or the directory that its record names.
+        for volume in state.volumes() {
+            if volume.node != self.membership.id || !is_host_path(&volume.name) {
+                continue;
+            }
             let location = self.locate(&volume.name);
             if let Some(found) = inventory.volumes.remove(&location) {
                 inventory.volumes.insert(volume.name.clone(), found);
@@ -54,6 +59,7 @@ impl NodeVolumes {
                 inventory.volumes.insert(volume.name.clone(), FoundVolume::default());
             }
         }
+
         if query.measure {
             let recorded = inventory.volumes.iter_mut().filter(|(name, _)| is_recorded(name));
             join_all(recorded.map(|(name, found)| async {
@@ -67,57 +73,69 @@ impl NodeVolumes {
         Ok(inventory)
     }
 
-    /// Describes a volume. Looks into it if it holds a sent file or directory of the `applied` deployment.
+    /// Describes a volume. Looks into it if it holds a sent file or directory of the `applied`
+    /// deployment.
     async fn describe(
         &self,
         state: &State,
         volume: &EngineVolume,
         applied: Option<&DeploymentName>,
     ) -> FoundVolume {
-        let EngineVolume { name, labels, .. } = volume;
-        let owner = labels
-            .get(label::DEPLOYMENT)
-            .filter(|_| self.is_own(labels))
-            .and_then(|name| name.parse().ok());
-        let creator = match (owner, labels.get(COMPOSE_PROJECT)) {
-            (Some(deployment), _) => VolumeCreator::Cluster(deployment),
-            (None, Some(project)) => VolumeCreator::Compose { project: project.clone() },
-            (None, None) => VolumeCreator::Other,
-        };
         let mut found = FoundVolume {
-            creator,
+            creator: self.identify_creator(&volume.labels),
             driver: volume.driver.clone(),
             options: volume.options.clone(),
             ..FoundVolume::default()
         };
         let Some(deployment) = applied else { return found };
-        if let Some(path) = volume
-            .path
-            .as_ref()
-            .filter(|_| state.volume_record(name, self.membership.id).is_none_or(|r| r.spare))
+        let name = &volume.name;
+
+        let record = state.volume_record(name, self.membership.id);
+        if record.is_none_or(|record| record.spare)
+            && let Some(path) = &volume.path
             && let Ok(mut entries) = tokio::fs::read_dir(path).await
         {
             found.is_empty = matches!(entries.next_entry().await, Ok(None));
         }
-        let prefixes =
-            [format!("jaco_{deployment}_dir"), format!("{FILE_VOLUME_PREFIX}{deployment}_")];
-        if prefixes.iter().any(|prefix| name.starts_with(prefix)) {
-            let mut services = state
-                .active_revision(deployment)
-                .into_iter()
-                .flat_map(|revision| revision.services.values());
-            let content = services.find_map(|service| service.schedule.initial_contents.get(name));
-            let sent =
-                content.and_then(|content| self.contents.read(&self.membership.keyring, content));
-            // What cannot be read counts as data.
-            found.is_unwritten = matches!(
-                self.files.is_written(name, sent.as_ref().map(|archive| archive.as_slice())).await,
-                Ok(false)
-            );
+
+        let holds_sent_content = name.starts_with(&format!("jaco_{deployment}_dir"))
+            || name.starts_with(&format!("{FILE_VOLUME_PREFIX}{deployment}_"));
+        if holds_sent_content {
+            found.is_unwritten = self.is_unwritten(state, deployment, name).await;
         }
         found
     }
 
+    fn identify_creator(&self, labels: &Labels) -> VolumeCreator {
+        if self.is_own(labels)
+            && let Some(name) = labels.get(label::DEPLOYMENT)
+            && let Ok(deployment) = name.parse()
+        {
+            return VolumeCreator::Cluster(deployment);
+        }
+        match labels.get(COMPOSE_PROJECT) {
+            Some(project) => VolumeCreator::Compose { project: project.clone() },
+            None => VolumeCreator::Other,
+        }
+    }
+
+    /// Returns whether the volume of a sent file or directory still has only what was sent.
+    async fn is_unwritten(&self, state: &State, deployment: &DeploymentName, volume: &str) -> bool {
+        let content = state.active_revision(deployment).and_then(|revision| {
+            revision
+                .services
+                .values()
+                .find_map(|service| service.schedule.initial_contents.get(volume))
+        });
+        let archive =
+            content.and_then(|content| self.contents.read(&self.membership.keyring, content));
+        let sent = archive.as_ref().map(|archive| archive.as_slice());
+
+        // What cannot be read counts as data.
+        matches!(self.files.is_written(volume, sent).await, Ok(false))
+    }
+
+    /// Lists the running containers that the cluster does not manage, and that may write to data.
     async fn list_foreign_containers(
         &self,
         inventory: &NodeInventory,
@@ -125,6 +143,8 @@ impl NodeVolumes {
         let running = self.runtime.running_mounts().await?.into_iter();
         let foreign = running
             .filter(|container| !self.is_own(&container.labels) && !container.written.is_empty());
+
+        // A volume with a `device` stands for that path, so the container writes there too.
         let describe = |container: ContainerMounts| {
             let devices = container
                 .written
@@ -143,9 +163,10 @@ impl NodeVolumes {
     /// Returns the host path or the engine name of a volume of this node.
     pub(super) fn locate(&self, name: &str) -> String {
         let state = self.membership.state.newest();
-        state
-            .volume_record(name, self.membership.id)
-            .map_or_else(|| name.to_owned(), |record| record.location())
+        match state.volume_record(name, self.membership.id) {
+            Some(record) => record.location(),
+            None => name.to_owned(),
+        }
     }
 
     fn is_own(&self, labels: &Labels) -> bool {

@@ -1,4 +1,5 @@
-//! Keeps the rows of this node's volumes true: records what the state lacks, and removes the volumes that JACO took over.
+//! Keeps the rows of this node's volumes true: records what the state lacks, and removes the
+//! volumes that JACO took over.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +25,7 @@ use crate::{
 
 /// Time between two checks for writes to sent files, and between two attempts to remove a volume.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 impl NodeVolumes {
     /// Runs until the state machine stops.
@@ -35,24 +37,30 @@ impl NodeVolumes {
         if caught_up.wait_for(|is_done| *is_done).await.is_err() {
             return;
         }
+
         let mut states = self.membership.state.subscribe();
-        let mut backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(30));
+        let mut backoff = Backoff::new(CHECK_INTERVAL, MAX_RETRY_DELAY);
         let mut is_compared = false;
         let mut files = BTreeMap::new();
         loop {
             let state = states.newest();
             let assignment = assignments.borrow_and_update().clone();
             if state.supports(Feature::VolumeIdentity) {
-                is_compared = is_compared || self.compare_records(&state).await;
+                if !is_compared {
+                    is_compared = self.compare_records(&state).await;
+                }
                 self.record_written_files(&state, assignment.as_deref(), &mut files).await;
             }
             let is_removed = self.remove_adopted(&state).await;
+
             let is_done = is_removed && (is_compared || !state.supports(Feature::VolumeIdentity));
             if !is_done {
                 tokio::time::sleep(backoff.pause()).await;
                 continue;
             }
             backoff.reset();
+
+            // A write to a file changes neither the state nor the assignment, so files are polled.
             if !files.is_empty() {
                 tokio::time::sleep(CHECK_INTERVAL).await;
                 continue;
@@ -64,8 +72,8 @@ impl NodeVolumes {
         }
     }
 
-    /// Confirms the recorded volumes that exist, and records those that earlier versions or a restore have left out. Returns
-    /// false if it must be repeated.
+    /// Confirms the recorded volumes that exist, and records those that earlier versions or a
+    /// restore have left out. Returns false if it must be repeated.
     async fn compare_records(&self, state: &State) -> bool {
         let node = self.membership.id;
         let inventory = match self.take_inventory(&VolumeQuery::default()).await {
@@ -75,6 +83,7 @@ impl NodeVolumes {
                 return matches!(error, RuntimeError::Unsupported { .. });
             }
         };
+
         let is_inventory = !state.is_inventoried(node);
         let mut found = Vec::new();
         let mut confirmed = BTreeMap::new();
@@ -92,41 +101,53 @@ impl NodeVolumes {
                 _ => {}
             }
         }
-        for deployment in
-            state.deployments().map(|deployment| &deployment.name).filter(|_| is_inventory)
-        {
-            let revision = state.active_revision(deployment);
-            let document = revision.and_then(|revision| {
-                open_definition(state, &self.membership.keyring, deployment, revision).ok()
-            });
-            for (there, path) in document.iter().flat_map(pinned_host_paths) {
+        if is_inventory {
+            found.extend(self.find_unrecorded_host_paths(state).await);
+        }
+
+        if found.is_empty() && confirmed.is_empty() {
+            return true;
+        }
+        let record = RecordVolumes { node, found, confirmed, is_inventory };
+        self.submit(Command::RecordVolumes(record)).await
+    }
+
+    /// Returns records for the existing host paths that deployments have pinned to this node, and
+    /// that have none yet.
+    async fn find_unrecorded_host_paths(&self, state: &State) -> Vec<VolumeRecord> {
+        let mut found = Vec::new();
+        for deployment in state.deployments().map(|deployment| &deployment.name) {
+            let Some(revision) = state.active_revision(deployment) else { continue };
+            let opened = open_definition(state, &self.membership.keyring, deployment, revision);
+            let Ok(document) = opened else { continue };
+
+            for (there, path) in pinned_host_paths(&document) {
                 let name = host_path_name(&there, &path);
-                let is_unrecorded =
-                    there == self.membership.name && state.volume_record(&name, node).is_none();
+                let is_unrecorded = there == self.membership.name
+                    && state.volume_record(&name, self.membership.id).is_none();
                 if is_unrecorded && self.runtime.has_host_path(&path).await.unwrap_or_default() {
                     found.push(self.create_record(&name, deployment));
                 }
             }
         }
-        (found.is_empty() && confirmed.is_empty())
-            || self
-                .submit(Command::RecordVolumes(RecordVolumes {
-                    node,
-                    found,
-                    confirmed,
-                    is_inventory,
-                }))
-                .await
+        found
     }
 
-    /// Returns false for a sent file that no container has written to, and for the volumes of a scheduled run.
+    /// Returns false for a sent file that no container has written to, and for the volumes of a
+    /// scheduled run.
     async fn may_hold_data(&self, state: &State, name: &str) -> bool {
         let mut replicas =
             state.replicas_on(self.membership.id).filter(|replica| replica.tick.is_some());
         let is_of_run = replicas.any(|replica| name.starts_with(&format!("jaco.{}_", replica.id)));
-        !is_of_run
-            && (!name.starts_with(FILE_VOLUME_PREFIX)
-                || self.files.is_written(name, None).await.unwrap_or(true))
+        if is_of_run {
+            return false;
+        }
+        if !name.starts_with(FILE_VOLUME_PREFIX) {
+            return true;
+        }
+
+        // What cannot be read counts as data.
+        self.files.is_written(name, None).await.unwrap_or(true)
     }
 
     fn create_record(&self, name: &str, deployment: &DeploymentName) -> VolumeRecord {
@@ -136,8 +157,9 @@ impl NodeVolumes {
         }
     }
 
-    /// Records the sent files that containers have written to. `watched` contains the files without a row that replicas
-    /// mounted at the last check; they are checked once more after their replica has gone.
+    /// Records the sent files that containers have written to. `watched` contains the files without
+    /// a row that replicas mounted at the last check; they are checked once more after their
+    /// replica has gone.
     async fn record_written_files(
         &self,
         state: &State,
@@ -145,20 +167,12 @@ impl NodeVolumes {
         watched: &mut BTreeMap<String, VolumeRecord>,
     ) {
         let node = self.membership.id;
-        let mut mounted = BTreeMap::new();
-        for replica in assignment.into_iter().flat_map(|assignment| assignment.replicas.values()) {
-            for (target, name) in
-                replica.spec.iter().flat_map(|spec| AssignedVolumes::read(spec).files)
-            {
-                // The name from the revision replaces this key, if the revision has one.
-                let key = unnamed_file_path(&replica.id.service, &target);
-                let record =
-                    VolumeRecord { key, ..self.create_record(&name, &replica.id.deployment) };
-                mounted
-                    .extend(state.volume_record(&name, node).is_none().then_some((name, record)));
-            }
-        }
+        let mounted = match assignment {
+            Some(assignment) => self.list_unrecorded_files(state, assignment),
+            None => BTreeMap::new(),
+        };
         watched.extend(mounted.clone());
+
         let mut found = Vec::new();
         for (name, record) in &*watched {
             if state.volume_record(name, node).is_none()
@@ -167,18 +181,43 @@ impl NodeVolumes {
                 found.push(record.clone());
             }
         }
-        let is_done = found.is_empty() || {
+
+        if !found.is_empty() {
             let record =
                 RecordVolumes { node, found, confirmed: BTreeMap::new(), is_inventory: false };
-            self.submit(Command::RecordVolumes(record)).await
-        };
-        if is_done {
-            *watched = mounted;
+            let is_recorded = self.submit(Command::RecordVolumes(record)).await;
+            if !is_recorded {
+                return;
+            }
         }
+        *watched = mounted;
     }
 
-    /// Removes the adopted volumes that an operator has removed; the runtime agent touches only volumes with the cluster's
-    /// label. Returns false if some are left.
+    /// Returns records for the volumes of sent files that replicas mount, and that have none yet.
+    fn list_unrecorded_files(
+        &self,
+        state: &State,
+        assignment: &Assignment,
+    ) -> BTreeMap<String, VolumeRecord> {
+        let mut records = BTreeMap::new();
+        for replica in assignment.replicas.values() {
+            let Some(spec) = &replica.spec else { continue };
+            for (target, name) in AssignedVolumes::read(spec).files {
+                if state.volume_record(&name, self.membership.id).is_some() {
+                    continue;
+                }
+                // The name from the revision replaces this key, if the revision has one.
+                let key = unnamed_file_path(&replica.id.service, &target);
+                let record =
+                    VolumeRecord { key, ..self.create_record(&name, &replica.id.deployment) };
+                records.insert(name, record);
+            }
+        }
+        records
+    }
+
+    /// Removes the adopted volumes that an operator has removed; the runtime agent touches only
+    /// volumes with the cluster's label. Returns false if some are left.
     async fn remove_adopted(&self, state: &State) -> bool {
         let node = self.membership.id;
         let names: BTreeSet<&String> = volumes_to_remove(state, node, true).collect();
@@ -193,17 +232,26 @@ impl NodeVolumes {
                 }
             }
         }
+
         let is_complete = removed_volumes.len() == names.len();
-        let is_reported = removed_volumes.is_empty()
-            || self
-                .submit(Command::Report(Report { node, replicas: Vec::new(), removed_volumes }))
-                .await;
+        if removed_volumes.is_empty() {
+            return is_complete;
+        }
+
+        let report = Report { node, replicas: Vec::new(), removed_volumes };
+        let is_reported = self.submit(Command::Report(report)).await;
         is_complete && is_reported
     }
 
+    /// Returns whether the cluster has accepted a command.
     async fn submit(&self, command: Command) -> bool {
         let actor = Actor::system(Some(self.membership.name.clone()));
-        let result = self.membership.submitter.submit(actor, None, command).await;
-        result.inspect_err(|error| tracing::warn!(%error, "cannot record the volumes of this node; trying again")).is_ok()
+        match self.membership.submitter.submit(actor, None, command).await {
+            Ok(_) => true,
+            Err(error) => {
+                tracing::warn!(%error, "cannot record the volumes of this node; trying again");
+                false
+            }
+        }
     }
 }
