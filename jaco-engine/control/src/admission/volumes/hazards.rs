@@ -6,7 +6,7 @@ use jaco_api::{
     manifest::deployment_name,
     model::{
         DeploymentDefinition, DeploymentName, DeploymentPhase, Hazard, Intent, MountSource,
-        ServiceName,
+        NodeName, ServiceName,
     },
 };
 
@@ -21,29 +21,55 @@ use crate::{
     state::{StoredService, host_path_name},
 };
 
-/// Returns whether either access is to an absolute path, which belongs to the host and may be on two different nodes.
+/// Returns whether either access is to an absolute path, which belongs to the host and may be on
+/// two different nodes.
 fn is_absolute(a: &DataAccess<'_>, b: &DataAccess<'_>) -> bool {
     [a, b].iter().any(|access| access.volume().is_none() && access.root == DataRoot::Host(None))
+}
+
+/// A manifest with data that another deployment runs or may return to.
+struct OtherManifest {
+    document: DeploymentDefinition,
+    is_active: bool,
+}
+
+/// Two accesses to the same data, by the applied manifest and by another deployment.
+struct SharedData<'a> {
+    /// The name that people know for the data.
+    id: &'a str,
+    access: &'a DataAccess<'a>,
+    other: &'a DataAccess<'a>,
+    other_deployment: &'a DeploymentName,
+    /// True if the current revision has no such access.
+    is_new: bool,
+    /// True if the current revision has no such access with the same image.
+    is_new_image: bool,
 }
 
 impl StorageChoice<'_> {
     pub(super) fn find_hazards(&mut self, document: &DeploymentDefinition) {
         let accesses = list_accesses(document);
         let previous = self.in_force.map(list_accesses).unwrap_or_default();
+
         self.check_other_deployments(document);
         for access in accesses.iter().filter(|access| access.writes()) {
             if !previous.iter().any(|old| old.overlaps(access) && old.writes()) {
                 self.check_foreign_writers(access, &self.describe_access(document, access));
             }
         }
+
         self.check_project(document);
         self.check_changed_storage(document, &accesses, &previous);
+
         for (service, (schedule, _)) in &document.services {
-            let before = self.in_force.and_then(|document| document.services.get(service));
-            let warning = before.and_then(|(before, _)| {
-                warn_about_more_writers(self.state, service, before, schedule.replicas)
-            });
-            self.warnings.extend(warning.filter(|_| schedule.has_data()));
+            if schedule.has_data()
+                && let Some(in_force) = self.in_force
+                && let Some((before, _)) = in_force.services.get(service)
+                && let Some(warning) =
+                    warn_about_more_writers(self.state, service, before, schedule.replicas)
+            {
+                self.warnings.push(warning);
+            }
         }
     }
 
@@ -54,61 +80,74 @@ impl StorageChoice<'_> {
             return;
         }
         let previous = self.in_force.map(list_accesses).unwrap_or_default();
-        for (other, is_active) in self.open_other_manifests() {
-            let theirs = list_accesses(&other);
+
+        for manifest in self.open_other_manifests() {
+            let theirs = list_accesses(&manifest.document);
             for access in &accesses {
-                let had = || {
-                    let same = previous.iter().filter(|old| old.overlaps(access));
-                    same.filter(|old| old.writes() || !access.writes())
-                };
-                let is_new_image = had().all(|old| old.image != access.image);
-                for shared in theirs.iter().filter(|shared| shared.overlaps(access)) {
-                    let access = (access, &*self.describe_access(document, access));
-                    let shared = (&other.deployment, shared);
-                    if is_active {
-                        self.check_sharing(access, shared, is_new_image, had().next().is_none());
-                    } else if is_new_image {
-                        self.check_previous_writer(access, shared);
+                // An earlier access that only read does not excuse one that writes.
+                let earlier: Vec<_> = previous
+                    .iter()
+                    .filter(|old| old.overlaps(access) && (old.writes() || !access.writes()))
+                    .collect();
+
+                for other in theirs.iter().filter(|other| other.overlaps(access)) {
+                    let shared = SharedData {
+                        id: &self.describe_access(document, access),
+                        access,
+                        other,
+                        other_deployment: &manifest.document.deployment,
+                        is_new: earlier.is_empty(),
+                        is_new_image: earlier.iter().all(|old| old.image != access.image),
+                    };
+                    if manifest.is_active {
+                        self.check_sharing(&shared);
+                    } else if shared.is_new_image {
+                        self.check_previous_writer(&shared);
                     }
                 }
             }
         }
     }
 
-    /// Returns the manifests with data that other deployments run or may return to, and whether each is the active one. That
-    /// one comes first.
-    fn open_other_manifests(&self) -> Vec<(DeploymentDefinition, bool)> {
+    /// Returns the manifests of the other deployments, each deployment's newest first.
+    fn open_other_manifests(&self) -> Vec<OtherManifest> {
         let state = self.state;
         let has_data = |s: &StoredService| s.schedule.stateful || !s.schedule.volumes.is_empty();
+
         let mut manifests = Vec::new();
         for other in state.deployments().filter(|other| other.name != *self.deployment) {
-            let rollout = other.rollout.iter().filter(|rollout| rollout.ended_at.is_none());
-            let replicas = state.replicas_of(&other.name);
-            let outdated = replicas.filter(|r| r.intent == Intent::Run && !state.is_current(r));
-            let outdated = outdated.filter(|r| r.takes_room()).map(|replica| replica.revision);
-            let numbers: BTreeSet<u64> = rollout
-                .map(|rollout| rollout.from)
-                .chain(outdated)
-                .chain([other.revision])
-                .collect();
+            let mut numbers = BTreeSet::from([other.revision]);
+            if let Some(rollout) = &other.rollout
+                && rollout.ended_at.is_none()
+            {
+                numbers.insert(rollout.from);
+            }
+            for replica in state.replicas_of(&other.name) {
+                if replica.intent == Intent::Run
+                    && !state.is_current(replica)
+                    && replica.takes_room()
+                {
+                    numbers.insert(replica.revision);
+                }
+            }
+
             for number in numbers.into_iter().rev() {
-                let revision = state.stored_revision(&other.name, number);
-                let document =
-                    revision.filter(|revision| revision.services.values().any(has_data)).and_then(
-                        |revision| open_definition(state, self.keyring, &other.name, revision).ok(),
-                    );
-                manifests.extend(document.map(|document| (document, number == other.revision)));
+                if let Some(revision) = state.stored_revision(&other.name, number)
+                    && revision.services.values().any(has_data)
+                    && let Ok(document) =
+                        open_definition(state, self.keyring, &other.name, revision)
+                {
+                    manifests.push(OtherManifest { document, is_active: number == other.revision });
+                }
             }
         }
         manifests
     }
 
-    /// Checks an access against one that another deployment is giving up, and that a failed rollout would restore.
-    fn check_previous_writer(
-        &mut self,
-        (access, id): (&DataAccess<'_>, &str),
-        (deployment, other): (&DeploymentName, &DataAccess<'_>),
-    ) {
+    /// Checks an access against one that another deployment is giving up, and that a failed rollout
+    /// would restore.
+    fn check_previous_writer(&mut self, shared: &SharedData<'_>) {
+        let SharedData { id, access, other, other_deployment: deployment, .. } = *shared;
         let is_known =
             self.warnings.iter().any(|w| Hazard::from_warning(w) == Some(Hazard::VolumeShared));
         if access.competes_with(other)
@@ -139,15 +178,10 @@ impl StorageChoice<'_> {
     }
 
     /// Checks an access against one of another deployment to the same data.
-    fn check_sharing(
-        &mut self,
-        (access, id): (&DataAccess<'_>, &str),
-        (deployment, other): (&DeploymentName, &DataAccess<'_>),
-        is_new_image: bool,
-        is_new: bool,
-    ) {
+    fn check_sharing(&mut self, shared: &SharedData<'_>) {
+        let SharedData { id, access, other, other_deployment, is_new, is_new_image } = *shared;
         let service = access.service;
-        let theirs = format!("{deployment}/{}", other.service);
+        let theirs = format!("{other_deployment}/{}", other.service);
         let is_absolute = is_absolute(access, other);
         let hint = match &access.mount.source {
             MountSource::Volume { .. } if access.is_external() => {
@@ -161,6 +195,7 @@ impl StorageChoice<'_> {
             }
             _ => "give each deployment its own directory",
         };
+
         if access.competes_with(other) {
             let message =
                 format!("{service} and {theirs} run the same image and would both write to {id}");
@@ -179,35 +214,20 @@ impl StorageChoice<'_> {
         }
     }
 
-    /// Checks that no container outside the cluster writes to data to which a service begins to write.
+    /// Checks that no container outside the cluster writes to data to which a service begins to
+    /// write.
     fn check_foreign_writers(&mut self, access: &DataAccess<'_>, id: &str) {
         for (node, inventory) in self.inventories() {
             let there = self.state.node_name(node);
-            let chosen = access
-                .volume()
-                .and_then(|name| self.find_node(name))
-                .filter(|_| access.root != DataRoot::Network);
-            let is_there = match &access.root {
-                DataRoot::Host(Some(pinned)) => *pinned == there,
-                _ => chosen.is_none_or(|chosen| chosen == there),
-            };
-            let writes = |container: &&ForeignContainer| {
-                let is_own_project = self.is_own_project(container);
-                let is_bound = access.volume().is_some()
-                    || access.root != DataRoot::Host(None)
-                    || is_own_project;
-                let is_same_path = |path: &str| {
-                    path == access.path || (is_own_project && paths_overlap(path, &access.path))
-                };
-                let is_same = |data: &String| {
-                    Some(data.as_str()) == access.volume()
-                        || (matches!(access.root, DataRoot::Host(_)) && is_same_path(data))
-                };
-                is_there && is_bound && container.written.iter().any(is_same)
-            };
-            let writers: Vec<&ForeignContainer> =
-                inventory.foreign_containers.iter().filter(writes).collect();
+            if !self.may_be_on(access, &there) {
+                continue;
+            }
+
+            let containers = inventory.foreign_containers.iter();
+            let writers: Vec<_> =
+                containers.filter(|container| self.writes_to(container, access)).collect();
             let Some(first) = writers.first() else { continue };
+
             let names =
                 list_names(writers.iter().map(|container| container.name.trim_start_matches('/')));
             let message = format!("{id} is still in use on {there}, outside JACO: {names}");
@@ -225,6 +245,36 @@ impl StorageChoice<'_> {
         }
     }
 
+    /// Returns whether the data of an access is on a node, or could be.
+    fn may_be_on(&self, access: &DataAccess<'_>, node: &NodeName) -> bool {
+        match &access.root {
+            DataRoot::Host(Some(pinned)) => pinned == node,
+            DataRoot::Network => true,
+            _ => {
+                let chosen = access.volume().and_then(|name| self.find_node(name));
+                chosen.is_none_or(|chosen| chosen == *node)
+            }
+        }
+    }
+
+    /// Returns whether a container outside the cluster writes to the data of an access.
+    fn writes_to(&self, container: &ForeignContainer, access: &DataAccess<'_>) -> bool {
+        // An absolute path belongs to the host, so only the project's own containers count there.
+        let is_own_project = self.is_own_project(container);
+        let is_absolute = access.volume().is_none() && access.root == DataRoot::Host(None);
+        if is_absolute && !is_own_project {
+            return false;
+        }
+
+        let is_same_path = |path: &str| {
+            path == access.path || (is_own_project && paths_overlap(path, &access.path))
+        };
+        container.written.iter().any(|data| {
+            Some(data.as_str()) == access.volume()
+                || (matches!(access.root, DataRoot::Host(_)) && is_same_path(data))
+        })
+    }
+
     fn is_own_project(&self, container: &ForeignContainer) -> bool {
         let project = container.project.as_deref().map(deployment_name);
         project.is_some_and(|project| {
@@ -239,10 +289,11 @@ impl StorageChoice<'_> {
             .state
             .deployment(name)
             .is_some_and(|d| !matches!(d.phase, DeploymentPhase::Deleting { .. }));
-        let Some(in_force) = self.in_force.filter(|_| stays && self.facts.named_after_directory)
-        else {
+        if !stays || !self.facts.named_after_directory {
             return;
-        };
+        }
+        let Some(in_force) = self.in_force else { return };
+
         let old = &in_force.services;
         if !old.is_empty() && old.keys().all(|service| !document.services.contains_key(service)) {
             let message = format!(
@@ -270,9 +321,15 @@ impl StorageChoice<'_> {
                 .find(|spec| Some(spec.engine_name.as_str()) == access.volume())?;
             Some(original_name(spec).to_owned())
         };
-        for old in previous.iter().filter(|old| {
-            old.writes() && (old.volume().is_some() || old.root != DataRoot::Host(None))
-        }) {
+
+        for old in previous {
+            let is_absolute = old.volume().is_none() && old.root == DataRoot::Host(None);
+            if !old.writes() || is_absolute {
+                continue;
+            }
+
+            // The successor is at the same path of the same service, or of a new service that
+            // replaces a removed one.
             let at_same_path = accesses.iter().filter(|new| new.mount.target == old.mount.target);
             let mut successors = at_same_path.filter(|new| {
                 new.service == old.service
@@ -282,6 +339,7 @@ impl StorageChoice<'_> {
             let successor = successors.next();
             let service = successor.map_or(old.service, |new| new.service);
             let target = &old.mount.target;
+
             let is_recreated = successor.is_some_and(|new| {
                 old.volume() != new.volume()
                     && original(in_force, old)
@@ -296,6 +354,7 @@ impl StorageChoice<'_> {
             {
                 continue;
             }
+
             let id = self.describe_access(in_force, old);
             let now = successor
                 .map(|new| format!(", but {}", self.describe_access(document, new)))
@@ -305,14 +364,27 @@ impl StorageChoice<'_> {
                 "the data stays where it is, and `jaco rollback` returns to it",
             );
         }
+
+        self.check_abandoned_volumes(in_force, document, accesses);
+    }
+
+    /// Warns where a mount covers an anonymous volume, or its service is removed.
+    fn check_abandoned_volumes(
+        &mut self,
+        in_force: &DeploymentDefinition,
+        document: &DeploymentDefinition,
+        accesses: &[DataAccess<'_>],
+    ) {
         let anonymous: Vec<(ServiceName, String)> = self
             .state
             .anonymous_volumes_of(self.deployment)
             .map(|row| (row.replica.service.clone(), row.path.clone()))
             .collect();
-        for (service, path) in
-            anonymous.into_iter().filter(|(service, _)| in_force.services.contains_key(service))
-        {
+
+        for (service, path) in anonymous {
+            if !in_force.services.contains_key(&service) {
+                continue;
+            }
             let is_covered =
                 accesses.iter().any(|new| *new.service == service && new.mount.target == path);
             if is_covered || !document.services.contains_key(&service) {

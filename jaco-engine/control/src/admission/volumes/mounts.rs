@@ -1,4 +1,5 @@
-//! Gives each mount of a relative path its storage: the nearest one that encloses the path, or else a new one.
+//! Gives each mount of a relative path its storage: the nearest one that encloses the path, or else
+//! a new one.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,8 @@ impl StorageChoice<'_> {
         paths: &[PathMount],
     ) -> Result<(), ApiError> {
         stores.retain(|store| !self.becomes_copy(store, paths));
+
+        // An outer path gets its store first, so that the paths inside it can use that store.
         let mut outermost_first: Vec<&PathMount> = paths.iter().collect();
         outermost_first.sort_by_key(|mount| (depth(&mount.path), &mount.path));
         for mount in &outermost_first {
@@ -32,6 +35,7 @@ impl StorageChoice<'_> {
                 stores.extend(self.create_store(mount));
             }
         }
+
         let mut used: BTreeMap<&str, &PathStore> = BTreeMap::new();
         for mount in outermost_first {
             let own = self.select_store(&stores, mount, paths)?;
@@ -39,18 +43,22 @@ impl StorageChoice<'_> {
                 Some(store) => bind_inside(store, &mount.path, mount.target.clone()),
                 None => self.bind_copy(mount, paths)?,
             }];
-            used.extend(own.map(|store| (store.path.as_str(), store)));
-            for (inner, target) in self.find_overlays(&stores, (mount, own), paths) {
+            if let Some(store) = own {
+                used.insert(&store.path, store);
+            }
+            for (inner, target) in self.find_overlays(&stores, mount, own, paths) {
                 bound.push(bind_inside(inner, &inner.path, target));
                 used.insert(&inner.path, inner);
             }
             self.bindings.mounts.insert((mount.service.clone(), mount.target.clone()), bound);
         }
+
         used.into_values().for_each(|store| self.deliver(store, paths));
         Ok(())
     }
 
-    /// Returns whether a volume holds nothing but the client's files, and the client now proposes copies of them.
+    /// Returns whether a volume holds nothing but the client's files, and the client now proposes
+    /// copies of them.
     fn becomes_copy(&self, store: &PathStore, paths: &[PathMount]) -> bool {
         let mut inside =
             paths.iter().filter(|mount| path_below(&mount.path, &store.path).is_some()).peekable();
@@ -60,7 +68,8 @@ impl StorageChoice<'_> {
             && self.is_unwritten(&store.name())
     }
 
-    /// Returns the store that a mount uses. Returns `None` if it needs a store of its own, or gets a copy.
+    /// Returns the store that a mount uses. Returns `None` if it needs a store of its own, or gets
+    /// a copy.
     fn select_store<'s>(
         &mut self,
         stores: &'s [PathStore],
@@ -75,12 +84,14 @@ impl StorageChoice<'_> {
         else {
             return Ok(None);
         };
+
         let previous = self.mount_in_force(&mount.service, &mount.target);
         if store.path == mount.path
             || previous.is_some_and(|previous| store.contains(&previous.source))
         {
             return Ok(Some(store));
         }
+
         let is_copy = matches!(mount.proposal, PathProposal::Copy(_));
         // A file may have data of its own, and the existing directory may lack it.
         let is_file = is_copy && mount.content.is_none();
@@ -89,35 +100,40 @@ impl StorageChoice<'_> {
             true => self.is_written_file(mount),
             false => had_copy || (is_file && !self.will_contain(store, &mount.path, paths)),
         };
+
         let inner = &mount.path;
         let outer = &store.path;
         let can_mount = self.can_mount_inside(store);
-        match (can_mount, store.is_new) {
-            (true, _) if !keeps_copy => Ok(Some(store)),
-            _ if is_copy || keeps_copy => {
-                if !is_file {
-                    let message = format!(
-                        "{} gets a copy of {inner}, which does not show what containers write to {outer}",
-                        mount.service
-                    );
-                    let remount = "mount it at another path in the container to see their data";
-                    self.warn(message, if can_mount { remount } else { SUBPATH_HINT });
-                }
-                Ok(None)
-            }
-            (_, true) => Ok(None),
-            (_, false) => {
-                let id = self.state.describe_volume(&store.name());
+        if can_mount && !keeps_copy {
+            return Ok(Some(store));
+        }
+
+        if is_copy || keeps_copy {
+            if !is_file {
                 let message = format!(
-                    "{} mounts {inner}, which is inside the volume {id}, and its node can mount only whole volumes",
+                    "{} gets a copy of {inner}, which does not show what containers write to {outer}",
                     mount.service
                 );
-                Err(ApiError::new(ErrorCode::Conflict, message).with("hint", SUBPATH_HINT))
+                let remount = "mount it at another path in the container to see their data";
+                self.warn(message, if can_mount { remount } else { SUBPATH_HINT });
             }
+            return Ok(None);
         }
+
+        // A new store has no data that a store of the mount's own would hide.
+        if store.is_new {
+            return Ok(None);
+        }
+        let id = self.state.describe_volume(&store.name());
+        let message = format!(
+            "{} mounts {inner}, which is inside the volume {id}, and its node can mount only whole volumes",
+            mount.service
+        );
+        Err(ApiError::new(ErrorCode::Conflict, message).with("hint", SUBPATH_HINT))
     }
 
-    /// Returns whether the node of a store, or every node for a new store, can mount a path inside it.
+    /// Returns whether the node of a store, or every node for a new store, can mount a path inside
+    /// it.
     fn can_mount_inside(&self, store: &PathStore) -> bool {
         let StoreLocation::Volume { name, .. } = &store.location else { return true };
         match self.state.volume(name) {
@@ -147,15 +163,31 @@ impl StorageChoice<'_> {
         Some(PathStore { path: mount.path.clone(), location, is_new: true })
     }
 
-    /// Lists the stores below the path of a mount, each with the path in the container at which it must appear.
+    /// Returns whether a host directory lies in another one just as their relative paths do, so
+    /// that mounting the outer one shows it.
+    fn is_visible_through(&self, outer: &PathStore, inner: &PathStore) -> bool {
+        let StoreLocation::Host(outer_node, root) = &outer.location else { return false };
+        let StoreLocation::Host(inner_node, directory) = &inner.location else { return false };
+        outer_node == inner_node
+            && !self.state.is_replaced_path(&inner.name())
+            && path_below(directory, root) == path_below(&inner.path, &outer.path)
+    }
+
+    /// Lists the stores below the path of a mount, each with the path in the container at which it
+    /// must appear.
     fn find_overlays<'s>(
         &mut self,
         stores: &'s [PathStore],
-        (mount, own): (&PathMount, Option<&PathStore>),
+        mount: &PathMount,
+        own: Option<&PathStore>,
         paths: &[PathMount],
     ) -> Vec<(&'s PathStore, String)> {
         let mut overlays = Vec::new();
-        for inner in stores.iter().filter(|_| self.bindings.describe).collect::<Vec<_>>() {
+        if !self.bindings.describe {
+            return overlays;
+        }
+
+        for inner in stores {
             let Some(rest) = path_below(&inner.path, &mount.path).filter(|rest| !rest.is_empty())
             else {
                 continue;
@@ -163,20 +195,11 @@ impl StorageChoice<'_> {
             let target = join_path(&mount.target, rest);
             let is_mounted =
                 paths.iter().any(|other| other.service == mount.service && other.target == target);
-            let is_visible = match (own.map(|own| (&own.path, &own.location)), &inner.location) {
-                (
-                    Some((path, StoreLocation::Host(node, root))),
-                    StoreLocation::Host(other, directory),
-                ) => {
-                    node == other
-                        && !self.state.is_replaced_path(&inner.name())
-                        && path_below(directory, root) == path_below(&inner.path, path)
-                }
-                _ => false,
-            };
+            let is_visible = own.is_some_and(|own| self.is_visible_through(own, inner));
             if is_mounted || is_visible {
                 continue;
             }
+
             let previous = self.mount_in_force(&mount.service, &mount.target);
             let had_own = previous.zip(own).is_some_and(|(previous, own)| {
                 !previous.read_only && own.contains(&previous.source)
