@@ -1,9 +1,10 @@
 //! Parses dotenv files as Compose does.
 //!
-//! Lines are `KEY=value`, `export KEY=value` or `KEY: value`. Text in single quotes is literal except for `\'`, text
-//! in double quotes may have escapes, and both may span lines. A `#` after a space begins a comment. Variables in
-//! unquoted and double-quoted values are replaced. `KEY` without a value takes the value of the variable of this
-//! name, if there is one. [`OuterVariables`] decides which value of a variable has precedence.
+//! Lines are `KEY=value`, `export KEY=value` or `KEY: value`. Text in single quotes is literal
+//! except for `\'`, text in double quotes may have escapes, and both may span lines. A `#` after a
+//! space begins a comment. Variables in unquoted and double-quoted values are replaced. `KEY`
+//! without a value takes the value of the variable of this name, if there is one.
+//! [`OuterVariables`] decides which value of a variable has precedence.
 
 use std::{borrow::Cow, collections::BTreeMap};
 

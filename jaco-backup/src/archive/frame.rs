@@ -1,7 +1,7 @@
 //! Marks the start of an archive, and ends it with a digest of every byte before.
 //!
-//! The checksums of gzip and tar are not enough: they cover neither the header of a gzip file nor the unused bits of the
-//! compressed data.
+//! The checksums of gzip and tar are not enough: they cover neither the header of a gzip file nor
+//! the unused bits of the compressed data.
 
 use std::io::{self, Read, Write};
 
@@ -75,12 +75,12 @@ fn end(digest: [u8; 32]) -> [u8; END_BYTES] {
     end
 }
 
-/// Reads an archive from its first to its last byte, and checks that none has changed. Needs little memory and no
-/// storage. Returns the length of the archive.
+/// Reads an archive from its first to its last byte, and checks that none has changed. Needs little
+/// memory and no storage. Returns the length of the archive.
 ///
 /// # Errors
-/// [`BackupError::NotABackup`], [`BackupError::Truncated`], [`BackupError::Damaged`] or [`BackupError::NewerFormat`];
-/// [`BackupError::Read`] when the archive cannot be read.
+/// [`BackupError::NotABackup`], [`BackupError::Truncated`], [`BackupError::Damaged`] or
+/// [`BackupError::NewerFormat`]; [`BackupError::Read`] when the archive cannot be read.
 pub fn check_archive(mut archive: impl Read) -> Result<u64, BackupError> {
     let mut pending = Vec::new();
     archive.by_ref().take(START.len() as u64 + 1).read_to_end(&mut pending)?;
@@ -106,7 +106,8 @@ pub fn check_archive(mut archive: impl Read) -> Result<u64, BackupError> {
     Ok(bytes + pending.len() as u64)
 }
 
-/// Judges a file by its first bytes, its last bytes, and the digest of everything but its last bytes.
+/// Judges a file by its first bytes, its last bytes, and the digest of everything but its last
+/// bytes.
 fn judge(start: &[u8], last: &[u8], digest: [u8; 32]) -> Result<(), BackupError> {
     let (mark, format) = start.split_at(start.len().min(START.len()));
     if last == end(digest) {

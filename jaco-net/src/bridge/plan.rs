@@ -13,8 +13,8 @@ use crate::InterfaceName;
 /// Loose reverse path filtering: accepts a source address that is reachable through any interface.
 pub(super) const LOOSE_RP_FILTER: &str = "2";
 
-/// Returns what is missing compared with the bridges that the engine created, in the order of repair. A bridge comes up
-/// last, so that its announcement to the containers is complete.
+/// Returns what is missing compared with the bridges that the engine created, in the order of
+/// repair. A bridge comes up last, so that its announcement to the containers is complete.
 pub(super) fn damage(
     desired: &[BridgeLink],
     snapshot: &InterfaceSnapshot,
@@ -49,7 +49,8 @@ fn bridge_damage(bridge: &BridgeLink, snapshot: &InterfaceSnapshot) -> Vec<Bridg
     changes
 }
 
-/// Returns the indexes of bridges that this node created, that have no ports and that are not desired.
+/// Returns the indexes of bridges that this node created, that have no ports and that are not
+/// desired.
 pub(super) fn orphans(desired: &[BridgeLink], snapshot: &InterfaceSnapshot) -> Vec<u32> {
     let kept =
         |link: &InterfaceInfo| desired.iter().any(|bridge| bridge.name.as_str() == link.name);
@@ -59,7 +60,8 @@ pub(super) fn orphans(desired: &[BridgeLink], snapshot: &InterfaceSnapshot) -> V
     made.filter(|link| !kept(link) && !used(link)).map(|link| link.index).collect()
 }
 
-/// Returns the missing settings that the engine does not make. `filters` has the reverse path filtering of each bridge.
+/// Returns the missing settings that the engine does not make. `filters` has the reverse path
+/// filtering of each bridge.
 pub(super) fn missing_settings(
     desired: &[BridgeLink],
     snapshot: &InterfaceSnapshot,
@@ -108,8 +110,8 @@ mod tests {
         }
     }
 
-    /// Returns a complete bridge `a`, and containers of the missing bridge `b`, one of which belongs to the bridge
-    /// `other`.
+    /// Returns a complete bridge `a`, and containers of the missing bridge `b`, one of which
+    /// belongs to the bridge `other`.
     fn snapshot() -> InterfaceSnapshot {
         let links = vec![
             bridge(3, "jaco-a"),

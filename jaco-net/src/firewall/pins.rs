@@ -1,11 +1,13 @@
 //! Computes the rules at the top of the chains of other programs. Pure.
 //!
-//! The container engine drops packets of the mesh: by the policy of FORWARD, in later chains and, since version 28, in
-//! raw PREROUTING. An ordinary firewall of the host drops in INPUT what containers and other nodes ask of this host.
-//! Input is the output of `iptables-save` and a ruleset; output is commands for `iptables-restore --noflush`.
+//! The container engine drops packets of the mesh: by the policy of FORWARD, in later chains and,
+//! since version 28, in raw PREROUTING. An ordinary firewall of the host drops in INPUT what
+//! containers and other nodes ask of this host. Input is the output of `iptables-save` and a
+//! ruleset; output is commands for `iptables-restore --noflush`.
 //!
-//! The rules only accept packets between the mesh and a pool, between pools if containers on different bridges of
-//! this node need that, queries for names and probes of other nodes. The table `inet jaco` still filters all of them.
+//! The rules only accept packets between the mesh and a pool, between pools if containers on
+//! different bridges of this node need that, queries for names and probes of other nodes. The table
+//! `inet jaco` still filters all of them.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -103,7 +105,8 @@ fn into_pool(pool: &IpNet, mesh: &InterfaceName) -> String {
     format!("-d {pool} -i {mesh} {MARK}")
 }
 
-/// Returns the first chain for forwarded packets. The engine keeps the jump to DOCKER-USER at the top of FORWARD.
+/// Returns the first chain for forwarded packets. The engine keeps the jump to DOCKER-USER at the
+/// top of FORWARD.
 fn entry_chain(chains: &Chains) -> &'static str {
     const USER: &str = "DOCKER-USER";
     if chains.policies.contains_key(USER) { USER } else { "FORWARD" }

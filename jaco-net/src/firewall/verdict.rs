@@ -12,15 +12,15 @@ pub(super) const DNS_PORT: u16 = 53;
 /// The treatment of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Verdict {
-    /// The packet does not concern the cluster and is never touched: neither address is in a pool, and it does not come
-    /// from a bridge of the cluster.
+    /// The packet does not concern the cluster and is never touched: neither address is in a pool,
+    /// and it does not come from a bridge of the cluster.
     Foreign,
     /// The packet passes.
     Accept,
     /// The packet is dropped.
     Drop,
-    /// The packet is rejected with an error to its sender: its virtual address has no replica, or its network is
-    /// internal.
+    /// The packet is rejected with an error to its sender: its virtual address has no replica, or
+    /// its network is internal.
     Refuse,
 }
 
@@ -77,11 +77,13 @@ pub struct Packet {
     pub source: IpAddr,
     /// The destination address. If a virtual address was translated, this is the replica.
     pub destination: IpAddr,
-    /// True if `destination` is a replica that replaced a virtual address, see [`Ruleset::stands_for`].
+    /// True if `destination` is a replica that replaced a virtual address, see
+    /// [`Ruleset::stands_for`].
     pub translated: bool,
     /// The content.
     pub payload: Payload,
-    /// True if the packet answers a connection that the other end opened, or reports an error of one.
+    /// True if the packet answers a connection that the other end opened, or reports an error of
+    /// one.
     pub reply: bool,
 }
 
@@ -111,7 +113,8 @@ impl Ruleset {
         }
     }
 
-    /// Returns true if a container sends the packet to the outside and is refused only because its network is internal.
+    /// Returns true if a container sends the packet to the outside and is refused only because its
+    /// network is internal.
     fn lacks_way_out(&self, packet: &Packet) -> bool {
         let Path::Forward { from, .. } = &packet.path else { return false };
         let foreign = self.is_policed(packet.destination) || self.is_member(packet.destination);
@@ -121,15 +124,16 @@ impl Ruleset {
             && !self.has_way_out(from, packet.source)
     }
 
-    /// Returns true if a container with this bridge and address may connect to the outside, possibly through another of
-    /// its networks.
+    /// Returns true if a container with this bridge and address may connect to the outside,
+    /// possibly through another of its networks.
     fn has_way_out(&self, bridge: &InterfaceName, address: IpAddr) -> bool {
         let internal = self.bridges.get(bridge).is_none_or(|bridge| bridge.internal);
         !internal || self.has_other_way_out(address)
     }
 
-    /// Returns the replicas of the virtual address to which a new connection goes. One of them replaces the
-    /// destination, each with the same probability. Returns none if the destination is not translated.
+    /// Returns the replicas of the virtual address to which a new connection goes. One of them
+    /// replaces the destination, each with the same probability. Returns none if the destination is
+    /// not translated.
     pub fn stands_for(&self, packet: &Packet) -> impl Iterator<Item = IpAddr> + '_ {
         let replicas = self.virtuals.get(&packet.destination);
         replicas.filter(|_| self.may_use_virtual(packet)).into_iter().flatten().copied()
@@ -153,8 +157,8 @@ impl Ruleset {
         if leaves { Seen::Host } else { Seen::Kept }
     }
 
-    /// Returns the source address inside the cluster: the one that the client has in the network of the destination.
-    /// Only the client itself sees the address of the host.
+    /// Returns the source address inside the cluster: the one that the client has in the network of
+    /// the destination. Only the client itself sees the address of the host.
     fn seen_within(&self, packet: &Packet) -> Seen {
         let source = packet.source;
         let destination = packet.destination;
@@ -168,8 +172,8 @@ impl Ruleset {
         if packet.translated && !self.is_policed(source) { Seen::Host } else { Seen::Kept }
     }
 
-    /// Returns true if virtual addresses work for the sender: a local container or this host. Packets of other senders
-    /// are not translated and get no error.
+    /// Returns true if virtual addresses work for the sender: a local container or this host.
+    /// Packets of other senders are not translated and get no error.
     fn may_use_virtual(&self, packet: &Packet) -> bool {
         match &packet.path {
             Path::Forward { from, .. } | Path::Input { from } => {
@@ -200,8 +204,8 @@ impl Ruleset {
             return true;
         }
         if let Some(bridge) = self.bridges.get(from) {
-            // A multi-homed container answers over the interface that leads to the client, whatever address the client
-            // used.
+            // A multi-homed container answers over the interface that leads to the client, whatever
+            // address the client used.
             let is_other_address = self.other_addresses(source).any(|own| has_address(bridge, own));
             return has_address(bridge, source)
                 || is_other_address
@@ -233,7 +237,8 @@ impl Ruleset {
             return self.is_cluster_link(to) && shares;
         }
         if self.is_member(destination) {
-            // The hosts of other nodes may connect to local containers, but not the other way round.
+            // The hosts of other nodes may connect to local containers, but not the other way
+            // round.
             return self.is_mesh(to) && packet.reply;
         }
         self.has_way_out(from, packet.source) && !self.is_cluster_link(to)
@@ -253,7 +258,8 @@ impl Ruleset {
         self.has_way_out(to, packet.destination) && packet.reply
     }
 
-    /// Returns true if the local container with `address` is in the network of `peer` with another of its addresses.
+    /// Returns true if the local container with `address` is in the network of `peer` with another
+    /// of its addresses.
     fn shares_other_network(&self, address: IpAddr, peer: IpAddr) -> bool {
         self.other_addresses(address).any(|own| self.share_scope(own, peer))
     }

@@ -1,5 +1,5 @@
-//! Provides the images of services with `build`: builds them on this machine and sends them to the cluster, or keeps
-//! the deployment's current builds.
+//! Provides the images of services with `build`: builds them on this machine and sends them to the
+//! cluster, or keeps the deployment's current builds.
 
 mod arguments;
 mod plan;
@@ -24,7 +24,8 @@ use crate::{
 /// Stands for an image that has not been built yet.
 pub(crate) const UNBUILT: &str = "unbuilt";
 
-/// Sets the image of every service that is built or keeps its build, and of the services that share these images.
+/// Sets the image of every service that is built or keeps its build, and of the services that share
+/// these images.
 ///
 /// # Errors
 /// All problems of the manifest, before anything is built. Then the first failure.
@@ -60,7 +61,8 @@ pub(crate) async fn provide_images(
         let pull =
             name.map(|name| format!(", and `--pull always` uses {name}")).unwrap_or_default();
         let notice = format!("Keeping image {image}; `--build` rebuilds it{pull}.");
-        // A pipeline that pushes to a registry expects that image to be deployed, so even `--quiet` shows this.
+        // A pipeline that pushes to a registry expects that image to be deployed, so even `--quiet`
+        // shows this.
         if name.is_some_and(|name| name.contains('/')) {
             out.warn(&notice)
         } else {

@@ -1,7 +1,7 @@
 //! Implements `jaco backup`, which writes a backup of the cluster to a file.
 //!
-//! The file gets its name only after it was read back and found complete. So whatever goes wrong, there is either a
-//! good backup or none.
+//! The file gets its name only after it was read back and found complete. So whatever goes wrong,
+//! there is either a good backup or none.
 
 use std::{
     fs::File,
@@ -35,7 +35,8 @@ pub struct BackupArgs {
         default_value_if("test_target", "true", "-")
     )]
     pub file: PathBuf,
-    /// Check that every node can use the targets of scheduled backups and volume backups, and take no backup.
+    /// Check that every node can use the targets of scheduled backups and volume backups, and take
+    /// no backup.
     #[arg(long, conflicts_with_all = ["file", "passphrase_stdin", "stale", "offline"])]
     pub test_target: bool,
     /// Read a passphrase from standard input and allow it to decrypt this backup too.
@@ -48,8 +49,8 @@ pub struct BackupArgs {
     /// [env: JACO_DATA_DIR].
     #[arg(long)]
     pub offline: bool,
-    // It replaces the global option of the same id, whose long name means the file here. clap copies its value to the
-    // global options.
+    // It replaces the global option of the same id, whose long name means the file here. clap
+    // copies its value to the global options.
     /// Output format.
     #[arg(
         id = "output",

@@ -327,7 +327,8 @@ fn external_volume(draft: &mut VolumeDraft, node: &YamlNode, report: &mut Proble
     EXTERNAL_VOLUME.decode(node, draft, report);
 }
 
-/// Decodes a volume name that the engine accepts: letters, digits, `_`, `.` and `-`, at least two characters.
+/// Decodes a volume name that the engine accepts: letters, digits, `_`, `.` and `-`, at least two
+/// characters.
 fn volume_name(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
     let name = values::some_text(node, report)?;
     match VolumeName::new(&name) {
@@ -347,7 +348,8 @@ pub(super) fn content_digest(
     text.parse().map_err(|error: InvalidName| report.error(node.mark, error.to_string())).ok()
 }
 
-/// Decodes the options of a volume driver. The kernel accepts up to 4 KiB, and each mount repeats them.
+/// Decodes the options of a volume driver. The kernel accepts up to 4 KiB, and each mount repeats
+/// them.
 fn driver_opts(node: &YamlNode, report: &mut ProblemList<'_>) -> BTreeMap<String, String> {
     let options = texts(node, report);
     if options.iter().map(|(k, v)| k.len() + v.len()).sum::<usize>() > 4096 {

@@ -1,4 +1,5 @@
-//! Merges included files into the file that includes them. Included files cannot override each other.
+//! Merges included files into the file that includes them. Included files cannot override each
+//! other.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +23,8 @@ const RESOURCES: [(&str, &str); 6] = [
 ];
 
 impl Folding<'_> {
-    /// Merges a file over everything that it includes. It may change an included service; other entries that both
-    /// define must be equal.
+    /// Merges a file over everything that it includes. It may change an included service; other
+    /// entries that both define must be equal.
     pub(super) fn merge_over_included(
         &mut self,
         own: YamlNode,
@@ -56,7 +57,8 @@ impl Folding<'_> {
         overlay::files(base, own, report)
     }
 
-    /// Adds the entries of an included file. Entries that several included files define must be equal.
+    /// Adds the entries of an included file. Entries that several included files define must be
+    /// equal.
     pub(super) fn import(
         &self,
         model: &mut YamlNode,

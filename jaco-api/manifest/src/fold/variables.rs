@@ -18,7 +18,8 @@ use jaco_model::model::is_system_path;
 pub(super) struct InterpolationState {
     /// The number of bytes that variables may still add.
     pub(super) left: usize,
-    /// Values that begin with the home directory or the working directory, so that they are paths of this machine.
+    /// Values that begin with the home directory or the working directory, so that they are paths
+    /// of this machine.
     pub(super) client_paths: BTreeSet<Mark>,
     /// The paths of this machine that begin with the home directory.
     pub(super) home_paths: BTreeSet<Mark>,
@@ -39,8 +40,8 @@ impl InterpolationState {
     }
 }
 
-/// Replaces the variables in every value below a node. If the variables are unknown, which was reported, values with
-/// variables are not checked any further.
+/// Replaces the variables in every value below a node. If the variables are unknown, which was
+/// reported, values with variables are not checked any further.
 pub(super) fn variables(
     node: &mut YamlNode,
     known: Option<&ProjectVariables>,
@@ -147,8 +148,8 @@ fn names_image_or_path(path: &str) -> bool {
         && (attribute == "image" || attribute.starts_with("volumes[") || path.ends_with("].source"))
 }
 
-/// Returns whether what remains of an image or a mount without its variables is invalid, or would write to another place of the
-/// host: `${DATA}/db` becomes `/db`.
+/// Returns whether what remains of an image or a mount without its variables is invalid, or would
+/// write to another place of the host: `${DATA}/db` becomes `/db`.
 fn is_incomplete(path: &str, written: &str, value: &str) -> bool {
     let mut parts = value.split(':');
     if path.ends_with(".image") {
@@ -181,8 +182,8 @@ fn reference(report: &ProblemList<'_>, mark: Mark, text: &str, name: &str) -> Ma
         .unwrap_or(mark)
 }
 
-/// Finds the position of `snippet` in the source of a scalar. Skips as many occurrences as `before` contains. Returns
-/// `None` if the snippet is escaped there.
+/// Finds the position of `snippet` in the source of a scalar. Skips as many occurrences as `before`
+/// contains. Returns `None` if the snippet is escaped there.
 fn find(report: &ProblemList<'_>, mark: Mark, before: &str, snippet: &str) -> Option<Mark> {
     if snippet.is_empty() || report.full() {
         return None;

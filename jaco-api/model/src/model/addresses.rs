@@ -1,8 +1,8 @@
-//! The addresses that a cluster assigns: pools of blocks for the networks of deployments, and ranges of
-//! single addresses for nodes and for services.
+//! The addresses that a cluster assigns: pools of blocks for the networks of deployments, and
+//! ranges of single addresses for nodes and for services.
 //!
-//! Everything here works for IPv4 and IPv6. Parsing a text checks it: a value of one of these types is
-//! always valid.
+//! Everything here works for IPv4 and IPv6. Parsing a text checks it: a value of one of these types
+//! is always valid.
 
 use std::{fmt, net::IpAddr, ops::RangeInclusive, str::FromStr};
 
@@ -28,7 +28,8 @@ const RESERVED: &[(&str, &str)] = &[
     ("ff00::/8", "is multicast"),
 ];
 
-/// Returns whether an address is outside the loopback, link-local, private and carrier-grade NAT ranges.
+/// Returns whether an address is outside the loopback, link-local, private and carrier-grade NAT
+/// ranges.
 #[must_use]
 pub fn is_public_address(ip: IpAddr) -> bool {
     let is_private = match ip {
@@ -121,7 +122,8 @@ impl AddressPool {
         self.prefix.contains(&block)
     }
 
-    /// Returns the block of the current length that contains a used block, or the first one inside of it.
+    /// Returns the block of the current length that contains a used block, or the first one inside
+    /// of it.
     #[must_use]
     pub fn block_of(&self, used: IpNet) -> IpNet {
         with_length(used.network(), self.block)
@@ -146,8 +148,9 @@ impl AddressPool {
         numbers(self.prefix)
     }
 
-    /// Returns the lowest block that lies completely in one of the free ranges. The ranges are numbers of addresses
-    /// of the pool, in ascending order and without overlaps. Takes O(ranges before the block).
+    /// Returns the lowest block that lies completely in one of the free ranges. The ranges are
+    /// numbers of addresses of the pool, in ascending order and without overlaps. Takes O(ranges
+    /// before the block).
     #[must_use]
     pub fn lowest_in(&self, free: impl IntoIterator<Item = RangeInclusive<u128>>) -> Option<IpNet> {
         let size = 1_u128 << (self.prefix.max_prefix_len() - self.block);

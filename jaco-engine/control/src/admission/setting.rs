@@ -14,7 +14,8 @@ use crate::{
     state::State,
 };
 
-/// The settings that lead neither to secrets nor to hosts. All others require an administrator without a limit.
+/// The settings that lead neither to secrets nor to hosts. All others require an administrator
+/// without a limit.
 const KEYS_OF_LIMITED_ADMINISTRATORS: [&str; 6] = [
     "audit_retention",
     "default_placement",
@@ -27,9 +28,10 @@ const KEYS_OF_LIMITED_ADMINISTRATORS: [&str; 6] = [
 /// Changes one setting.
 ///
 /// # Errors
-/// `permission_denied`, `validation_failed` for an unknown key or an invalid value, or `version_mismatch` as long as a
-/// node runs a version that does not know the key. `recovery_key_missing` or `secret_not_found` if scheduled backups need
-/// something that does not exist.
+/// `permission_denied`, `validation_failed` for an unknown key or an invalid value, or
+/// `version_mismatch` as long as a node runs a version that does not know the key.
+/// `recovery_key_missing` or `secret_not_found` if scheduled backups need something that does not
+/// exist.
 pub fn set(
     state: &State,
     who: &Principal,
@@ -92,8 +94,8 @@ fn check_credentials(state: &State, key: &str, next: &BackupSettings) -> Result<
     Err(ApiError::new(ErrorCode::SecretNotFound, message).with("hint", hint))
 }
 
-/// Checks that a schedule has everything that its backups need. The state machine does not check the expression, because
-/// versions of JACO may judge it differently.
+/// Checks that a schedule has everything that its backups need. The state machine does not check
+/// the expression, because versions of JACO may judge it differently.
 fn check_schedule(
     key: &str,
     next: &BackupSettings,

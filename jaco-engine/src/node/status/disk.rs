@@ -1,4 +1,5 @@
-//! Watches the free space of the data directory, so that a node says that its disk is full before its log cannot be written.
+//! Watches the free space of the data directory, so that a node says that its disk is full before
+//! its log cannot be written.
 
 use std::{path::PathBuf, time::Duration};
 

@@ -1,7 +1,7 @@
 //! Derives the routes and published ports that a node serves to clients from the state.
 //!
-//! In: the state and the node. Out: [`NodeFrontends`]. Takes time proportional to all routes and published ports of the
-//! cluster and the replicas of their services.
+//! In: the state and the node. Out: [`NodeFrontends`]. Takes time proportional to all routes and
+//! published ports of the cluster and the replicas of their services.
 
 #[cfg(test)]
 mod tests;
@@ -17,7 +17,8 @@ use jaco_model::model::{
 use super::backends::{BackendFinder, Entrance, find_in_service};
 use crate::state::State;
 
-/// The routes and published ports of a node. The node closes everything that is not in them. All nodes have the same ones.
+/// The routes and published ports of a node. The node closes everything that is not in them. All
+/// nodes have the same ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFrontends {
     /// The node.
@@ -46,7 +47,8 @@ pub struct RouteFrontend {
 pub struct ServedFrontends {
     /// The routes and published ports of the active revisions.
     pub frontends: NodeFrontends,
-    /// The container ports of the replicas that listen on another port than the active revision says.
+    /// The container ports of the replicas that listen on another port than the active revision
+    /// says.
     pub earlier_ports: BTreeMap<Entrance, BTreeMap<ReplicaId, u16>>,
     /// The rest of the configuration.
     pub extras: FrontendExtras,
@@ -67,7 +69,8 @@ pub struct FrontendExtras {
     pub pages: BTreeMap<DeploymentName, BTreeMap<String, String>>,
 }
 
-/// Derives the routes and published ports of `node` from the state. Returns `None` if the node is not a member.
+/// Derives the routes and published ports of `node` from the state. Returns `None` if the node is
+/// not a member.
 #[must_use]
 pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> {
     let mut earlier_ports = BTreeMap::new();

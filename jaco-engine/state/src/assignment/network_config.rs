@@ -1,7 +1,8 @@
 //! Derives the network configuration of one node from the state.
 //!
-//! In: the state, the node and the container documents that it can decrypt. Out: a [`NodeNetworkConfig`]. Takes time
-//! proportional to the address blocks of the cluster and to the replicas in the networks of this node.
+//! In: the state, the node and the container documents that it can decrypt. Out: a
+//! [`NodeNetworkConfig`]. Takes time proportional to the address blocks of the cluster and to the
+//! replicas in the networks of this node.
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -21,7 +22,8 @@ use jaco_model::model::{
 use super::{Documents, assigned_subnet};
 use crate::state::{State, StoredService};
 
-/// Derives the network configuration of `node` from the state. Returns `None` if the node is not a member.
+/// Derives the network configuration of `node` from the state. Returns `None` if the node is not a
+/// member.
 #[must_use]
 pub fn node_network_config(
     state: &State,
@@ -88,8 +90,9 @@ fn member(state: &State, node: &Node) -> NodeNetworkMember {
     }
 }
 
-/// Gives each deployment's part of a shared network the blocks of all deployments that share it. Returns the
-/// networks that have containers on this node, and those that share a network with them.
+/// Gives each deployment's part of a shared network the blocks of all deployments that share it.
+/// Returns the networks that have containers on this node, and those that share a network with
+/// them.
 fn merge_shared_networks(
     state: &State,
     networks: &mut BTreeMap<NetworkId, NodeNetwork>,
@@ -119,7 +122,8 @@ fn merge_shared_networks(
     here
 }
 
-/// Returns the specification of a network from the active revision, or else from a task or the newest revision that has it.
+/// Returns the specification of a network from the active revision, or else from a task or the
+/// newest revision that has it.
 fn spec<'s>(state: &'s State, id: &NetworkId) -> Option<&'s NetworkSpec> {
     let in_force = state.active_revision(&id.deployment);
     let tasks = state.tasks_of(&id.deployment).map(|(_, task)| &task.networks);
@@ -151,8 +155,8 @@ fn names_only(state: &State, id: &NetworkId) -> BTreeMap<ServiceName, NodeNetwor
     planned(state, id).map(|(name, _)| (name.clone(), NodeNetworkService::default())).collect()
 }
 
-/// Describes the services that can be resolved in a network: those of the revision in force, and those that still
-/// have replicas.
+/// Describes the services that can be resolved in a network: those of the revision in force, and
+/// those that still have replicas.
 fn services(
     state: &State,
     id: &NetworkId,
@@ -228,8 +232,8 @@ fn describe_replica(
     Some((replica.id.slot.clone(), seen))
 }
 
-/// Returns the host name that the container may report to others: its own, or else the start of the engine's
-/// container ID.
+/// Returns the host name that the container may report to others: its own, or else the start of the
+/// engine's container ID.
 fn hostname(replica: &Replica, spec: &ContainerSpec) -> Option<Arc<str>> {
     const SHORT_ID_BYTES: usize = 12;
     let own = || replica.observed.container.as_deref()?.get(..SHORT_ID_BYTES);

@@ -1,4 +1,5 @@
-//! Changes the targets of notifications, and queues their messages. Repeating a change has no further effect.
+//! Changes the targets of notifications, and queues their messages. Repeating a change has no
+//! further effect.
 
 use jaco_model::{
     convert::InvalidMessage,

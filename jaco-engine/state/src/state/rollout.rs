@@ -1,5 +1,5 @@
-//! Defines which revisions and replicas a rollout must keep. The scheduler, which plans, and the state machine, which
-//! refuses, must give the same answer.
+//! Defines which revisions and replicas a rollout must keep. The scheduler, which plans, and the
+//! state machine, which refuses, must give the same answer.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,8 +13,9 @@ use super::{State, StoredRevision, StoredService};
 /// Maximum number of ports that are compared between two versions. A service may publish thousands.
 const MAX_KNOWN_PORTS: usize = 32;
 
-/// Returns the revision in force and those that a rollout needs. These are both revisions of a rollout that is
-/// running or has failed: the rollout after a failed one returns to the same revision.
+/// Returns the revision in force and those that a rollout needs. These are both revisions of a
+/// rollout that is running or has failed: the rollout after a failed one returns to the same
+/// revision.
 pub fn needed_revisions(deployment: &Deployment) -> BTreeSet<u64> {
     let mut needed = BTreeSet::from([deployment.revision]);
     let open = |r: &&Rollout| r.ended_at.is_none() || r.phase == RolloutPhase::Failed;
@@ -24,8 +25,8 @@ pub fn needed_revisions(deployment: &Deployment) -> BTreeSet<u64> {
     needed
 }
 
-/// Returns whether a revision failed and was rolled back. An automatic rollback restores the last revision that ran, so those in
-/// between did not.
+/// Returns whether a revision failed and was rolled back. An automatic rollback restores the last
+/// revision that ran, so those in between did not.
 pub fn was_rolled_back(state: &State, deployment: &DeploymentName, number: u64) -> bool {
     state.stored_revisions(deployment).any(|revision| match revision.origin {
         RevisionOrigin::AutoRollback(restored) => (restored + 1..revision.number).contains(&number),
@@ -51,7 +52,8 @@ impl State {
             .unwrap_or_default()
     }
 
-    /// Returns whether a replica has a port or a network that the active version of its service lacks.
+    /// Returns whether a replica has a port or a network that the active version of its service
+    /// lacks.
     pub(crate) fn has_dropped_endpoint(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;
         let service = &replica.id.service;
@@ -80,7 +82,8 @@ impl State {
         self.outgoing_revision(deployment).is_some_and(|r| !r.services.contains_key(service))
     }
 
-    /// Returns the newest revision that has the container of a replica. It defines how clients reach the replica.
+    /// Returns the newest revision that has the container of a replica. It defines how clients
+    /// reach the replica.
     pub(crate) fn defining_revision(&self, replica: &Replica) -> Option<&StoredRevision> {
         let has_container = |revision: &&StoredRevision| {
             revision
@@ -91,7 +94,8 @@ impl State {
         self.stored_revisions(&replica.id.deployment).rev().map(|r| &**r).find(has_container)
     }
 
-    /// Lists the running jobs of removed services for which an added job waits: it may be one of them under a new name.
+    /// Lists the running jobs of removed services for which an added job waits: it may be one of
+    /// them under a new name.
     pub(crate) fn removed_jobs_before<'a>(
         &'a self,
         job: &'a Replica,
@@ -113,7 +117,8 @@ impl State {
         })
     }
 
-    /// Returns whether a replica is a running job that an apply has changed or removed. It runs to its end.
+    /// Returns whether a replica is a running job that an apply has changed or removed. It runs to
+    /// its end.
     pub fn is_awaited_job(&self, replica: &Replica) -> bool {
         let deployment = &replica.id.deployment;
         let is_changed_job = |planned: &StoredService| {
@@ -141,11 +146,11 @@ pub struct RolloutFloor {
     pub floor: u32,
 }
 
-/// Calculates how many replicas of a service its rollout must leave running. Returns `None` if the revision in
-/// force does not have the service.
+/// Calculates how many replicas of a service its rollout must leave running. Returns `None` if the
+/// revision in force does not have the service.
 ///
-/// For a global service, only replicas on available nodes count, since those on lost nodes cannot be kept. A
-/// sidecar needs as many replicas as its main service.
+/// For a global service, only replicas on available nodes count, since those on lost nodes cannot
+/// be kept. A sidecar needs as many replicas as its main service.
 #[must_use]
 pub fn rollout_floor(
     state: &State,

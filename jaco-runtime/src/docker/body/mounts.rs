@@ -11,7 +11,8 @@ use jaco_model::model::{Mount, MountSource, Recursion, Relabel, is_time_zone};
 
 use super::{Binds, FileBind, list, map, set, signed};
 
-/// Sets all mounts. `needs_file_labels` says whether containers can read `files` only with an SELinux label.
+/// Sets all mounts. `needs_file_labels` says whether containers can read `files` only with an
+/// SELinux label.
 pub(super) fn fill(all: &[Mount], files: &Binds, needs_file_labels: bool, host: &mut HostConfig) {
     let mut binds = Vec::new();
     let mut mounts = Vec::new();
@@ -39,8 +40,9 @@ pub(super) fn fill(all: &[Mount], files: &Binds, needs_file_labels: bool, host: 
     host.tmpfs = Some(memory).filter(|m| !m.is_empty());
 }
 
-/// Returns true for a host path that is created when it is missing, or relabelled. Every engine version does that only
-/// for the short form of a bind mount, which cannot contain colons or further options.
+/// Returns true for a host path that is created when it is missing, or relabelled. Every engine
+/// version does that only for the short form of a bind mount, which cannot contain colons or
+/// further options.
 pub(in crate::docker) fn is_short(source: &MountSource, target: &str) -> bool {
     let MountSource::Bind { path, create: true, recursive: None, .. } = source else {
         return false;
@@ -59,8 +61,8 @@ fn file(path: &Path, bind: &FileBind) -> EngineMount {
     }
 }
 
-/// Mounts a file like [`file`], and lets the engine label it for all containers. Only the short form does that. It cannot
-/// contain colons.
+/// Mounts a file like [`file`], and lets the engine label it for all containers. Only the short
+/// form does that. It cannot contain colons.
 fn labelled_file(path: &Path, bind: &FileBind) -> Option<String> {
     let path = path.to_string_lossy();
     let mode = if bind.read_only { "ro" } else { "rw" };
@@ -89,8 +91,8 @@ fn tmpfs(size_bytes: u64, mode: u32, read_only: bool, options: &[String]) -> Str
     all.join(",")
 }
 
-/// Returns true when a container may only read a mount. Any service may mount the time zone of the host, so it is
-/// always read-only.
+/// Returns true when a container may only read a mount. Any service may mount the time zone of the
+/// host, so it is always read-only.
 fn is_read_only(mount: &Mount) -> bool {
     let path = match &mount.source {
         MountSource::Bind { path, .. } => Some(path),

@@ -55,7 +55,8 @@ impl DockerRuntime {
         Ok(Some(found).filter(|_| fits))
     }
 
-    /// Describes all images. Leaves out those that are removed meanwhile, or that the engine cannot describe.
+    /// Describes all images. Leaves out those that are removed meanwhile, or that the engine cannot
+    /// describe.
     pub(in crate::docker) async fn all_images(&self) -> Result<Vec<StoredImage>, RuntimeError> {
         let client = self.client().await?;
         let listed = client.list_images(None::<ListImagesOptions>).await.engine(self, "images")?;
@@ -76,7 +77,8 @@ impl DockerRuntime {
         self.client().await?.tag_image(id, Some(options)).await.engine(self, "tag")
     }
 
-    /// Returns the archive of an image. The engine may write all of it to its own disk before it sends the first byte.
+    /// Returns the archive of an image. The engine may write all of it to its own disk before it
+    /// sends the first byte.
     pub(in crate::docker) async fn export(
         &self,
         image: &ImageRef,
@@ -95,7 +97,8 @@ impl DockerRuntime {
         Ok(pieces.map_err(move |e| error::from(e, &runtime, "save an image")).boxed())
     }
 
-    /// Loads an archive. The client library sometimes takes the end of a complete response for a broken connection.
+    /// Loads an archive. The client library sometimes takes the end of a complete response for a
+    /// broken connection.
     pub(in crate::docker) async fn import(&self, archive: TarSource) -> Result<(), RuntimeError> {
         let broken = Arc::new(Mutex::new(None));
         let note = Arc::clone(&broken);

@@ -13,8 +13,8 @@ use crate::{
     state::{State, VolumeRecord, is_host_path},
 };
 
-/// Removes a volume from every node that has it. Returns a command for each of these nodes. `apply` checks if the volume
-/// is used.
+/// Removes a volume from every node that has it. Returns a command for each of these nodes. `apply`
+/// checks if the volume is used.
 ///
 /// # Errors
 /// `volume_not_found`, `permission_denied`, `version_mismatch`.
@@ -152,7 +152,8 @@ fn unknown(name: &str) -> ApiError {
     ApiError::new(ErrorCode::VolumeNotFound, format!("there is no volume {name}"))
 }
 
-/// Returns the rows that an id or an engine name stands for, the spares last, if the caller may change them.
+/// Returns the rows that an id or an engine name stands for, the spares last, if the caller may
+/// change them.
 pub(super) fn find_changeable<'a>(
     state: &'a State,
     who: &Principal,

@@ -1,4 +1,5 @@
-//! Applies a manifest: collects what admission must know from the nodes and the registries, and submits the command.
+//! Applies a manifest: collects what admission must know from the nodes and the registries, and
+//! submits the command.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -106,7 +107,8 @@ async fn try_apply(
         return Ok(answer);
     }
     allowed.check(&admitted.warnings)?;
-    // The answer tells what is replaced. An old document that cannot be read must not prevent a new one.
+    // The answer tells what is replaced. An old document that cannot be read must not prevent a new
+    // one.
     if let Err(error) = preview_apply(membership, &state, &admitted, false, &mut answer) {
         tracing::debug!(%error, "cannot tell what the new manifest changes");
     }
@@ -187,7 +189,8 @@ async fn pin_images(
         return (state, TagMeanings::new());
     }
     let tags = images::resolve_tags(api, membership, who, tagged).await;
-    // The registries may have taken seconds to answer. Another apply may have put newer digests in force meanwhile.
+    // The registries may have taken seconds to answer. Another apply may have put newer digests in
+    // force meanwhile.
     let state = membership.state.newest();
     admitted.pin_images(&state, keyring, in_force(&state).as_ref(), &tags);
     (state, tags)
