@@ -196,11 +196,13 @@ fn normalize_text(text: &str) -> Result<Cow<'_, str>, DotenvError> {
         return Err(DotenvError { line: 1, message: "the file is not a text file".to_owned() });
     }
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    Ok(match text.contains('\r') {
-        false => text.into(),
-        true if text.contains('\n') => text.replace("\r\n", "\n").into(),
-        true => text.replace('\r', "\n").into(),
-    })
+    if !text.contains('\r') {
+        Ok(text.into())
+    } else if text.contains('\n') {
+        Ok(text.replace("\r\n", "\n").into())
+    } else {
+        Ok(text.replace('\r', "\n").into())
+    }
 }
 
 fn line_of(text: &str, rest: &str) -> usize {

@@ -123,9 +123,11 @@ fn judge(start: &[u8], last: &[u8], digest: [u8; 32]) -> Result<(), BackupError>
     let has_end = last.len() == END_BYTES
         && (last[END.len()..END.len() + 32] == digest
             || (last.starts_with(&END) && last.ends_with(&NOTHING)));
-    match has_end {
-        true => Err(BackupError::Damaged),
-        false if START.starts_with(mark) => Err(BackupError::Truncated),
-        false => Err(BackupError::NotABackup),
+    if has_end {
+        Err(BackupError::Damaged)
+    } else if START.starts_with(mark) {
+        Err(BackupError::Truncated)
+    } else {
+        Err(BackupError::NotABackup)
     }
 }

@@ -45,7 +45,9 @@ fn bridge_damage(bridge: &BridgeLink, snapshot: &InterfaceSnapshot) -> Vec<Bridg
     let ports = snapshot.detached_ports().filter(belongs);
     let ports = ports.map(|port| BridgeChange::Port(port.name.clone()));
     changes.extend(ports);
-    changes.extend((!there.is_some_and(|seen| seen.up)).then_some(BridgeChange::Down));
+    if !there.is_some_and(|seen| seen.up) {
+        changes.push(BridgeChange::Down);
+    }
     changes
 }
 

@@ -75,9 +75,11 @@ impl Pins {
             pins.input.extend(ask);
         }
         let is_crossed = rules.has_traffic_between_bridges();
-        for pool in rules.pools.iter().filter(of_family).filter(|_| is_crossed) {
-            let others = rules.pools.iter().filter(of_family);
-            pins.forward.extend(others.map(|other| format!("-s {pool} -d {other} {MARK}")));
+        if is_crossed {
+            for pool in rules.pools.iter().filter(of_family) {
+                let others = rules.pools.iter().filter(of_family);
+                pins.forward.extend(others.map(|other| format!("-s {pool} -d {other} {MARK}")));
+            }
         }
         let Some(mesh) = &rules.mesh else { return pins };
         for own in mesh.own.iter().copied().map(IpNet::from).filter(|own| of_family(&own)) {

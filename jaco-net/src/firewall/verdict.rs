@@ -106,10 +106,12 @@ impl Ruleset {
             }
             Path::Output { to } => self.accepts_output(packet, to),
         };
-        match passes {
-            true => Verdict::Accept,
-            false if self.lacks_way_out(packet) => Verdict::Refuse,
-            false => Verdict::Drop,
+        if passes {
+            Verdict::Accept
+        } else if self.lacks_way_out(packet) {
+            Verdict::Refuse
+        } else {
+            Verdict::Drop
         }
     }
 

@@ -150,7 +150,9 @@ async fn build_image(
     let ImageBuild { name, arguments, dockerfile, .. } = build;
     let mut all = vec![format!("--tag={name}")];
     all.extend(platform.map(|platform| format!("--platform={platform}")));
-    all.extend(out.quiet.then(|| "--quiet".to_owned()));
+    if out.quiet {
+        all.push("--quiet".to_owned());
+    }
     all.extend_from_slice(arguments);
     docker::build(&all, dockerfile.as_deref(), secrets, manifest.compose_directory()).await?;
     docker::image(name, None).await

@@ -177,9 +177,9 @@ fn finish(args: &BackupArgs, mut file: OutputFile, out: &mut Output) -> Result<(
     let written = Written { bytes, file: args.file.display().to_string() };
     out.result(&written, |out| {
         out.line(&format!("Wrote {bytes} bytes to {}", written.file))?;
-        out.flush().map(|()| {
-            out.say("The data of volumes is not in this file; `jaco volume backup` saves it.")
-        })
+        out.flush()?;
+        out.say("The data of volumes is not in this file; `jaco volume backup` saves it.");
+        Ok(())
     })
 }
 

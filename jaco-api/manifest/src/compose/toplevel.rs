@@ -269,7 +269,9 @@ fn networks(draft: &mut ComposeDraft, node: &YamlNode, report: &mut ProblemList<
                 if let Some(shared) = &shared {
                     network.spec.share_as(shared);
                 }
-                draft.external_networks.extend(shared.filter(|_| network.external));
+                if network.external {
+                    draft.external_networks.extend(shared);
+                }
 
                 draft.networks.insert(name, (network.spec, mark));
             }

@@ -81,7 +81,9 @@ impl Folding<'_> {
                 let known =
                     section.key.starts_with("x-") || ["name", "version"].contains(&&*section.key);
                 // Unknown sections are kept and reported later, with the other unknown keys.
-                entries.extend(Some(section).filter(|_| !known));
+                if !known {
+                    entries.push(section);
+                }
                 continue;
             };
             let Some(own) = entries.iter_mut().find(|e| e.key == section.key) else {

@@ -35,7 +35,9 @@ impl InterpolationState {
         let first = traced.ok().and_then(|traced| traced.text.chars().next());
         if matches!(first, Some(HOME_MARKER | PWD_MARKER)) && !self.host_paths.contains(source) {
             self.client_paths.insert(mark);
-            self.home_paths.extend((first == Some(HOME_MARKER)).then_some(mark));
+            if first == Some(HOME_MARKER) {
+                self.home_paths.insert(mark);
+            }
         }
     }
 }

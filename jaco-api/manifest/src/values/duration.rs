@@ -67,7 +67,7 @@ fn microseconds(text: &str) -> Option<u64> {
         total = total.checked_add(micros)?;
         rest = tail;
     }
-    Some(total).filter(|_| !text.is_empty())
+    if text.is_empty() { None } else { Some(total) }
 }
 
 #[cfg(test)]

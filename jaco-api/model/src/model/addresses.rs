@@ -179,10 +179,12 @@ impl FromStr for AddressPool {
         let low = prefix.prefix_len() + 1;
         let high = (prefix.max_prefix_len() - MIN_HOST_BITS)
             .min(prefix.prefix_len().saturating_add(MAX_BLOCK_BITS));
-        match (low..=high).contains(&block) {
-            true => Ok(Self { prefix, block }),
-            false if low > high => Err(InvalidAddresses::NoRoom(prefix)),
-            false => Err(InvalidAddresses::Block { prefix, block, low, high }),
+        if (low..=high).contains(&block) {
+            Ok(Self { prefix, block })
+        } else if low > high {
+            Err(InvalidAddresses::NoRoom(prefix))
+        } else {
+            Err(InvalidAddresses::Block { prefix, block, low, high })
         }
     }
 }

@@ -53,7 +53,7 @@ pub fn set(
         let message = format!("some nodes run a version that does not support the setting {key}");
         let error =
             ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT);
-        state.supports(feature).then_some(()).ok_or(error)
+        if state.supports(feature) { Ok(()) } else { Err(error) }
     };
     if BackupSettings::KEYS.contains(&key.as_str()) {
         let is_newer = key.starts_with("volume_") || key == "backup_s3_style";

@@ -15,8 +15,8 @@ const ENOUGH_BYTES: u64 = 256 << 20;
 pub(crate) async fn watch_data_disk(directory: PathBuf, is_full: watch::Sender<bool>) {
     while !is_full.is_closed() {
         if let Ok(disk) = rustix::fs::statvfs(&directory) {
-            let [free, total] =
-                [disk.f_bavail, disk.f_blocks].map(|n| n.saturating_mul(disk.f_frsize));
+            let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+            let total = disk.f_blocks.saturating_mul(disk.f_frsize);
             // Some file systems report no size at all.
             let now = free < ENOUGH_BYTES.min(total / 20);
             is_full.send_if_modified(|known| replace_if_different(known, now));

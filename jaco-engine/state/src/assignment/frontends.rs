@@ -97,7 +97,9 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
             let earlier = found.iter().filter(|(_, own)| *own != port);
             let earlier: BTreeMap<_, _> =
                 earlier.map(|(b, own)| (b.replica.clone(), *own)).collect();
-            earlier_ports.extend((!earlier.is_empty()).then_some((entrance, earlier)));
+            if !earlier.is_empty() {
+                earlier_ports.insert(entrance, earlier);
+            }
             found.into_iter().map(|(backend, _)| backend).collect()
         };
         extras.maintenance.extend(

@@ -116,7 +116,9 @@ fn merge_shared_networks(
             if let Some(network) = networks.get_mut(&id) {
                 network.blocks.clone_from(&blocks);
             }
-            here.extend(is_here.then_some(id));
+            if is_here {
+                here.insert(id);
+            }
         }
     }
     here

@@ -49,7 +49,9 @@ impl From<UpdateMonitoring> for Command {
 
 impl StoredTarget {
     fn queue(&mut self, message: Notification) {
-        self.outbox.extend((self.kind != NotificationKind::Heartbeat).then_some(message));
+        if self.kind != NotificationKind::Heartbeat {
+            self.outbox.push_back(message);
+        }
         self.outbox.drain(..self.outbox.len().saturating_sub(MAX_PENDING));
     }
 }

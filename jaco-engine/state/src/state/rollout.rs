@@ -68,9 +68,10 @@ impl State {
     /// Returns the revision that the unfinished rollout of a deployment replaces.
     pub(crate) fn outgoing_revision(&self, deployment: &DeploymentName) -> Option<&StoredRevision> {
         let rollout = self.deployment(deployment)?.rollout.as_ref()?;
-        self.stored_revision(deployment, rollout.from)
-            .filter(|_| rollout.ended_at.is_none())
-            .map(|r| &**r)
+        if rollout.ended_at.is_some() {
+            return None;
+        }
+        self.stored_revision(deployment, rollout.from).map(|r| &**r)
     }
 
     /// Returns whether the unfinished rollout of a deployment adds a service.

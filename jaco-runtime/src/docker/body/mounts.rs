@@ -85,9 +85,15 @@ fn bind(mount: &Mount) -> String {
 
 fn tmpfs(size_bytes: u64, mode: u32, read_only: bool, options: &[String]) -> String {
     let mut all: Vec<String> = options.to_vec();
-    all.extend((size_bytes > 0).then(|| format!("size={size_bytes}")));
-    all.extend((mode > 0).then(|| format!("mode={mode:o}")));
-    all.extend(read_only.then(|| "ro".to_owned()));
+    if size_bytes > 0 {
+        all.push(format!("size={size_bytes}"));
+    }
+    if mode > 0 {
+        all.push(format!("mode={mode:o}"));
+    }
+    if read_only {
+        all.push("ro".to_owned());
+    }
     all.join(",")
 }
 

@@ -52,7 +52,7 @@ impl DockerRuntime {
             Err(error) => return Err(error),
         };
         let fits = image.platform.as_ref().is_none_or(|wanted| runs_on(wanted, &found.platform));
-        Ok(Some(found).filter(|_| fits))
+        if fits { Ok(Some(found)) } else { Ok(None) }
     }
 
     /// Describes all images. Leaves out those that are removed meanwhile, or that the engine cannot

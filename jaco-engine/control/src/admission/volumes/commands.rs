@@ -140,7 +140,10 @@ pub(crate) fn adopt_volumes(
 /// # Errors
 /// `version_mismatch`.
 pub(crate) fn require_identity(state: &State, action: &str) -> Result<(), ApiError> {
-    state.supports(Feature::VolumeIdentity).then_some(()).ok_or_else(|| outdated(action))
+    if !state.supports(Feature::VolumeIdentity) {
+        return Err(outdated(action));
+    }
+    Ok(())
 }
 
 pub(super) fn outdated(action: &str) -> ApiError {

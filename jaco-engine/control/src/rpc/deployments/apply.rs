@@ -77,7 +77,9 @@ async fn try_apply(
         ..collect_facts(api, membership, who, &requested).await
     };
     // A dry run has not sent its files.
-    facts.sent_files.take_if(|_| message.dry_run);
+    if message.dry_run {
+        facts.sent_files = None;
+    }
     let mut admitted =
         requested.admit(&membership.state.newest(), who, &membership.keyring, &facts)?;
     if !message.dry_run {

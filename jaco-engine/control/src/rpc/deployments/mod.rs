@@ -142,12 +142,12 @@ impl deploy_server::Deploy for DeployService {
         let mut document =
             admission::open_definition(&state, &membership.keyring, &deployment, &revision)?;
         // Nobody may read the passwords of a service's clients, not even with `show_secrets`.
-        document = match message.show_secrets {
-            true => manifest::typed::mask_passwords(&document),
-            false if admission::permit_change(&who, &deployment).is_ok() => {
-                manifest::typed::mask(&document)
-            }
-            false => manifest::typed::mask_for_viewers(&document),
+        document = if message.show_secrets {
+            manifest::typed::mask_passwords(&document)
+        } else if admission::permit_change(&who, &deployment).is_ok() {
+            manifest::typed::mask(&document)
+        } else {
+            manifest::typed::mask_for_viewers(&document)
         };
         let text = serde_json::to_string(&document)
             .expect("a manifest document has only string keys and finite numbers");
