@@ -7,7 +7,8 @@ use jaco_model::model::{
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
 use crate::state::{State, VolumeRecord};
 
-/// Plans the backup of a volume on its node. Unless it is a dump, it includes the volume's group, so that all is of one instant.
+/// Plans the backup of a volume on its node. Unless it is a dump, it includes the volume's group,
+/// so that all is of one instant.
 pub fn plan_backup(
     state: &State,
     record: &VolumeRecord,
@@ -27,6 +28,7 @@ pub fn plan_backup(
     } else if state.copy_policy(&group.volumes).interval.is_none() {
         group.volumes.retain(|volume| state.has_file_backups(volume));
     }
+
     let to = choose_copy_node(state, &group, own, now).name.clone();
     let mut transfer = VolumeTransfer::new(seed, kind, group.volumes, own.name.clone(), to);
     transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
@@ -56,30 +58,54 @@ fn find_next_time(
     now: Timestamp,
 ) -> Option<Timestamp> {
     let table = Timetable::of(&CronSchedule::new(state.backup_policy(volume).schedule?))?;
-    // A backup queues behind the update of a standing copy, which might otherwise always come first.
+
+    // A backup queues behind the update of a standing copy, which might otherwise always come
+    // first.
     let mut open = state.transfers().filter(|t| t.is_undecided() && t.kind != TransferKind::Copy);
     if state.is_awaited_volume(&volume.name)
         || open.any(|t| t.all_volumes().any(|v| v.name == volume.name))
     {
         return None;
     }
+
     let Some(status) = state.backup_status(&volume.name) else {
-        // The first backup shows immediately whether they work.
-        let mut users = state.replicas_on(own.id).filter(|r| state.mounts_volume(r, &volume.name));
-        let is_starting = users.any(|r| {
-            !state.is_current(r) && r.tick.is_none()
-                || matches!(
-                    r.observed.state,
-                    ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
-                )
-        });
-        let applied_at = state.active_revision(&volume.deployment)?.at;
-        return Some(if is_starting { applied_at.after(MAX_RETRY_DELAY) } else { now });
+        return find_first_time(state, volume, own, now);
     };
-    // A clock that was ahead must not suspend the backups, and a restored cluster catches up on none.
+
+    // A clock that was ahead must not suspend the backups, and a restored cluster catches up on
+    // none.
     let is_plausible = status.attempted_at.since(now) < MAX_RETRY_DELAY;
-    let last = if is_plausible { status.attempted_at } else { Timestamp(0) }
-        .max(Timestamp(state.incarnation() * 1000));
-    let retry = status.error.as_ref().map(|_| last.after(MAX_RETRY_DELAY));
-    table.next_after(last).into_iter().chain(retry).min()
+    let attempted_at = if is_plausible { status.attempted_at } else { Timestamp(0) };
+    let restored_at = Timestamp(state.incarnation() * 1000);
+    let last = attempted_at.max(restored_at);
+
+    let scheduled = table.next_after(last);
+    if status.error.is_none() {
+        return scheduled;
+    }
+    let retry = last.after(MAX_RETRY_DELAY);
+    Some(scheduled.map_or(retry, |scheduled| scheduled.min(retry)))
+}
+
+/// Returns the time of a volume's first backup. It shows immediately whether backups work, but
+/// waits for a while for the services to start.
+fn find_first_time(
+    state: &State,
+    volume: &VolumeRef,
+    own: &Node,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    let mut users =
+        state.replicas_on(own.id).filter(|replica| state.mounts_volume(replica, &volume.name));
+    let is_starting = users.any(|replica| {
+        let is_outdated = !state.is_current(replica) && replica.tick.is_none();
+        is_outdated
+            || matches!(
+                replica.observed.state,
+                ReplicaState::Pending | ReplicaState::Pulling | ReplicaState::Starting
+            )
+    });
+
+    let applied_at = state.active_revision(&volume.deployment)?.at;
+    Some(if is_starting { applied_at.after(MAX_RETRY_DELAY) } else { now })
 }

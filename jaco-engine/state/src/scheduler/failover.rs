@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{
     CopyConsistency, FailoverPolicy, Node, Span, Timestamp, TransferKind, TransferPhase,
-    VolumeCopy, VolumeTransfer,
+    VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
@@ -15,19 +15,17 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Returns the node that has the volumes of a copy.
 pub fn find_source<'a>(state: &'a State, copy: &VolumeCopy) -> Option<&'a Node> {
-    state.node(state.volume(&copy.volumes.first()?.name)?.node).map(|node| &**node)
+    let volume = state.volume(&copy.volumes.first()?.name)?;
+    state.node(volume.node).map(|node| &**node)
 }
 
-/// Returns the longest period of writes that a copy lacks, once its `source` is down and has stopped its containers.
+/// Returns the longest period of writes that a copy lacks, once its `source` is down and has
+/// stopped its containers.
 pub(crate) fn measure_loss(copy: &VolumeCopy, source: &Node) -> Span {
-    Span::secs(
-        source
-            .condition_since
-            .after(FENCE_MARGIN)
-            .since(copy.taken_at.unwrap_or_default())
-            .as_secs()
-            + 1,
-    )
+    let stopped_at = source.condition_since.after(FENCE_MARGIN);
+    let loss = stopped_at.since(copy.taken_at.unwrap_or_default());
+    // The result is an upper bound, so it is rounded up.
+    Span::secs(loss.as_secs() + 1)
 }
 
 /// Plans the failover to a standing copy. The node of its volumes need not be down.
@@ -46,21 +44,26 @@ pub fn plan_failover(
     if copy.consistency == CopyConsistency::Live {
         return Err("its copy is not of one instant".to_owned());
     }
-    let group =
-        state.live_volume(&copy.volumes[0].name, &from.name).map(|record| state.data_group(record));
-    let group = group.filter(|group| {
-        group.volumes.iter().map(|v| &v.name).eq(copy.volumes.iter().map(|v| &v.name))
-    });
-    let group = group.ok_or("its services also use volumes that are not in its copy")?;
-    if let Some(path) = group
-        .services
-        .iter()
-        .flat_map(|(.., s)| s.schedule.written_data())
-        .find(|data| data.starts_with('/'))
-    {
-        return Err(format!("its services also write to {path}"));
+
+    let record = state.live_volume(&copy.volumes[0].name, &from.name);
+    let is_copied = |volumes: &[VolumeRef]| {
+        volumes.iter().map(|volume| &volume.name).eq(copy.volumes.iter().map(|volume| &volume.name))
+    };
+    let group = match record.map(|record| state.data_group(record)) {
+        Some(group) if is_copied(&group.volumes) => group,
+        _ => return Err("its services also use volumes that are not in its copy".to_owned()),
+    };
+
+    for (.., service) in &group.services {
+        let written = service.schedule.written_data();
+        if let Some(path) = written.iter().find(|data| data.starts_with('/')) {
+            return Err(format!("its services also write to {path}"));
+        }
     }
-    refuse_new_target(state, &group, to).map_or(Ok(()), Err)?;
+    if let Some(reason) = refuse_new_target(state, &group, to) {
+        return Err(reason);
+    }
+
     let mut transfer = VolumeTransfer::new(
         seed,
         TransferKind::Failover,
@@ -87,12 +90,19 @@ pub fn find_automatic_policy(
     // A node that has not joined a restored cluster may still serve the original one.
     let is_fenced =
         copy.fails_over && state.is_down(&source.name) && !state.is_former_member(source.id);
-    is_fenced
-        .then(|| state.failover_policy(copy))?
-        .filter(|policy| measure_loss(copy, source) <= policy.max_loss)
+    if !is_fenced {
+        return None;
+    }
+
+    let policy = state.failover_policy(copy)?;
+    if measure_loss(copy, source) > policy.max_loss {
+        return None;
+    }
+    Some(policy)
 }
 
-/// Returns the failover that the node of a copy must start now. `measure_outage` returns for how long it has seen a node down.
+/// Returns the failover that the node of a copy must start now. `measure_outage` returns for how
+/// long it has seen a node down.
 pub fn plan_automatic_failover(
     state: &State,
     copy: &VolumeCopy,
@@ -102,6 +112,7 @@ pub fn plan_automatic_failover(
     let source = find_source(state, copy)?;
     let policy = find_automatic_policy(state, copy, source)?;
     let transfer = plan_failover(state, copy, &format!("{} {}", copy.id, state.index())).ok()?;
+
     let is_recent = |t: &VolumeTransfer| {
         t.is_undecided()
             || (t.phase == TransferPhase::Failed && now.since(t.changed_at) < RETRY_DELAY)
@@ -109,5 +120,7 @@ pub fn plan_automatic_failover(
     let is_tried = state.transfers().any(|t| {
         t.kind.is_recovery() && t.to != source.name && t.overlaps(&transfer) && is_recent(t)
     });
-    (measure_outage(source) >= policy.after.to_std() && !is_tried).then_some(transfer)
+
+    let is_due = measure_outage(source) >= policy.after.to_std();
+    if is_due && !is_tried { Some(transfer) } else { None }
 }

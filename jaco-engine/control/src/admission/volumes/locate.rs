@@ -1,4 +1,5 @@
-//! Finds the node of each volume of a manifest before anything is created, so that a service goes to its data.
+//! Finds the node of each volume of a manifest before anything is created, so that a service goes
+//! to its data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
         DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName, ServiceDefinition,
-        network_address,
+        ServiceName, network_address,
     },
 };
 
@@ -27,87 +28,108 @@ struct WantedVolume<'d> {
     users: Vec<&'d ServiceDefinition>,
 }
 
+impl WantedVolume<'_> {
+    /// Returns whether a service must run on the volume's node. A global service has a volume on
+    /// every node, and a network volume is reachable from all.
+    fn binds_a_service(&self) -> bool {
+        self.users.iter().any(|user| !user.is_global() && user.network_address(self.name).is_none())
+    }
+}
+
 impl StorageChoice<'_> {
-    /// Records the volumes that nodes have and the state lacks. Warns about volumes that are not where they belong.
+    /// Records the volumes that nodes have and the state lacks. Warns about volumes that are not
+    /// where they belong.
     pub(super) fn locate_volumes(
         &mut self,
         document: &DeploymentDefinition,
     ) -> Result<(), ApiError> {
-        let mains = || {
-            document.services.values().map(|(schedule, _)| schedule).filter(|s| s.beside.is_none())
-        };
-        let names: BTreeSet<&String> = mains().flat_map(|schedule| &schedule.volumes).collect();
-        for name in names.into_iter().filter(|_| self.facts.inventories.is_some()) {
+        if self.facts.inventories.is_some() {
+            self.locate_named_volumes(document)?;
+        }
+        for (service, (schedule, _)) in &document.services {
+            self.check_service_data(service, schedule);
+        }
+        self.check_anonymous_volumes(document)?;
+        self.check_split_services(document)
+    }
+
+    fn locate_named_volumes(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
+        let schedules = document.services.values().map(|(schedule, _)| schedule);
+        let mains: Vec<_> = schedules.filter(|schedule| schedule.beside.is_none()).collect();
+        let names: BTreeSet<&String> = mains.iter().flat_map(|main| &main.volumes).collect();
+
+        for name in names {
             let spec = document.volumes.values().find(|spec| spec.engine_name == *name);
             let wanted = WantedVolume {
                 name,
                 id: self.describe_volume(document, name),
                 is_external: spec.is_some_and(|spec| spec.external),
                 has_device: spec.is_some_and(|spec| spec.driver_opts.contains_key("device")),
-                users: mains().filter(|schedule| schedule.volumes.contains(name)).collect(),
+                users: mains.iter().copied().filter(|main| main.volumes.contains(name)).collect(),
             };
+
             if !is_host_path(name) && !name.starts_with(FILE_VOLUME_PREFIX) {
                 self.locate(&wanted)?;
             }
             self.check_recorded(&wanted);
-            let is_bound = wanted
-                .users
-                .iter()
-                .any(|user| !user.is_global() && user.network_address(name).is_none());
-            if let Some(volume) = self.state.volume(name).filter(|_| is_bound) {
+            if wanted.binds_a_service()
+                && let Some(volume) = self.state.volume(name)
+            {
                 self.suggest_move(&wanted.id, &wanted.users, volume.node);
             }
         }
-        for (service, (schedule, _)) in &document.services {
-            let state = self.state;
-            for row in state
-                .replica_volumes_of(self.deployment, service)
-                .filter(|_| schedule.volumes.is_empty() && !schedule.is_global())
-            {
+        Ok(())
+    }
+
+    /// Warns if a service may not run where its anonymous volumes are, or has lost its data.
+    fn check_service_data(&mut self, service: &ServiceName, schedule: &ServiceDefinition) {
+        let state = self.state;
+        if schedule.volumes.is_empty() && !schedule.is_global() {
+            for row in state.replica_volumes_of(self.deployment, service) {
                 self.suggest_move(&state.describe_volume(&row.name), &[schedule], row.node);
             }
-            if let Some(loss) = self
-                .state
-                .data_loss(self.deployment, service)
-                .filter(|loss| loss.successor.is_none())
-            {
-                let hint = "if a node has a copy, `jaco volume adopt` selects it";
-                self.warn(format!("{service} starts without its data: {}", loss.description), hint);
-            }
         }
-        self.check_anonymous_volumes(document)?;
-        self.check_split_services(document)
+
+        if let Some(loss) = state.data_loss(self.deployment, service)
+            && loss.successor.is_none()
+        {
+            let hint = "if a node has a copy, `jaco volume adopt` selects it";
+            self.warn(format!("{service} starts without its data: {}", loss.description), hint);
+        }
     }
 
     /// Returns the id that a volume of a manifest has or will have.
     pub(super) fn describe_volume(&self, document: &DeploymentDefinition, name: &str) -> String {
-        let mut paths =
-            document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
-        let path = paths.find(|(volume, _)| *volume == name).map(|(_, path)| path.to_owned());
-        let key = || {
-            document
-                .volumes
-                .iter()
-                .find(|(_, spec)| spec.engine_name == name)
-                .map(|(key, _)| key.to_string())
-        };
-        match path.or_else(key).filter(|_| self.state.volume(name).is_none()) {
-            Some(key) => format!("{}/{key}", document.deployment),
-            None => self.state.describe_volume(name),
+        if self.state.volume(name).is_none() {
+            let deployment = &document.deployment;
+            let mut paths =
+                document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
+            if let Some((_, path)) = paths.find(|(volume, _)| *volume == name) {
+                return format!("{deployment}/{path}");
+            }
+            if let Some((key, _)) =
+                document.volumes.iter().find(|(_, spec)| spec.engine_name == name)
+            {
+                return format!("{deployment}/{key}");
+            }
         }
+        self.state.describe_volume(name)
     }
 
+    /// Records the volumes with the wanted name that nodes have, and selects one of them.
     fn locate(&mut self, wanted: &WantedVolume<'_>) -> Result<(), ApiError> {
         let WantedVolume { name, id, users, .. } = wanted;
-        let mut found = self.find(name);
-        if users
-            .iter()
-            .all(|schedule| schedule.is_global() || schedule.network_address(name).is_some())
-        {
-            found.retain(|(node, _)| !self.state.has_volume_on(name, *node));
-            found.into_iter().for_each(|(node, found)| self.record(wanted, node, found, false));
+        let found = self.find(name);
+        if !wanted.binds_a_service() {
+            for (node, volume) in found {
+                if !self.state.has_volume_on(name, node) {
+                    self.record(wanted, node, volume, false);
+                }
+            }
             return Ok(());
         }
+
+        // An existing record decides, unless it is unconfirmed and its node lacks the volume.
         let is_present = |node: NodeId| {
             self.inventory(node).is_none_or(|inventory| inventory.volumes.contains_key(*name))
         };
@@ -117,21 +139,25 @@ impl StorageChoice<'_> {
         }) {
             return Ok(());
         }
+
         if found.is_empty() {
             return self.check_absent(wanted);
         }
         let Some(chosen) = self.choose_node(wanted, &found)? else { return Ok(()) };
         for (node, found) in found {
-            let there = self.state.node_name(node);
-            if node != chosen && found.is_empty {
+            if node != chosen {
+                if !found.is_empty {
+                    self.record(wanted, node, found, true);
+                }
                 continue;
             }
-            self.record(wanted, node, found, node != chosen);
-            if node == chosen && !self.may_run_on(users, node) {
+
+            self.record(wanted, node, found, false);
+            let is_from_compose = matches!(found.creator, VolumeCreator::Compose { .. });
+            if !self.may_run_on(users, node) {
                 self.suggest_move(id, users, node);
-            } else if let (true, false, VolumeCreator::Compose { .. }) =
-                (node == chosen, wanted.is_external, &found.creator)
-            {
+            } else if is_from_compose && !wanted.is_external {
+                let there = self.state.node_name(node);
                 let hint = "`jaco delete --volumes` keeps it, and `jaco volume remove` deletes it";
                 self.warn(
                     format!("{id} takes over the volume {name} of Docker Compose on {there}"),
@@ -142,7 +168,8 @@ impl StorageChoice<'_> {
         Ok(())
     }
 
-    /// Chooses among the nodes that have a volume. Returns `None` if the scheduler may choose any node.
+    /// Chooses among the nodes that have a volume. Returns `None` if the scheduler may choose any
+    /// node.
     fn choose_node(
         &self,
         wanted: &WantedVolume<'_>,
@@ -153,10 +180,12 @@ impl StorageChoice<'_> {
                 && network_address(&found.options).is_none()
                 && matches!(found.driver.as_str(), "" | "local")
         };
+
         let is_allowed = |node: &NodeId| self.may_run_on(&wanted.users, *node);
         let with_data: Vec<NodeId> =
             found.iter().filter(|(_, found)| has_own_data(found)).map(|(node, _)| *node).collect();
         let allowed: Vec<NodeId> = with_data.iter().copied().filter(is_allowed).collect();
+
         match (with_data.as_slice(), allowed.as_slice()) {
             ([only], _) | (_, [only]) => Ok(Some(*only)),
             ([], _) => {
@@ -169,10 +198,10 @@ impl StorageChoice<'_> {
                     .filter(is_allowed)
                     .all(|node| having.contains(&node));
                 let has_no_record = self.state.volume(wanted.name).is_none();
-                Ok(having
-                    .first()
-                    .copied()
-                    .filter(|_| having.len() == 1 || !(is_everywhere && has_no_record)))
+                if having.len() > 1 && is_everywhere && has_no_record {
+                    return Ok(None);
+                }
+                Ok(having.first().copied())
             }
             _ => {
                 let nodes = list_names(with_data.iter().map(|node| self.state.node_name(*node)));
@@ -225,6 +254,7 @@ impl StorageChoice<'_> {
         {
             return Ok(());
         }
+
         let silent = list_names(
             self.state
                 .nodes()
@@ -259,6 +289,7 @@ impl StorageChoice<'_> {
             let is_present =
                 self.inventory(node).map(|inventory| inventory.volumes.contains_key(*name));
             let is_selected = self.records.iter().any(|new| new.volume.name == *name);
+
             if !record.spare && is_present == Some(false) {
                 let hint = format!(
                     "put it back, or run `jaco volume forget {id} --node {there}` to start with an empty one"
@@ -280,7 +311,8 @@ impl StorageChoice<'_> {
         }
     }
 
-    /// Checks that each service has all its data on one node. Refuses a new host directory that would separate it.
+    /// Checks that each service has all its data on one node. Refuses a new host directory that
+    /// would separate it.
     fn check_split_services(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         let placed = document
             .services
@@ -291,6 +323,7 @@ impl StorageChoice<'_> {
                 || schedule.local_volumes().filter(|name| !name.starts_with(FILE_VOLUME_PREFIX));
             let by_node: BTreeMap<NodeName, &String> =
                 names().filter_map(|name| Some((self.find_node(name)?, name))).collect();
+
             let is_on = |node: &NodeName, name: &str| {
                 let mut records =
                     self.state.volume_records_named(name).filter(|record| !record.spare);
@@ -301,6 +334,7 @@ impl StorageChoice<'_> {
             {
                 continue;
             }
+
             let places =
                 list_names(by_node.iter().map(|(node, name)| {
                     format!("{} on {node}", self.describe_volume(document, name))
@@ -316,12 +350,14 @@ impl StorageChoice<'_> {
         Ok(())
     }
 
-    /// Refuses a volume on another node than the anonymous volumes of its service, which would then begin without them.
+    /// Refuses a volume on another node than the anonymous volumes of its service, which would then
+    /// begin without them.
     fn check_anonymous_volumes(&self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         for row in self.state.anonymous_volumes_of(self.deployment) {
             let service = &row.replica.service;
             let here = self.state.node_name(row.node);
             let Some((schedule, container)) = document.services.get(service) else { continue };
+
             let target = container.mounts.iter().find(|mount| mount.target == row.path);
             let is_kept = match target.map(|mount| &mount.source) {
                 Some(MountSource::Volume { name, .. }) => name.is_empty(),
@@ -329,6 +365,7 @@ impl StorageChoice<'_> {
                 // The new image may declare it, even if the previous manifest did.
                 None => true,
             };
+
             let before = self
                 .state
                 .active_service(self.deployment, service)
@@ -359,12 +396,14 @@ impl StorageChoice<'_> {
 
     /// Returns the node that a volume is on after this apply.
     pub(super) fn find_node(&self, name: &str) -> Option<NodeName> {
-        let found = self.records.iter().find(|record| record.volume.name == name && !record.spare);
-        let node = found
-            .map(|record| &record.volume)
-            .or_else(|| self.state.volume(name))
-            .map(|volume| volume.node);
-        node.map(|node| self.state.node_name(node)).or_else(|| name.split_once(':')?.0.parse().ok())
+        let new = self.records.iter().find(|record| record.volume.name == name && !record.spare);
+        if let Some(volume) = new.map(|record| &record.volume).or_else(|| self.state.volume(name)) {
+            return Some(self.state.node_name(volume.node));
+        }
+
+        // The name of a host path begins with its node.
+        let (node, _) = name.split_once(':')?;
+        node.parse().ok()
     }
 
     /// Warns if the placement of services excludes the node of their volume.
@@ -372,6 +411,7 @@ impl StorageChoice<'_> {
         if self.may_run_on(users, node) {
             return;
         }
+
         let target = self.state.nodes().find(|other| self.may_run_on(users, other.id));
         let there = self.state.node_name(node);
         let target = target.map_or("<node>", |target| target.name.as_str());
