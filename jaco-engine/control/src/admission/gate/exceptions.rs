@@ -11,8 +11,8 @@ use crate::{
     state::State,
 };
 
-/// Returns a finding for each resource of an active revision that a valid token of its deployment could not begin to use.
-/// Leaves a resource out if the caller sees neither its user nor its owner.
+/// Returns a finding for each resource of an active revision that a valid token of its deployment
+/// could not begin to use. Leaves a resource out if the caller sees neither its user nor its owner.
 pub(crate) fn list_exceptions(
     state: &State,
     keyring: &Keyring,
@@ -27,33 +27,37 @@ pub(crate) fn list_exceptions(
     let holders: Vec<Principal> = valid.map(|token| holder_of(token)).collect();
     let facts = StorageFacts::default();
     let owners = Owners::new(state, &facts);
+
     let mut findings = Vec::new();
     for name in state.deployments().map(|deployment| &deployment.name) {
         let changers: Vec<&Principal> =
             holders.iter().filter(|who| covers(&who.deployments, name.as_str())).collect();
-        let revision = state.active_revision(name).filter(|_| !changers.is_empty());
-        let Some(document) = revision.and_then(|r| open_definition(state, keyring, name, r).ok())
-        else {
+        if changers.is_empty() {
             continue;
-        };
+        }
+        let Some(revision) = state.active_revision(name) else { continue };
+        let Ok(document) = open_definition(state, keyring, name, revision) else { continue };
+
         for found in list_uses(&owners, &document) {
             let sees_owner =
                 matches!(&found.owner, Owner::Deployment(owner) if visible.includes(owner));
-            let refused = changers.iter().find(|who| !found.is_permitted(who, name));
-            if let Some(who) =
-                refused.filter(|_| is_exception(&found) && (sees_owner || visible.includes(name)))
-            {
-                let remedy = match refusal::build_share_command(state, &[&found]) {
-                    Some(command) => format!("`{command}` allows it"),
-                    None => "a token with `--allow-privileged` could".to_owned(),
-                };
-                let why = format!(
-                    "{name} uses {}, and keeps it while it runs; after a stop, the token {} could not start it; {remedy}",
-                    refusal::describe(&found),
-                    who.identity
-                );
-                findings.push(Finding::skipped(Check::Node, format!("access of {name}"), why));
+            if !is_exception(&found) || !(sees_owner || visible.includes(name)) {
+                continue;
             }
+            let Some(who) = changers.iter().find(|who| !found.is_permitted(who, name)) else {
+                continue;
+            };
+
+            let remedy = match refusal::build_share_command(state, &[&found]) {
+                Some(command) => format!("`{command}` allows it"),
+                None => "a token with `--allow-privileged` could".to_owned(),
+            };
+            let why = format!(
+                "{name} uses {}, and keeps it while it runs; after a stop, the token {} could not start it; {remedy}",
+                refusal::describe(&found),
+                who.identity
+            );
+            findings.push(Finding::skipped(Check::Node, format!("access of {name}"), why));
         }
     }
     findings

@@ -33,9 +33,13 @@ impl AdmittedManifest {
             // The digest stays while its registry is unreachable.
             let is_same = schedule.image != spec.image
                 && old.is_some_and(|old| old.schedule.image == schedule.image);
-            let listed =
-                platforms.get(&spec.image).or(is_same.then_some(&known)).filter(|_| !is_chosen);
-            schedule.image_platforms = listed.cloned().unwrap_or_default();
+            schedule.image_platforms = match platforms.get(&spec.image) {
+                _ if is_chosen => BTreeSet::new(),
+                Some(listed) => listed.clone(),
+                None if is_same => known.clone(),
+                None => BTreeSet::new(),
+            };
+
             let fits = |node: &Node| schedule.has_image_for(&node.facts.platform);
             let mut replicas = state.replicas_of_service(deployment, name);
             let is_stuck = replicas.any(|r| {
@@ -54,6 +58,7 @@ impl AdmittedManifest {
                 let hint = "build it for the platform that `jaco node inspect` shows";
                 return Err(ApiError::new(ErrorCode::ValidationFailed, message).with("hint", hint));
             }
+
             if let Some((planned, _)) = self.command.services.get_mut(name) {
                 planned.clone_from(schedule);
             }

@@ -1,4 +1,5 @@
-//! Decides whether the files that a client has sent replace those in a volume: only until a container has written there.
+//! Decides whether the files that a client has sent replace those in a volume: only until a
+//! container has written there.
 
 use std::{collections::BTreeMap, io::Read as _};
 
@@ -6,7 +7,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{BoundMount, BoundSource, BoundVolume, PathMount, PathProposal, delivery_reference},
     model::{
-        Digest, FILE_VOLUME_PREFIX, Mount, ServiceName, file_volume_name, path_below,
+        Digest, FILE_VOLUME_PREFIX, Mount, NodeName, ServiceName, file_volume_name, path_below,
         unnamed_file_path,
     },
 };
@@ -17,8 +18,8 @@ use super::{
 };
 use crate::state::VolumeRecord;
 
-/// The entries of a sent directory, each with a digest of its content. Owners are left out, because they differ between
-/// machines.
+/// The entries of a sent directory, each with a digest of its content. Owners are left out, because
+/// they differ between machines.
 pub(crate) type Listing = BTreeMap<String, Digest>;
 
 /// Lists a tar archive. Returns `None` if it is malformed.
@@ -31,12 +32,14 @@ pub(crate) fn list_archive(archive: &[u8]) -> Option<Listing> {
         if matches!(name, "" | ".") {
             continue;
         }
+
         let mut content = entry.link_name_bytes().unwrap_or_default().into_owned();
         // A sparse entry could expand to any size.
         if entry.header().entry_type().is_file() {
             entry.read_to_end(&mut content).ok()?;
         }
-        content.push(u8::from(entry.header().mode().ok()? & 0o100 != 0));
+        let is_executable = entry.header().mode().ok()? & 0o100 != 0;
+        content.push(u8::from(is_executable));
         listing.insert(name.to_owned(), Digest::of(&content));
     }
     Some(listing)
@@ -64,7 +67,8 @@ impl<'a> StorageChoice<'a> {
         services.find_map(|(schedule, _)| schedule.initial_contents.get(name).copied())
     }
 
-    /// Returns whether a path inside an existing store is among the files that were delivered to it, or will be.
+    /// Returns whether a path inside an existing store is among the files that were delivered to
+    /// it, or will be.
     pub(super) fn will_contain(&self, store: &PathStore, path: &str, paths: &[PathMount]) -> bool {
         let name = store.name();
         let is_sent = paths.iter().any(|mount| mount.path == store.path && mount.content.is_some());
@@ -76,57 +80,67 @@ impl<'a> StorageChoice<'a> {
         is_listed || (is_sent && self.is_unwritten(&name))
     }
 
-    /// Binds the volume of a store with the content that it gets. Warns about files that it does not get.
+    /// Binds the volume of a store with the content that it gets. Warns about files that it does
+    /// not get.
     pub(super) fn deliver(&mut self, store: &PathStore, paths: &[PathMount]) {
+        let (key, name, options) = match &store.location {
+            StoreLocation::Volume { key, name, options } => (key, name, options),
+            StoreLocation::Host(node, directory) => {
+                return self.check_host_store(store, node, directory, paths);
+            }
+        };
+
+        // The volume keeps what the active revision has, unless new files may replace that.
+        let mut bound = BoundVolume::new(name.clone());
+        bound.driver_opts = Some(options.clone());
+        bound.content = self.content_in_force(name);
+        let mut services =
+            self.in_force.into_iter().flat_map(|document| document.services.values());
+        bound.delivery = services
+            .find_map(|(_, container)| container.references.get(&delivery_reference(key)).copied());
+
         let mount = paths
             .iter()
             .filter(|mount| mount.path == store.path)
             .max_by_key(|mount| (mount.content.is_some(), !mount.read_only));
-        let (key, name, options) = match &store.location {
-            StoreLocation::Volume { key, name, options } => (key, name, options),
-            StoreLocation::Host(node, directory) => {
-                let inside =
-                    paths.iter().filter(|mount| path_below(&mount.path, &store.path).is_some());
-                let is_elsewhere = |mount: &&PathMount| match &mount.proposal {
-                    PathProposal::Host(other, path) => {
-                        other != node || path_below(path, directory).is_none()
-                    }
-                    _ => mount.path == store.path,
-                };
-                let has_files =
-                    |mount: &&PathMount| mount.content.is_some() || mount.has_unsent_files;
-                if let Some(mount) = inside.filter(is_elsewhere).find(has_files) {
-                    self.warn_undelivered(
-                        mount,
-                        "the files",
-                        &format!("it is {directory} on {node}"),
-                    );
-                }
-                return;
-            }
-        };
-        let mut bound = BoundVolume::new(name.clone());
-        bound.driver_opts = Some(options.clone());
-        bound.content = self.content_in_force(name);
-        let mut references =
-            self.in_force.into_iter().flat_map(|document| document.services.values());
-        bound.delivery = references
-            .find_map(|(_, container)| container.references.get(&delivery_reference(key)).copied());
-        match mount.map(|mount| (mount, mount.content)) {
-            Some((mount, Some(sent))) => match self.describe_changes(bound.content, sent) {
-                None => {}
-                Some(_) if options.is_empty() && self.is_unwritten(name) => {
+        if let Some(mount) = mount {
+            if let Some(sent) = mount.content
+                && let Some(changes) = self.describe_changes(bound.content, sent)
+            {
+                if options.is_empty() && self.is_unwritten(name) {
                     bound.content = Some(sent);
                     bound.delivery = (!store.is_new && self.bindings.describe).then_some(sent);
+                } else {
+                    self.warn_undelivered(mount, &changes, &self.why_kept(name));
                 }
-                Some(files) => self.warn_undelivered(mount, &files, &self.why_kept(name)),
-            },
-            Some((mount, None)) if mount.has_unsent_files => {
+            } else if mount.content.is_none() && mount.has_unsent_files {
                 self.warn_undelivered(mount, "the files", "they could not be sent");
             }
-            _ => {}
         }
         self.bindings.volumes.insert(key.clone(), bound);
+    }
+
+    /// Warns if the client has files for a store that is a directory somewhere else.
+    fn check_host_store(
+        &mut self,
+        store: &PathStore,
+        node: &NodeName,
+        directory: &str,
+        paths: &[PathMount],
+    ) {
+        for mount in paths.iter().filter(|mount| path_below(&mount.path, &store.path).is_some()) {
+            let is_elsewhere = match &mount.proposal {
+                PathProposal::Host(other, path) => {
+                    other != node || path_below(path, directory).is_none()
+                }
+                _ => mount.path == store.path,
+            };
+            let has_files = mount.content.is_some() || mount.has_unsent_files;
+            if is_elsewhere && has_files {
+                self.warn_undelivered(mount, "the files", &format!("it is {directory} on {node}"));
+                return;
+            }
+        }
     }
 
     /// Names the files in which two contents differ. Returns `None` if there are none.
@@ -136,6 +150,7 @@ impl<'a> StorageChoice<'a> {
         let Some((old, new)) = old.zip(self.facts.listings.get(&sent)) else {
             return (previous != Some(sent)).then(|| "the changes".to_owned());
         };
+
         let changed = new.iter().filter(|(name, content)| old.get(*name) != Some(content));
         let removed = old.iter().filter(|(name, _)| !new.contains_key(*name));
         let names = list_names(changed.chain(removed).map(|(name, _)| name.escape_debug()));
@@ -144,17 +159,16 @@ impl<'a> StorageChoice<'a> {
 
     /// Explains why a volume keeps its files.
     fn why_kept(&self, name: &str) -> String {
-        let silent = self.state.volume(name).filter(|volume| self.inventory(volume.node).is_none());
-        match silent {
-            _ if !self.bindings.describe => {
-                "some nodes run a version that fills a volume only once".to_owned()
-            }
-            Some(volume) => format!(
-                "{} did not say whether a container has written there",
-                self.state.node_name(volume.node)
-            ),
-            None => "a container has written there".to_owned(),
+        if !self.bindings.describe {
+            return "some nodes run a version that fills a volume only once".to_owned();
         }
+        if let Some(volume) = self.state.volume(name)
+            && self.inventory(volume.node).is_none()
+        {
+            let node = self.state.node_name(volume.node);
+            return format!("{node} did not say whether a container has written there");
+        }
+        "a container has written there".to_owned()
     }
 
     fn warn_undelivered(&mut self, mount: &PathMount, files: &str, reason: &str) {
@@ -170,7 +184,8 @@ impl<'a> StorageChoice<'a> {
         self.warn(format!("{files} in {path} are not delivered: {reason}"), hint);
     }
 
-    /// Returns the volume and the path of the sent file that a service has at a target in the active revision.
+    /// Returns the volume and the path of the sent file that a service has at a target in the
+    /// active revision.
     pub(super) fn file_in_force(
         &self,
         service: &ServiceName,
@@ -181,25 +196,28 @@ impl<'a> StorageChoice<'a> {
         schedule.relative_paths().find(|(volume, _)| *volume == name)
     }
 
-    /// Returns the name of the volume that holds a sent file once a container may write to it. A file keeps the volume that
-    /// it got before a client named its path.
+    /// Returns the name of the volume that holds a sent file once a container may write to it. A
+    /// file keeps the volume that it got before a client named its path.
     fn file_volume(&self, mount: &PathMount) -> String {
         let unnamed = unnamed_file_path(&mount.service, &mount.target);
         let own = self.file_in_force(&mount.service, &mount.target);
         if let Some((name, _)) = own.filter(|(_, path)| *path == mount.path || *path == unnamed) {
             return name.to_owned();
         }
+
         let previous = self.mount_in_force(&mount.service, &mount.target);
         let was_writable = previous.is_some_and(|old| old.as_content().is_some() && !old.read_only);
-        let first = Some(file_volume_name(self.deployment, &unnamed))
-            .filter(|name| own.is_none() && (was_writable || self.exists(name)));
-        let mut records = self
-            .own_records()
-            .into_iter()
-            .filter(|record| record.key == mount.path)
-            .map(|record| &record.volume.name);
-        let recorded = || records.find(|name| name.starts_with(FILE_VOLUME_PREFIX)).cloned();
-        first.or_else(recorded).unwrap_or_else(|| file_volume_name(self.deployment, &mount.path))
+        let first = file_volume_name(self.deployment, &unnamed);
+        if own.is_none() && (was_writable || self.exists(&first)) {
+            return first;
+        }
+
+        for record in self.own_records() {
+            if record.key == mount.path && record.volume.name.starts_with(FILE_VOLUME_PREFIX) {
+                return record.volume.name.clone();
+            }
+        }
+        file_volume_name(self.deployment, &mount.path)
     }
 
     /// Returns whether a container has written to a sent file.
@@ -208,7 +226,8 @@ impl<'a> StorageChoice<'a> {
         self.state.volume(&name).is_some() || !self.is_unwritten(&name)
     }
 
-    /// Binds a mount to a copy of the client's file or directory, or to what a container has made of that file.
+    /// Binds a mount to a copy of the client's file or directory, or to what a container has made
+    /// of that file.
     pub(super) fn bind_copy(
         &mut self,
         mount: &PathMount,
@@ -216,64 +235,78 @@ impl<'a> StorageChoice<'a> {
     ) -> Result<BoundMount, ApiError> {
         let PathMount { path, service, target, .. } = mount;
         let name = self.file_volume(mount);
-        let holders = self.in_force.into_iter().flat_map(|document| &document.services).flat_map(
-            |(service, (schedule, _))| {
-                schedule
-                    .file_volumes()
-                    .filter(|(_, volume)| *volume == name)
-                    .map(move |(target, _)| (service, target))
-            },
-        );
-        let holders: Vec<_> = holders.chain([(service, target.as_str())]).collect();
-        let previous = holders.into_iter().find_map(|(service, target)| {
-            self.mount_in_force(service, target).and_then(Mount::as_content)
-        });
+        let previous = self.find_previous_content(&name, mount);
         let sent = match mount.proposal {
             PathProposal::Copy(content) => Some(content),
             _ => None,
         };
         let is_data = self.is_written_file(mount);
-        let Some(content) = (if is_data { previous.or(sent) } else { sent.or(previous) }) else {
+
+        let content = if is_data { previous.or(sent) } else { sent.or(previous) };
+        let Some(content) = content else {
             let message = format!(
                 "{path} does not exist on this machine or cannot be sent, and {service} has no copy of it"
             );
             return Err(ApiError::new(ErrorCode::PathNotFound, message)
                 .with("hint", "apply the manifest where the file is"));
         };
+
+        let writer = paths.iter().find(|other| other.path == *path && !other.read_only);
         if is_data && sent.is_some() && sent != previous {
-            let writer =
-                paths.iter().find(|other| other.path == *path && !other.read_only).unwrap_or(mount);
-            let service = &writer.service;
-            let target = quote(&writer.target);
-            let source = quote(path);
-            let hint = format!(
-                "`jaco exec -i {}/{service} -- tee {target} <{source} >/dev/null` overwrites it",
-                self.deployment
-            );
-            self.warn(
-                format!("the changes to {path} are not delivered: a container has written to it"),
-                hint,
-            );
+            self.warn_file_kept(writer.unwrap_or(mount));
         }
-        for (node, found) in self.find(&name) {
+        self.record_written_file(&name);
+
+        let needs_volume = self.bindings.describe && (is_data || writer.is_some());
+        Ok(BoundMount {
+            target: target.clone(),
+            source: BoundSource::Copy { content, is_data },
+            volume: needs_volume.then(|| (name, path.clone())),
+        })
+    }
+
+    /// Returns the content that the active revision has for the volume of a file, or else for the
+    /// target of a mount.
+    fn find_previous_content(&self, name: &str, mount: &PathMount) -> Option<Digest> {
+        for (service, (schedule, _)) in &self.in_force?.services {
+            for (target, volume) in schedule.file_volumes() {
+                if volume == name
+                    && let Some(content) =
+                        self.mount_in_force(service, target).and_then(Mount::as_content)
+                {
+                    return Some(content);
+                }
+            }
+        }
+        self.mount_in_force(&mount.service, &mount.target)?.as_content()
+    }
+
+    fn warn_file_kept(&mut self, PathMount { path, service, target, .. }: &PathMount) {
+        let target = quote(target);
+        let source = quote(path);
+        let hint = format!(
+            "`jaco exec -i {}/{service} -- tee {target} <{source} >/dev/null` overwrites it",
+            self.deployment
+        );
+        self.warn(
+            format!("the changes to {path} are not delivered: a container has written to it"),
+            hint,
+        );
+    }
+
+    /// Records the volume of a file on each node that has a written one without a row.
+    fn record_written_file(&mut self, name: &str) {
+        for (node, found) in self.find(name) {
             let is_claimed = self
                 .records
                 .iter()
                 .any(|record| record.volume.name == name && record.volume.node == node);
-            if !found.is_unwritten && !is_claimed && self.state.volume_record(&name, node).is_none()
+            if !found.is_unwritten && !is_claimed && self.state.volume_record(name, node).is_none()
             {
-                let record = VolumeRecord::new(&name, node, self.deployment, false);
+                let record = VolumeRecord::new(name, node, self.deployment, false);
                 self.records.push(VolumeRecord { confirmed: true, ..record });
             }
         }
-        let is_writable = paths.iter().any(|other| other.path == *path && !other.read_only);
-        let volume =
-            (self.bindings.describe && (is_data || is_writable)).then(|| (name, path.clone()));
-        Ok(BoundMount {
-            target: target.clone(),
-            source: BoundSource::Copy { content, is_data },
-            volume,
-        })
     }
 }
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_api::{
     manifest::{PathMount, PathProposal, StorageRequest},
     model::{
-        DeploymentDefinition, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource, NodeName,
-        VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix, path_below,
-        unnamed_file_path,
+        DeploymentDefinition, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, MountSource,
+        NodeName, VolumeName, VolumeSpec, directory_of_key, key_of_directory, match_path_suffix,
+        path_below, unnamed_file_path,
     },
 };
 
@@ -30,7 +30,8 @@ pub(super) struct PathStore {
 /// The place of a [`PathStore`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum StoreLocation {
-    /// A volume of the engine, with its key in the manifest and the options that it was created with.
+    /// A volume of the engine, with its key in the manifest and the options that it was created
+    /// with.
     Volume { key: VolumeName, name: String, options: BTreeMap<String, String> },
     /// A path of a node.
     Host(NodeName, String),
@@ -58,6 +59,13 @@ impl PathStore {
         }
     }
 
+    /// Returns the spelling of a host path in terms of the store's own path, if it is inside the
+    /// store.
+    fn respell(&self, host_path: &str) -> Option<String> {
+        let StoreLocation::Host(_, root) = &self.location else { return None };
+        Some(join_path(&self.path, path_below(host_path, root)?))
+    }
+
     /// Returns whether its path is only a guess, because 0.1.1 did not record relative paths.
     fn has_derived_path(&self) -> bool {
         match &self.location {
@@ -70,7 +78,8 @@ impl PathStore {
 }
 
 impl StorageChoice<'_> {
-    /// Returns the existing stores and the requested mounts, both with the same spelling of each path.
+    /// Returns the existing stores and the requested mounts, both with the same spelling of each
+    /// path.
     pub(super) fn find_stores(
         &self,
         proposed: &DeploymentDefinition,
@@ -78,75 +87,73 @@ impl StorageChoice<'_> {
     ) -> (Vec<PathStore>, Vec<PathMount>) {
         let mut stores = self.list_stores();
         let mut paths = request.paths.clone();
-        for mount in paths
-            .iter_mut()
-            .filter(|mount| mount.path == unnamed_file_path(&mount.service, &mount.target))
-        {
-            mount.path = self.path_in_force(&stores, mount).unwrap_or_else(|| mount.path.clone());
-        }
-        // A path that the manifest still mounts by its absolute name was not a relative one.
-        let absolute: BTreeSet<&String> = proposed
-            .services
-            .iter()
-            .flat_map(|(service, (_, container))| {
-                let is_relative = |target: &String| {
-                    request
-                        .paths
-                        .iter()
-                        .any(|path| path.service == *service && path.target == *target)
-                };
-                container.mounts.iter().filter(move |mount| !is_relative(&mount.target)).filter_map(
-                    |mount| match &mount.source {
-                        MountSource::Bind { path, .. } => Some(path),
-                        _ => None,
-                    },
-                )
-            })
-            .collect();
-        for evidence in [Evidence::Location, Evidence::Mount, Evidence::Suffix] {
-            for at in 0..paths.len() {
-                let mount = &paths[at];
-                if stores.iter().any(|store| store.path == mount.path) {
-                    continue;
-                }
-                let is_open = |store: &&mut PathStore| {
-                    paths.iter().all(|other| other.path != store.path)
-                        && (evidence != Evidence::Suffix || !absolute.contains(&store.path))
-                };
-                let matching = stores
-                    .iter_mut()
-                    .filter(is_open)
-                    .filter(|store| self.is_same_path(evidence, store, mount));
-                let Some(store) = matching.min_by_key(|store| store.path.len()) else { continue };
-                let asked = mount.path.clone();
-                if store.has_derived_path() && !asked.starts_with('/') {
-                    store.path = asked;
-                } else {
-                    paths
-                        .iter_mut()
-                        .filter(|other| other.path == asked)
-                        .for_each(|other| other.path.clone_from(&store.path));
-                }
+        for mount in &mut paths {
+            let is_unnamed = mount.path == unnamed_file_path(&mount.service, &mount.target);
+            if is_unnamed && let Some(path) = self.path_in_force(&stores, mount) {
+                mount.path = path;
             }
         }
-        for mount in paths.iter_mut().filter(|mount| mount.path.starts_with('/')) {
-            let inside = |store: &PathStore| match &store.location {
-                StoreLocation::Host(_, root) => {
-                    Some(join_path(&store.path, path_below(&mount.path, root)?))
-                }
-                StoreLocation::Volume { .. } => None,
-            };
-            mount.path = stores.iter().find_map(inside).unwrap_or_else(|| mount.path.clone());
+
+        let absolute = list_absolute_paths(proposed, request);
+        for evidence in [Evidence::Location, Evidence::Mount, Evidence::Suffix] {
+            self.unify_spellings(evidence, &mut stores, &mut paths, &absolute);
         }
+
+        // An absolute path inside the directory of a store is spelled relative to that store.
+        for mount in paths.iter_mut().filter(|mount| mount.path.starts_with('/')) {
+            if let Some(path) = stores.iter().find_map(|store| store.respell(&mount.path)) {
+                mount.path = path;
+            }
+        }
+
         for mount in &paths {
-            if stores.iter().all(|store| store.path != mount.path) {
-                stores.extend(self.find_declared_store(mount, request));
+            let has_store = stores.iter().any(|store| store.path == mount.path);
+            if !has_store && let Some(store) = self.find_declared_store(mount, request) {
+                stores.push(store);
             }
         }
         (stores, paths)
     }
 
-    /// Returns the relative path that a service has at the target of a mount in the active revision.
+    /// Gives a mount without a store, and a store without a mount, the same path if the evidence
+    /// says that they mean the same.
+    fn unify_spellings(
+        &self,
+        evidence: Evidence,
+        stores: &mut [PathStore],
+        paths: &mut [PathMount],
+        absolute: &BTreeSet<&String>,
+    ) {
+        for position in 0..paths.len() {
+            let mount = &paths[position];
+            if stores.iter().any(|store| store.path == mount.path) {
+                continue;
+            }
+
+            // A path that the manifest still mounts by its absolute name was not a relative one.
+            let is_open = |store: &PathStore| {
+                paths.iter().all(|other| other.path != store.path)
+                    && (evidence != Evidence::Suffix || !absolute.contains(&store.path))
+            };
+            let matching = stores
+                .iter_mut()
+                .filter(|store| is_open(store) && self.is_same_path(evidence, store, mount));
+            let Some(store) = matching.min_by_key(|store| store.path.len()) else { continue };
+
+            // The client's spelling replaces a guess. Otherwise the store's applies.
+            let asked = mount.path.clone();
+            if store.has_derived_path() && !asked.starts_with('/') {
+                store.path = asked;
+                continue;
+            }
+            for other in paths.iter_mut().filter(|other| other.path == asked) {
+                other.path.clone_from(&store.path);
+            }
+        }
+    }
+
+    /// Returns the relative path that a service has at the target of a mount in the active
+    /// revision.
     fn path_in_force(&self, stores: &[PathStore], mount: &PathMount) -> Option<String> {
         if let Some((_, path)) = self.file_in_force(&mount.service, &mount.target) {
             return Some(path.to_owned());
@@ -164,58 +171,48 @@ impl StorageChoice<'_> {
         Some(join_path(&store.path, rest.unwrap_or_default()))
     }
 
-    /// Lists the stores that the active revision, the rows and the nodes have, in this order of precedence.
+    /// Lists the stores that the active revision, the rows and the nodes have, in this order of
+    /// precedence.
     fn list_stores(&self) -> Vec<PathStore> {
-        let mut named: Vec<(String, String)> = Vec::new();
-        for document in self.in_force.iter() {
-            let described =
-                document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
-            named.extend(described.map(|(name, path)| (name.to_owned(), path.to_owned())));
-            let default = document.volumes.iter().filter(|(key, spec)| {
-                spec.engine_name == VolumeSpec::engine_name(self.deployment, key)
-            });
-            named.extend(default.filter_map(|(key, spec)| {
-                Some((spec.engine_name.clone(), directory_of_key(key.as_str())?))
-            }));
-            named.extend(
-                pinned_host_paths(document)
-                    .into_iter()
-                    .map(|(node, path)| (host_path_name(&node, &path), path)),
-            );
-        }
+        let mut candidates = match self.in_force {
+            Some(document) => list_candidates(document, self.deployment),
+            None => Vec::new(),
+        };
+
         // A directory whose row was forgotten, or whose node was removed, is chosen again.
-        let runs = self
-            .state
-            .deployment(self.deployment)
-            .is_some_and(|d| d.phase == DeploymentPhase::Running);
-        named.retain(|(name, _)| {
-            runs || !is_host_path(name)
-                || self.has_confirmed_record(name)
-                || !self.bindings.describe
-        });
-        let records = self
-            .own_records()
-            .into_iter()
-            .filter(|record| record.confirmed || !is_host_path(&record.volume.name));
-        let recorded =
-            records.map(|record| (record.volume.name.clone(), self.state.volume_key(record)));
-        named.extend(recorded.filter(|(_, key)| key.starts_with(['.', '~', '/'])));
-        let found = self.inventories().flat_map(|(_, inventory)| inventory.volumes.keys());
-        named.extend(
-            found.filter_map(|name| {
-                Some((name.clone(), directory_of_key(self.default_key(name)?)?))
-            }),
-        );
+        let deployment = self.state.deployment(self.deployment);
+        let runs = deployment.is_some_and(|row| row.phase == DeploymentPhase::Running);
+        if !runs && self.bindings.describe {
+            candidates.retain(|StoreCandidate { name, .. }| {
+                !is_host_path(name) || self.has_confirmed_record(name)
+            });
+        }
+
+        for record in self.own_records() {
+            let name = &record.volume.name;
+            if !record.confirmed && is_host_path(name) {
+                continue;
+            }
+            let key = self.state.volume_key(record);
+            if key.starts_with(['.', '~', '/']) {
+                candidates.push(StoreCandidate { name: name.clone(), path: key });
+            }
+        }
+
+        for name in self.inventories().flat_map(|(_, inventory)| inventory.volumes.keys()) {
+            if let Some(path) = self.default_key(name).and_then(directory_of_key) {
+                candidates.push(StoreCandidate { name: name.clone(), path });
+            }
+        }
+
         let mut stores: Vec<PathStore> = Vec::new();
-        for (name, path) in
-            named.into_iter().filter(|(name, _)| !name.starts_with(FILE_VOLUME_PREFIX))
-        {
-            if stores.iter().all(|store| store.name() != name && store.path != path) {
-                stores.extend(self.locate_store(name, &path).map(|location| PathStore {
-                    path,
-                    location,
-                    is_new: false,
-                }));
+        for StoreCandidate { name, path } in candidates {
+            let is_taken = stores.iter().any(|store| store.name() == name || store.path == path);
+            if is_taken || name.starts_with(FILE_VOLUME_PREFIX) {
+                continue;
+            }
+            if let Some(location) = self.locate_store(name, &path) {
+                stores.push(PathStore { path, location, is_new: false });
             }
         }
         stores
@@ -238,6 +235,7 @@ impl StorageChoice<'_> {
                 self.state.node_named(&node).is_some() || self.state.is_replaced_path(&name);
             return exists.then(|| StoreLocation::Host(node, directory.to_owned()));
         }
+
         let mut declared = self.in_force.into_iter().flat_map(|document| &document.volumes);
         if let Some((key, spec)) = declared.find(|(_, spec)| spec.engine_name == name) {
             return Some(StoreLocation::Volume {
@@ -246,6 +244,7 @@ impl StorageChoice<'_> {
                 options: spec.driver_opts.clone(),
             });
         }
+
         let default = self.default_key(&name).filter(|key| directory_of_key(key).is_some());
         let key = default
             .and_then(|key| VolumeName::new(key).ok())
@@ -267,17 +266,23 @@ impl StorageChoice<'_> {
         else {
             return None;
         };
+
         // A changed `device` names other data.
         let is_other_path = self.in_force.is_some_and(|document| {
             let mut described =
                 document.services.values().flat_map(|(schedule, _)| schedule.relative_paths());
             described.any(|(volume, _)| volume == name)
         });
+        if is_other_path {
+            return None;
+        }
+
         let location = StoreLocation::Volume { key: key.clone(), name, options };
-        (!is_other_path).then(|| PathStore { path: mount.path.clone(), location, is_new: false })
+        Some(PathStore { path: mount.path.clone(), location, is_new: false })
     }
 
-    /// Returns whether a store and a mount mean the same path, although a version before 0.1.2 has spelled one of them.
+    /// Returns whether a store and a mount mean the same path, although a version before 0.1.2 has
+    /// spelled one of them.
     fn is_same_path(&self, evidence: Evidence, store: &PathStore, mount: &PathMount) -> bool {
         let has_suffix = |minimum: usize| {
             let lengths = [
@@ -317,6 +322,54 @@ impl StorageChoice<'_> {
             (Evidence::Suffix, ..) => has_suffix(1),
         }
     }
+}
+
+/// Lists the host paths that a manifest mounts by their absolute names.
+fn list_absolute_paths<'d>(
+    document: &'d DeploymentDefinition,
+    request: &StorageRequest,
+) -> BTreeSet<&'d String> {
+    let mut absolute = BTreeSet::new();
+    for (service, (_, container)) in &document.services {
+        for mount in &container.mounts {
+            let MountSource::Bind { path, .. } = &mount.source else { continue };
+            let mut relative = request.paths.iter();
+            if !relative.any(|other| other.service == *service && other.target == mount.target) {
+                absolute.insert(path);
+            }
+        }
+    }
+    absolute
+}
+
+/// A volume that may be the store of a path.
+struct StoreCandidate {
+    /// The name of its row.
+    name: String,
+    path: String,
+}
+
+/// Lists the volumes and pinned host paths of a revision that stand for a path.
+fn list_candidates(
+    document: &DeploymentDefinition,
+    deployment: &DeploymentName,
+) -> Vec<StoreCandidate> {
+    let mut candidates = Vec::new();
+    for (schedule, _) in document.services.values() {
+        for (name, path) in schedule.relative_paths() {
+            candidates.push(StoreCandidate { name: name.to_owned(), path: path.to_owned() });
+        }
+    }
+    for (key, spec) in &document.volumes {
+        let has_default_name = spec.engine_name == VolumeSpec::engine_name(deployment, key);
+        if has_default_name && let Some(path) = directory_of_key(key.as_str()) {
+            candidates.push(StoreCandidate { name: spec.engine_name.clone(), path });
+        }
+    }
+    for (node, path) in pinned_host_paths(document) {
+        candidates.push(StoreCandidate { name: host_path_name(&node, &path), path });
+    }
+    candidates
 }
 
 /// The reasons to take two spellings for the same path, the strongest first.
