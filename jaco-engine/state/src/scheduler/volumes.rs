@@ -1,7 +1,7 @@
 //! Places the services that volumes connect, directly or through a third service, as one group.
 //!
-//! In: a service none of whose volumes has a node yet. Out: the node where its group has data, or else the nodes that the
-//! placements of all members allow.
+//! In: a service none of whose volumes has a node yet. Out: the node where its group has data, or
+//! else the nodes that the placements of all members allow.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +19,8 @@ pub(super) struct VolumeGroup<'a> {
 }
 
 impl<'a> VolumeGroup<'a> {
-    /// Finds the group of a service whose first volume is about to get a node. Returns `None` for any other service, and for
-    /// one from before 0.1.2. O(services of the cluster).
+    /// Finds the group of a service whose first volume is about to get a node. Returns `None` for
+    /// any other service, and for one from before 0.1.2. O(services of the cluster).
     pub(super) fn of_unplaced(pass: &Pass<'a>, schedule: &ServiceDefinition) -> Option<Self> {
         let mut volumes: BTreeSet<&String> = schedule.local_volumes().collect();
         let is_placed = volumes.iter().any(|volume| pass.node_of_volume(volume).is_some());
@@ -28,6 +28,7 @@ impl<'a> VolumeGroup<'a> {
         {
             return None;
         }
+
         let may_join = |(.., service): &ServiceInForce<'_>| {
             !service.schedule.volumes.is_empty() && !service.schedule.is_global()
         };
@@ -49,27 +50,33 @@ impl<'a> VolumeGroup<'a> {
 
     /// Returns a node on which a member has data, with the name of that data.
     pub(super) fn find_data(&self, pass: &Pass<'_>) -> Option<(String, NodeId)> {
+        for (.., service) in &self.members {
+            for volume in service.schedule.local_volumes() {
+                if let Some(node) = pass.node_of_volume(volume) {
+                    return Some((volume.clone(), node));
+                }
+            }
+        }
+
         let state = pass.state;
-        let mut volumes =
-            self.members.iter().flat_map(|(.., service)| service.schedule.local_volumes());
-        let named = volumes.find_map(|volume| Some((volume.clone(), pass.node_of_volume(volume)?)));
-        named.or_else(|| {
-            self.members.iter().find_map(|(deployment, name, service)| {
-                let anonymous = state.replica_volumes_of(deployment, name).next();
-                let mut replicas = state
-                    .replicas_of_service(deployment, name)
-                    .filter(|_| service.schedule.mounts_host_data());
-                let with_paths =
-                    replicas.find(|r| r.intent == Intent::Run && state.node(r.node).is_some());
-                let with_paths =
-                    with_paths.map(|replica| (format!("paths of {}", replica.id), replica.node));
-                anonymous.map(|volume| (volume.name.clone(), volume.node)).or(with_paths)
-            })
-        })
+        for (deployment, name, service) in &self.members {
+            if let Some(anonymous) = state.replica_volumes_of(deployment, name).next() {
+                return Some((anonymous.name.clone(), anonymous.node));
+            }
+            if !service.schedule.mounts_host_data() {
+                continue;
+            }
+            for replica in state.replicas_of_service(deployment, name) {
+                if replica.intent == Intent::Run && state.node(replica.node).is_some() {
+                    return Some((format!("paths of {}", replica.id), replica.node));
+                }
+            }
+        }
+        None
     }
 
-    /// Returns the nodes on which every member may run. Returns `None` if there are none: then each member follows its own
-    /// placement, and those that come later report what they lack.
+    /// Returns the nodes on which every member may run. Returns `None` if there are none: then each
+    /// member follows its own placement, and those that come later report what they lack.
     pub(super) fn common_nodes(&self, pass: &Pass<'_>) -> Option<BTreeSet<NodeId>> {
         let default = &pass.state.settings().default_placement;
         let allowed = pass.state.nodes().filter(|node| {
@@ -80,6 +87,7 @@ impl<'a> VolumeGroup<'a> {
                     .is_none()
             })
         });
-        Some(allowed.map(|node| node.id).collect::<BTreeSet<_>>()).filter(|nodes| !nodes.is_empty())
+        let nodes: BTreeSet<_> = allowed.map(|node| node.id).collect();
+        if nodes.is_empty() { None } else { Some(nodes) }
     }
 }

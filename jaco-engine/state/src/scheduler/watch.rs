@@ -1,7 +1,8 @@
 //! Watches the new version of a service during a rollout.
 //!
-//! In: a service with its replicas. Out: the time at which a new replica has settled, or its crash. A running process is all that is
-//! known of a service without a health check, so its version must prove itself for some time, but only once.
+//! In: a service with its replicas. Out: the time at which a new replica has settled, or its crash.
+//! A running process is all that is known of a service without a health check, so its version must
+//! prove itself for some time, but only once.
 
 use jaco_model::{
     error::ErrorCode,
@@ -11,34 +12,41 @@ use jaco_model::{
 use super::{input::ServiceInput, restart::ReplicaProgress};
 use crate::state::State;
 
-/// Time for which the first new replica is watched, unless `update_config.monitor` sets another one.
+/// Time for which the first new replica is watched, unless `update_config.monitor` sets another
+/// one.
 const DEFAULT_WATCH_TIME: Span = Span::secs(10);
 
 /// The watch over the new replicas of one service.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct VersionWatch {
-    /// The time at which the replica that has run the longest proves the version; absent while none runs.
+    /// The time at which the replica that has run the longest proves the version; absent while none
+    /// runs.
     ends_at: Option<Timestamp>,
 }
 
 impl VersionWatch {
-    /// Returns the watch over a service that gets a new version. An automatic rollback restores a version that ran.
+    /// Returns the watch over a service that gets a new version. An automatic rollback restores a
+    /// version that ran.
     pub(super) fn find(state: &State, service: &ServiceInput<'_>) -> Option<Self> {
         let is_watched = service.rolled
             && service.deployment.rollout.as_ref()?.phase == RolloutPhase::Rolling
             && service.planned.schedule.mode == Mode::Service
             && state.supports(Feature::WatchedRollouts);
-        let time =
-            Some(service.monitor()).filter(|time| *time != Span(0)).unwrap_or(DEFAULT_WATCH_TIME);
-        is_watched.then(|| {
-            let running = service.current.iter().filter(|replica| replica.is_running());
-            let first = running.filter_map(|replica| replica.running_since).min();
-            Self { ends_at: first.map(|since| since.after(time.to_std())) }
-        })
+        if !is_watched {
+            return None;
+        }
+
+        let time = match service.monitor() {
+            Span(0) => DEFAULT_WATCH_TIME,
+            monitor => monitor,
+        };
+        let running = service.current.iter().filter(|replica| replica.is_running());
+        let first = running.filter_map(|replica| replica.running_since).min();
+        Some(Self { ends_at: first.map(|since| since.after(time.to_std())) })
     }
 
-    /// Corrects the progress of a replica. A container that exits before it has ever counted as running may just have missed a
-    /// dependency, and keeps its further attempts.
+    /// Corrects the progress of a replica. A container that exits before it has ever counted as
+    /// running may just have missed a dependency, and keeps its further attempts.
     pub(super) fn judge(
         self,
         replica: &Replica,
@@ -50,6 +58,7 @@ impl VersionWatch {
         let crash = seen.reason.as_ref().filter(|why| {
             why.code == Some(ErrorCode::ContainerExited) && replica.running_since.is_some()
         });
+
         match (&found, seen.state, crash) {
             (ReplicaProgress::Lost | ReplicaProgress::Failed(_), ..) => found,
             _ if seen.health != Health::None => found,

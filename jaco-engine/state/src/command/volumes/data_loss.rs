@@ -1,4 +1,5 @@
-//! Tracks whether data exists: confirms the volumes of replicas that have started, and remembers data that was given up.
+//! Tracks whether data exists: confirms the volumes of replicas that have started, and remembers
+//! data that was given up.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,7 +9,8 @@ use jaco_model::model::{
 
 use crate::state::{DataLoss, Transaction, VolumeRecord};
 
-/// Remembers that the services of these volumes lose their data. `cause` completes a sentence about one volume.
+/// Remembers that the services of these volumes lose their data. `cause` completes a sentence about
+/// one volume.
 pub(in crate::command) fn record_loss(
     tx: &mut Transaction<'_>,
     volumes: &[Arc<VolumeRecord>],
@@ -18,6 +20,7 @@ pub(in crate::command) fn record_loss(
     if !tx.view().supports(Feature::VolumeIdentity) {
         return;
     }
+
     let mut lost: BTreeMap<(DeploymentName, ServiceName), Vec<String>> = BTreeMap::new();
     for record in volumes {
         for (deployment, service, _) in tx.view().dependants_of_volume(record) {
@@ -25,6 +28,7 @@ pub(in crate::command) fn record_loss(
             lost.entry((deployment.clone(), service.clone())).or_default().push(description);
         }
     }
+
     for ((deployment, service), descriptions) in lost {
         let loss = DataLoss {
             description: descriptions.join(", "),
@@ -41,7 +45,11 @@ pub(in crate::command) fn forget_loss(tx: &mut Transaction<'_>, record: &VolumeR
     tx.stop_awaiting_restore(|volume| {
         record.confirmed && !record.spare && volume.name == record.volume.name
     });
-    let users = tx.view().dependants_of_volume(record).filter(|_| record.confirmed);
+    if !record.confirmed {
+        return;
+    }
+
+    let users = tx.view().dependants_of_volume(record);
     let users: Vec<_> =
         users.map(|(deployment, service, _)| (deployment.clone(), service.clone())).collect();
     for (deployment, service) in users {
@@ -49,17 +57,26 @@ pub(in crate::command) fn forget_loss(tx: &mut Transaction<'_>, record: &VolumeR
     }
 }
 
-/// Records that a container of a replica has started: its volumes exist, and it may be the first one without lost data.
+/// Records that a container of a replica has started: its volumes exist, and it may be the first
+/// one without lost data.
 pub(in crate::command) fn note_start(tx: &mut Transaction<'_>, replica: &Replica) {
+    confirm_volumes(tx, replica);
+    note_successor(tx, replica);
+}
+
+fn confirm_volumes(tx: &mut Transaction<'_>, replica: &Replica) {
     let state = tx.view();
     let volumes =
         state.service_of_replica(replica).into_iter().flat_map(|service| &service.schedule.volumes);
-    // A main service also lists the volumes of its sidecars, which exist only when these have started.
+
+    // A main service also lists the volumes of its sidecars, which exist only when these have
+    // started.
     let revision = state.stored_revision(&replica.id.deployment, replica.revision);
     let revisions = revision.into_iter().chain(state.active_revision(&replica.id.deployment));
     let schedules = revisions.flat_map(|revision| revision.services.values()).map(|s| &s.schedule);
     let sidecars = schedules.filter(|s| s.beside.as_ref() == Some(&replica.id.service));
     let of_sidecars: Vec<&String> = sidecars.flat_map(|schedule| &schedule.volumes).collect();
+
     let records = volumes
         .filter(|name| !of_sidecars.contains(name))
         .filter_map(|name| state.volume_record(name, replica.node));
@@ -69,19 +86,26 @@ pub(in crate::command) fn note_start(tx: &mut Transaction<'_>, replica: &Replica
             tx.put_volume_record(VolumeRecord { confirmed: true, ..VolumeRecord::clone(&record) });
         }
     }
+}
+
+/// Records the first replica that starts after its service has lost data.
+fn note_successor(tx: &mut Transaction<'_>, replica: &Replica) {
     let deployment = &replica.id.deployment;
     let service = &replica.id.service;
-    let loss = tx.view().data_loss(deployment, service);
-    let Some(loss) = loss.filter(|loss| loss.successor.is_none() && replica.created_at >= loss.at)
-    else {
+    let Some(loss) = tx.view().data_loss(deployment, service) else { return };
+    if loss.successor.is_some() || replica.created_at < loss.at {
         return;
-    };
+    }
+
+    // The replica has found the data after all.
     if loss.intact_on == Some(replica.node) {
         return tx.put_data_loss(deployment, service, None);
     }
+
     let loss =
         DataLoss { successor: Some((replica.container, replica.epoch)), ..DataLoss::clone(loss) };
     tx.put_data_loss(deployment, service, Some(loss));
+
     let reason = tx.view().why_began_empty(replica).map(|message| Reason { code: None, message });
     tx.replica_event(&Replica {
         observed: Observation { reason, ..replica.observed.clone() },

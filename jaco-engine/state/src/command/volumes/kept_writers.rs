@@ -1,5 +1,5 @@
-//! Keeps services that write data at their new version when a failed rollout is rolled back. The new version may have
-//! converted the data, and the previous one would then refuse or damage it.
+//! Keeps services that write data at their new version when a failed rollout is rolled back. The
+//! new version may have converted the data, and the previous one would then refuse or damage it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,54 +9,64 @@ use jaco_model::model::{
 
 use crate::state::{RevisionContent, State, StoredRevision, StoredService};
 
-/// Changes the content that an automatic rollback restores so that no data is downgraded. Returns a sentence for each
-/// service that stays at its new version.
+/// A service that stays at its new version.
+struct KeptWriter<'a> {
+    /// The revision with that version.
+    revision: &'a StoredRevision,
+    /// The names of the data that it writes to.
+    data: String,
+}
+
+/// Changes the content that an automatic rollback restores so that no data is downgraded. Returns a
+/// sentence for each service that stays at its new version.
 pub(in crate::command) fn keep_writers(
     state: &State,
     deployment: &DeploymentName,
     rollout: &Rollout,
     restored: &mut RevisionContent,
 ) -> Vec<String> {
-    let failed = state.active_revision(deployment);
-    let Some(failed) = failed.filter(|_| state.supports(Feature::DataPreservingRollbacks)) else {
+    if !state.supports(Feature::DataPreservingRollbacks) {
         return Vec::new();
-    };
-    let mut kept: BTreeMap<&ServiceName, (&StoredRevision, String)> = BTreeMap::new();
+    }
+    let Some(failed) = state.active_revision(deployment) else { return Vec::new() };
+
+    let mut kept: BTreeMap<&ServiceName, KeptWriter<'_>> = BTreeMap::new();
     for replica in state.replicas_of(deployment).filter(|r| has_started_well(state, rollout, r)) {
-        let name = &replica.id.service;
-        let own = state
-            .stored_revision(deployment, replica.revision)
-            .filter(|_| !state.is_current(replica));
-        let revision = own.unwrap_or(failed);
-        let Some(service) = revision.services.get(name).filter(|_| revision.number > rollout.from)
-        else {
-            continue;
+        let revision = match state.stored_revision(deployment, replica.revision) {
+            Some(own) if !state.is_current(replica) => own,
+            _ => failed,
         };
-        if let Some(data) = upgraded_data(state, replica, service, restored) {
-            kept.insert(name, (revision, data));
+        let name = &replica.id.service;
+        if revision.number > rollout.from
+            && let Some(service) = revision.services.get(name)
+            && let Some(data) = upgraded_data(state, replica, service, restored)
+        {
+            kept.insert(name, KeptWriter { revision, data });
         }
     }
-    for (name, (revision, _)) in &kept {
-        keep_service(restored, revision, name);
+    for (name, writer) in &kept {
+        keep_service(restored, writer.revision, name);
     }
+
     // A service that has handed its data over to a kept one must not write to it again.
-    let handed_over = |(name, old): (&ServiceName, &StoredService)| {
+    let mut predecessors = BTreeSet::new();
+    for (name, old) in restored.services.iter().filter(|(name, _)| !kept.contains_key(name)) {
         let now = failed.services.get(name).map(|s| s.schedule.written_data()).unwrap_or_default();
         let mut given_up =
             old.schedule.written_data().into_iter().filter(|data| !now.contains(data));
-        let is_taken =
-            |data| kept.keys().any(|other| *other != name && writes(restored, other, data));
-        (!kept.contains_key(name) && given_up.any(is_taken)).then(|| name.clone())
-    };
-    let predecessors: BTreeSet<ServiceName> =
-        restored.services.iter().filter_map(handed_over).collect();
+        if given_up.any(|data| kept.keys().any(|other| writes(restored, other, data))) {
+            predecessors.insert(name.clone());
+        }
+    }
     for name in &predecessors {
         keep_service(restored, failed, name);
     }
-    let sentence = |(name, (_, data)): (&&ServiceName, &(&StoredRevision, String))| {
-        format!("{name} stays at the new version because it writes to {data}")
-    };
-    kept.iter().map(sentence).collect()
+
+    let mut sentences = Vec::new();
+    for (name, KeptWriter { data, .. }) in &kept {
+        sentences.push(format!("{name} stays at the new version because it writes to {data}"));
+    }
+    sentences
 }
 
 fn writes(content: &RevisionContent, service: &ServiceName, data: &str) -> bool {
@@ -77,7 +87,8 @@ fn has_started_well(state: &State, rollout: &Rollout, replica: &Replica) -> bool
     replica.intent == Intent::Run && replica.tick.is_none() && is_well && !is_blamed
 }
 
-/// Describes the data that a replica writes with a newer version than the restored content has for it.
+/// Describes the data that a replica writes with a newer version than the restored content has for
+/// it.
 fn upgraded_data(
     state: &State,
     replica: &Replica,
@@ -86,6 +97,7 @@ fn upgraded_data(
 ) -> Option<String> {
     let mut written = service.schedule.written_data();
     written.extend(state.volumes_of_replica(&replica.id).map(|volume| volume.name.as_str()));
+
     match restored.services.get(&replica.id.service) {
         Some(old)
             if old.container == service.container
@@ -95,7 +107,8 @@ fn upgraded_data(
         }
         Some(_) => {}
         None if service.schedule.beside.is_some() => return None,
-        // An added service goes, unless it has taken over the data of another service, for example under a new name.
+        // An added service goes, unless it has taken over the data of another service, for example
+        // under a new name.
         None => {
             let failed =
                 state.active_revision(&replica.id.deployment).map(|r| RevisionContent::of(r))?;
@@ -108,21 +121,26 @@ fn upgraded_data(
             written.retain(has_lost);
         }
     }
+
     let names: Vec<String> = written.into_iter().map(|name| state.describe_volume(name)).collect();
     (!names.is_empty()).then(|| names.join(" and "))
 }
 
-/// Replaces a service of the restored content by its version in a revision, with its routes, networks and volumes. Removes
-/// the service if the revision does not have it.
+/// Replaces a service of the restored content by its version in a revision, with its routes,
+/// networks and volumes. Removes the service if the revision does not have it.
 fn keep_service(restored: &mut RevisionContent, revision: &StoredRevision, name: &ServiceName) {
     let old = restored.services.remove(name);
     restored.routes.retain(|route| route.service != *name);
     let Some(mut service) = revision.services.get(name).cloned() else {
-        return restored.services.retain(|_, other| other.schedule.beside.as_ref() != Some(name));
+        restored.services.retain(|_, other| other.schedule.beside.as_ref() != Some(name));
+        return;
     };
+
     let schedule = &mut service.schedule;
     // Dependencies from two revisions could form a cycle.
     schedule.depends_on = old.map(|old| old.schedule.depends_on).unwrap_or_default();
+
+    // Ports and routes that a restored service has taken back stay with that service.
     let others = || restored.services.values().flat_map(|other| &other.schedule.ports);
     schedule.ports.retain(|port| {
         port.published.is_none()
@@ -130,12 +148,14 @@ fn keep_service(restored: &mut RevisionContent, revision: &StoredRevision, name:
                 .all(|other| (other.published, other.protocol) != (port.published, port.protocol))
     });
     for route in revision.routes.iter().filter(|route| route.service == *name) {
-        if restored.routes.iter().all(|other| {
-            other.domain != route.domain || (other.path != route.path && other.tls == route.tls)
-        }) {
+        let conflicts = restored.routes.iter().any(|other| {
+            other.domain == route.domain && (other.path == route.path || other.tls != route.tls)
+        });
+        if !conflicts {
             restored.routes.push(route.clone());
         }
     }
+
     for (key, network) in
         revision.networks.iter().filter(|(key, _)| schedule.networks.contains(*key))
     {
@@ -144,6 +164,7 @@ fn keep_service(restored: &mut RevisionContent, revision: &StoredRevision, name:
     let volumes =
         revision.volumes.iter().filter(|(_, spec)| schedule.volumes.contains(&spec.engine_name));
     restored.volumes.extend(volumes.map(|(key, spec)| (key.clone(), spec.clone())));
+
     // A main service has the requirements of its sidecars, and decides their number.
     for (other_name, other) in &mut restored.services {
         let (main, sidecar) = match (&schedule.beside, &other.schedule.beside) {
@@ -154,14 +175,10 @@ fn keep_service(restored: &mut RevisionContent, revision: &StoredRevision, name:
         sidecar.replicas = main.replicas;
         main.networks_beside.extend(sidecar.networks.difference(&main.networks).cloned());
         main.networks.extend(sidecar.networks.iter().cloned());
-        main.volumes = main
-            .volumes
-            .iter()
-            .chain(&sidecar.volumes)
-            .cloned()
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect();
+        main.volumes.extend(sidecar.volumes.iter().cloned());
+        main.volumes.sort();
+        main.volumes.dedup();
     }
+
     restored.services.insert(name.clone(), service);
 }
