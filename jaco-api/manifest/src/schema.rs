@@ -206,7 +206,8 @@ static SERVICE: MappingSchema = MappingSchema {
             "constraints",
             "Replaces the constraints of the compose file. Example: `node.labels.disk == ssd`.",
             Texts(
-                "^\\s*node\\.(id|hostname|platform\\.os|platform\\.arch|labels\\.[^\\s=!]+)\\s*(==|!=)\\s*\\S+\\s*$",
+                "^\\s*node\\.(id|hostname|platform\\.os|platform\\.arch|labels\\.[^\\s=!]+)\
+                 \\s*(==|!=)\\s*\\S+\\s*$",
             ),
         ),
         SchemaKey("networks", "Replaces the networks of the compose file.", Texts(NAME)),
@@ -263,7 +264,8 @@ static ROUTE: MappingSchema = MappingSchema {
             "domain",
             "Domain of the route. Without it, or with `*`, the route applies to all domains.",
             Text(
-                "^(|\\*|(\\*\\.)?[a-zA-Z0-9_]([a-zA-Z0-9_-]*[a-zA-Z0-9_])?(\\.[a-zA-Z0-9_]([a-zA-Z0-9_-]*[a-zA-Z0-9_])?)*\\.?)$",
+                "^(|\\*|(\\*\\.)?[a-zA-Z0-9_]([a-zA-Z0-9_-]*[a-zA-Z0-9_])?\
+                 (\\.[a-zA-Z0-9_]([a-zA-Z0-9_-]*[a-zA-Z0-9_])?)*\\.?)$",
             ),
         ),
         SchemaKey("service", "A service of the compose file.", Text(NAME)),
@@ -496,7 +498,8 @@ fn written(shape: &Shape) -> Map<String, Value> {
         Truth => json!({
             "type": ["boolean", "string"],
             "enum": [
-                true, false, "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y",
+                true, false,
+                "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y",
                 "false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF", "n", "N"
             ]
         }),

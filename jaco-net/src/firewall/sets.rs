@@ -74,7 +74,10 @@ impl SetSpec {
 macro_rules! sets {
     (@value) => { None };
     (@value $value:ident) => { Some(Column::$value) };
-    ($($family:ident $name:literal [$($column:ident)+ $(=> $value:ident)?] $interval:literal $text:literal)+) => {
+    ($(
+        $family:ident $name:literal [$($column:ident)+ $(=> $value:ident)?]
+        $interval:literal $text:literal
+    )+) => {
         /// All sets of the tables, in the order in which they are written. They always exist.
         pub(super) const SETS: &[SetSpec] = &[$(SetSpec {
             name: $name,

@@ -4,7 +4,9 @@ use super::InvalidMessage;
 use crate::{model, pb};
 
 macro_rules! enums {
-    ($($pb:ident <=> $model:path { $($variant:ident = $to:ident),* $(,)? } as $field:literal;)*) => { $(
+    ($(
+        $pb:ident <=> $model:path { $($variant:ident = $to:ident),* $(,)? } as $field:literal;
+    )*) => { $(
         impl From<$model> for pb::$pb {
             fn from(value: $model) -> Self {
                 match value { $(<$model>::$to => Self::$variant,)* }

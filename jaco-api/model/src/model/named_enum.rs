@@ -2,7 +2,10 @@
 
 /// Defines an enum whose stable names are used for display, for serde and in protobuf messages.
 macro_rules! named_enum {
-    ($(#[$documentation:meta])* $name:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)* }) => {
+    (
+        $(#[$documentation:meta])*
+        $name:ident { $($(#[$about:meta])* $variant:ident = $text:literal,)* }
+    ) => {
         $(#[$documentation])*
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[non_exhaustive]
@@ -27,7 +30,8 @@ macro_rules! named_enum {
         impl std::str::FromStr for $name {
             type Err = String;
             fn from_str(name: &str) -> Result<Self, String> {
-                Self::from_name(name).ok_or_else(|| format!("is not one of {}", [$($text),*].join(", ")))
+                Self::from_name(name)
+                    .ok_or_else(|| format!("is not one of {}", [$($text),*].join(", ")))
             }
         }
 

@@ -64,7 +64,8 @@ pub fn rule(path: &str) -> Option<Rule> {
             of(Need::Operator(Role::Deployer))
         }
         ("jaco.v1.Cluster", "SetSetting" | "TransferLeader" | "RotateKey")
-        | ("jaco.v1.Nodes", "IssueJoinToken" | "SetAvailability" | "Remove" | "Label" | "RotateMeshKey")
+        | ("jaco.v1.Nodes", "IssueJoinToken" | "SetAvailability" | "Remove")
+        | ("jaco.v1.Nodes", "Label" | "RotateMeshKey")
         | ("jaco.v1.Notifications", "Add" | "List" | "Test" | "Remove")
         | ("jaco.v1.Backups", "Take")
         | ("jaco.v1.Upgrades", "Status" | "Change")

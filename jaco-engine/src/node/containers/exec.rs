@@ -105,9 +105,10 @@ async fn copy_streams(
         let end = exit_code.await.map(CommandOutput::Exited).map_err(convert_runtime_error);
         sender.send(end).await.map_err(|_| CallerGone)
     };
+    let feeding = async { tokio::join!(input_task, write_stdin(&mut stdin, stdin_receiver)) };
     let ended = tokio::select! {
         ended = output_task => ended,
-        ((), ()) = async { tokio::join!(input_task, write_stdin(&mut stdin, stdin_receiver)) } => Ok(()),
+        ((), ()) = feeding => Ok(()),
         () = sender.closed() => Err(CallerGone),
     };
     if ended.is_ok() {

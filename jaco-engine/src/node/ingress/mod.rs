@@ -232,8 +232,12 @@ impl IngressTask {
             tracing::error!("cannot decrypt passwords of routes yet: their users cannot log in");
         }
         for left_out in self.node_ingress.ingress.set_with_policies(config, policies) {
-            tracing::warn!(domain = left_out.domain, path = left_out.path, reason = %left_out.reason,
-                "cannot serve a route");
+            tracing::warn!(
+                domain = left_out.domain,
+                path = left_out.path,
+                reason = %left_out.reason,
+                "cannot serve a route"
+            );
         }
         applied.frontends = Some(newest);
         applied.secured = secured;

@@ -189,14 +189,16 @@ fn list_in_container(container: &ContainerSpec) -> Vec<Resource> {
         // The schedule has these references.
         files: _, networks: _,
         // `manifest::host_rights` examines these.
-        annotations: _, network_mode: _, post_start: _, pre_stop: _, resources: _, cap_add: _, sysctls: _, privileged: _,
-        security_opt: _, devices: _, device_cgroup_rules: _, device_requests: _, pid: _, ipc: _, uts: _, userns: _, cgroup: _,
-        cgroup_parent: _, runtime: _, oom_score_adj: _, logging: _,
+        annotations: _, network_mode: _, post_start: _, pre_stop: _, resources: _, cap_add: _,
+        sysctls: _, privileged: _, security_opt: _, devices: _, device_cgroup_rules: _,
+        device_requests: _, pid: _, ipc: _, uts: _, userns: _, cgroup: _, cgroup_parent: _,
+        runtime: _, oom_score_adj: _, logging: _,
         // These concern only the deployment itself.
-        pull_policy: _, platform: _, command: _, entrypoint: _, environment: _, user: _, group_add: _, working_dir: _,
-        hostname: _, domainname: _, labels: _, expose: _, extra_hosts: _, dns: _, dns_search: _, dns_opt: _, healthcheck: _,
-        stop_signal: _, stop_grace_period: _, cap_drop: _, ulimits: _, shm_size_bytes: _, read_only: _, init: _, tty: _,
-        stdin_open: _, storage_opt: _, beside: _, references: _,
+        pull_policy: _, platform: _, command: _, entrypoint: _, environment: _, user: _,
+        group_add: _, working_dir: _, hostname: _, domainname: _, labels: _, expose: _,
+        extra_hosts: _, dns: _, dns_search: _, dns_opt: _, healthcheck: _, stop_signal: _,
+        stop_grace_period: _, cap_drop: _, ulimits: _, shm_size_bytes: _, read_only: _, init: _,
+        tty: _, stdin_open: _, storage_opt: _, beside: _, references: _,
     } = container;
     let mut found = Vec::from_iter(read_image(image));
     for mount in mounts {

@@ -19,6 +19,7 @@ use tonic::{Status, body::Body};
 use crate::{
     admission::{self, Peer},
     clock::Clock,
+    state::State,
     watch::StateWatch,
 };
 
@@ -48,8 +49,9 @@ impl TokenEnd {
                 let expires = token.as_ref().is_some_and(|token| token.expires_at.is_some());
                 drop(state);
 
+                let has_changed = |state: &State| state.token(&who.identity) != token.as_ref();
                 tokio::select! {
-                    Ok(_) = states.wait_until(|state| state.token(&who.identity) != token.as_ref()) => {}
+                    Ok(_) = states.wait_until(has_changed) => {}
                     () = tokio::time::sleep(CHECK_INTERVAL), if expires => {}
                     // The node is shutting down, which ends the streams.
                     else => std::future::pending().await,
