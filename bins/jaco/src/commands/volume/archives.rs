@@ -12,7 +12,7 @@ use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions};
-use tempfile::TempPath;
+use jaco_durable::{Draft, directory_of};
 
 use super::{
     compat::{NodeAsSource, NodeAsTarget},
@@ -104,9 +104,13 @@ fn choose_file<'a>(
 /// The file of an export. A regular file gets its name only when it is complete.
 struct ExportFile<'a> {
     path: &'a Path,
-    file: File,
-    /// The temporary name; absent for a device or a pipe, which is written directly.
-    draft: Option<TempPath>,
+    output: ExportOutput,
+}
+
+enum ExportOutput {
+    /// A device or a pipe, which is written directly.
+    Stream(File),
+    Draft(Draft),
 }
 
 impl<'a> ExportFile<'a> {
@@ -116,25 +120,27 @@ impl<'a> ExportFile<'a> {
             || path == "/dev/stdout"
             || path.metadata().is_ok_and(|status| !status.is_file());
         if is_stream {
-            return Ok(Self { path, file: File::create(path).map_err(fail)?, draft: None });
+            let stream = File::create(path).map_err(fail)?;
+            return Ok(Self { path, output: ExportOutput::Stream(stream) });
         }
 
-        let directory = path.with_file_name("");
-        let private = tempfile::Builder::new().prefix(".jaco-export").tempfile_in(directory);
-        let (file, draft) = private.map_err(fail)?.into_parts();
-        Ok(Self { path, file, draft: Some(draft) })
+        let draft = Draft::create_unique(directory_of(path), path, 0o600).map_err(fail)?;
+        Ok(Self { path, output: ExportOutput::Draft(draft) })
     }
 
     fn write(&mut self, chunk: &[u8]) -> Result<(), Error> {
-        self.file.write_all(chunk).map_err(|source| cannot_write(self.path, source))
+        let written = match &mut self.output {
+            ExportOutput::Stream(stream) => stream.write_all(chunk),
+            ExportOutput::Draft(draft) => draft.write_all(chunk),
+        };
+        written.map_err(|source| cannot_write(self.path, source))
     }
 
     /// Gives a regular file its name, and returns that name.
     fn complete(self) -> Result<Option<&'a Path>, Error> {
-        let Some(draft) = self.draft else { return Ok(None) };
+        let ExportOutput::Draft(draft) = self.output else { return Ok(None) };
 
-        self.file.sync_all().map_err(|source| cannot_write(self.path, source))?;
-        draft.persist(self.path).map_err(|failure| cannot_write(self.path, failure.error))?;
+        draft.publish().map_err(|source| cannot_write(self.path, source))?;
         Ok(Some(self.path))
     }
 }
