@@ -22,6 +22,7 @@ mod registries;
 mod rejoining;
 mod released;
 mod released_0_1_1;
+mod released_0_1_2;
 mod released_backup;
 mod remote;
 mod restarting;

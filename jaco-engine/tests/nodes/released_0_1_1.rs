@@ -47,7 +47,7 @@ async fn assert_starts_whole(dir: &Path, now: Timestamp) {
 }
 
 /// Decrypts the password in the state, because the API never returns it.
-fn assert_route_password(node: &Node) {
+pub(super) fn assert_route_password(node: &Node) {
     let membership = node.membership().unwrap();
     let state = membership.state.newest();
     let (_, route) = state.active_routes_of_domain("staff.example.com").next().unwrap();
