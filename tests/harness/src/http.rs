@@ -3,6 +3,7 @@
 use std::{
     io::{self, BufRead, Read, Write},
     net::{SocketAddr, TcpStream},
+    ops::RangeInclusive,
     path::Path,
     time::Duration,
 };
@@ -11,6 +12,8 @@ use crate::{HarnessError, Result, Timeout, vantage::enter};
 
 /// The usual time limit for a connection, and for each part of the response.
 pub(crate) const REQUEST_TIMEOUT: Timeout = Timeout(Duration::from_secs(5));
+/// The statuses of pages and redirects.
+pub(crate) const SUCCESSFUL_STATUSES: RangeInclusive<u16> = 200..=399;
 
 /// Fetches a page from inside the machine's own network.
 ///
@@ -28,45 +31,60 @@ pub(crate) fn fetch(
     url: &str,
     body: &str,
 ) -> Result<String> {
-    fetch_within(REQUEST_TIMEOUT, namespace, request, url, body)
+    let (method, host) = request;
+    let request =
+        HttpRequest { method, url, host, headers: "", body, expected: SUCCESSFUL_STATUSES };
+    request.send(namespace, REQUEST_TIMEOUT)
 }
 
-/// Works like [`fetch`], with another time limit.
-pub(crate) fn fetch_within(
-    Timeout(timeout): Timeout,
-    namespace: &Path,
-    (method, host): (&str, Option<&str>),
-    url: &str,
-    body: &str,
-) -> Result<String> {
-    let failed = |output: String| HarnessError::Command {
-        line: format!("{method} {url}"),
-        status: "no page".to_owned(),
-        output,
-    };
-    let (address, path) = split(url).ok_or_else(|| failed("not an http url".to_owned()))?;
-    let request = format!(
-        "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\
-         Connection: close\r\n\r\n{body}",
-        host.map_or_else(|| address.to_string(), str::to_owned),
-        body.len()
-    );
-    let exchange = enter(namespace, move || {
-        let mut stream = TcpStream::connect_timeout(&address, timeout)?;
-        stream.set_read_timeout(Some(timeout))?;
-        stream.write_all(request.as_bytes())?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer)?;
-        Ok(String::from_utf8_lossy(&answer).into_owned())
-    });
-    let answer = exchange.map_err(|error| {
-        let cause = std::error::Error::source(&error).map(ToString::to_string);
-        failed(cause.unwrap_or_else(|| error.to_string()))
-    })?;
-    let status: u16 = answer.split(' ').nth(1).and_then(|s| s.parse().ok()).unwrap_or(0);
-    match answer.split_once("\r\n\r\n") {
-        Some((_, body)) if (200..400).contains(&status) => Ok(body.to_owned()),
-        _ => Err(failed(answer)),
+/// A request, and the statuses with which it succeeds.
+pub(crate) struct HttpRequest<'a> {
+    pub(crate) method: &'a str,
+    /// `http://address:port/path`.
+    pub(crate) url: &'a str,
+    /// The Host header, if it is not the address.
+    pub(crate) host: Option<&'a str>,
+    /// Further headers, each with its line end.
+    pub(crate) headers: &'a str,
+    pub(crate) body: &'a str,
+    pub(crate) expected: RangeInclusive<u16>,
+}
+
+impl HttpRequest<'_> {
+    /// Sends the request from inside a network namespace. Returns the body of a response with an expected status.
+    pub(crate) fn send(self, namespace: &Path, Timeout(timeout): Timeout) -> Result<String> {
+        let Self { method, url, host, headers, body, expected } = self;
+        let failed = |output: String| HarnessError::Command {
+            line: format!("{method} {url}"),
+            status: "no page".to_owned(),
+            output,
+        };
+
+        let (address, path) = split(url).ok_or_else(|| failed("not an http url".to_owned()))?;
+        let request = format!(
+            "{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\
+             Connection: close\r\n{headers}\r\n{body}",
+            host.map_or_else(|| address.to_string(), str::to_owned),
+            body.len()
+        );
+        let exchange = enter(namespace, move || {
+            let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+            stream.set_read_timeout(Some(timeout))?;
+            stream.write_all(request.as_bytes())?;
+            let mut answer = Vec::new();
+            stream.read_to_end(&mut answer)?;
+            Ok(String::from_utf8_lossy(&answer).into_owned())
+        });
+        let answer = exchange.map_err(|error| {
+            let cause = std::error::Error::source(&error).map(ToString::to_string);
+            failed(cause.unwrap_or_else(|| error.to_string()))
+        })?;
+
+        let status: u16 = answer.split(' ').nth(1).and_then(|s| s.parse().ok()).unwrap_or(0);
+        match answer.split_once("\r\n\r\n") {
+            Some((_, body)) if expected.contains(&status) => Ok(body.to_owned()),
+            _ => Err(failed(answer)),
+        }
     }
 }
 

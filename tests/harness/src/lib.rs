@@ -44,6 +44,7 @@ mod trickle;
 mod unwilling;
 mod vantage;
 mod wait;
+mod webhook;
 
 pub use application_image::ApplicationImage;
 pub use authority::{Authority, AuthorityOptions};
@@ -76,6 +77,7 @@ pub use trickle::{DatagramReport, DatagramStream};
 pub use unwilling::{Refusal, RefusingAcmeServer};
 pub use vantage::NetworkProbe;
 pub use wait::{Timeout, until};
+pub use webhook::WebhookReceiver;
 
 /// The result of all fallible functions of the harness.
 pub type Result<T, E = HarnessError> = std::result::Result<T, E>;

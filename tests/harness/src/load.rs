@@ -1,6 +1,7 @@
 //! Sends requests at a steady rate and counts the failures.
 
 use std::{
+    ops::RangeInclusive,
     path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
@@ -12,7 +13,7 @@ use std::{
 
 use crate::{
     Host, Timeout,
-    http::{REQUEST_TIMEOUT, fetch_within},
+    http::{HttpRequest, REQUEST_TIMEOUT, SUCCESSFUL_STATUSES},
     wait::pause,
 };
 
@@ -23,6 +24,9 @@ pub struct Target {
     pub name: String,
     namespace: PathBuf,
     url: String,
+    /// Further headers, each with its line end.
+    headers: String,
+    expected: RangeInclusive<u16>,
     timeout: Timeout,
 }
 
@@ -30,9 +34,42 @@ impl Target {
     /// Creates a target for a page that is requested from inside the network of `host`.
     #[must_use]
     pub fn on(host: &Host, name: &str, url: &str) -> Self {
-        let namespace = host.namespace();
-        let url = url.to_owned();
-        Self { name: name.to_owned(), namespace, url, timeout: REQUEST_TIMEOUT }
+        Self {
+            name: name.to_owned(),
+            namespace: host.namespace(),
+            url: url.to_owned(),
+            headers: String::new(),
+            expected: SUCCESSFUL_STATUSES,
+            timeout: REQUEST_TIMEOUT,
+        }
+    }
+
+    /// Adds a header to the requests.
+    #[must_use]
+    pub fn with_header(self, name: &str, value: &str) -> Self {
+        Self { headers: format!("{}{name}: {value}\r\n", self.headers), ..self }
+    }
+
+    /// Counts a response as a failure unless it has exactly this status.
+    #[must_use]
+    pub fn with_expected_status(self, status: u16) -> Self {
+        Self { expected: status..=status, ..self }
+    }
+
+    /// Sends one request, and returns the body of the response.
+    ///
+    /// # Errors
+    /// There is no response, or it has another status than expected.
+    pub fn fetch(&self) -> crate::Result<String> {
+        let request = HttpRequest {
+            method: "GET",
+            url: &self.url,
+            host: None,
+            headers: &self.headers,
+            body: "",
+            expected: self.expected.clone(),
+        };
+        request.send(&self.namespace, self.timeout)
     }
 
     /// Sets how long clients wait for a response.
@@ -140,7 +177,7 @@ fn send(per_second: u32, targets: &Targets, stopped: &AtomicBool) -> Requests {
 fn ask(target: Option<Target>) -> Answer {
     let target = target.ok_or("no target")?;
     let asked = Instant::now();
-    let answer = fetch_within(target.timeout, &target.namespace, ("GET", None), &target.url, "");
+    let answer = target.fetch();
     answer.map(|_| asked.elapsed()).map_err(|error| format!("{}: {error}", target.name))
 }
 
