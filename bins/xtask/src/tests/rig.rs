@@ -35,6 +35,7 @@ const UPGRADE_SCENARIOS: &[(&str, &str)] = &[
     ("a_cluster_is_upgraded_and_goes_back_under_load", "f211ff6"),
     ("an_upgrade_keeps_every_container_on_its_storage", "6d25d42"),
     ("a_changed_line_costs_its_layer_and_reaches_a_released_node", "6d25d42"),
+    ("guards_moves_and_backups_work_while_versions_are_mixed", "a3453f5"),
 ];
 
 /// The programs that run on the rig. They are built before it starts, so that no host waits for cargo.

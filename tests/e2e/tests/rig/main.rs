@@ -113,6 +113,7 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::databases_are_moved_and_copied_under_load,
     data::postgres_fails_over_under_load,
+    data::guards_moves_and_backups_work_while_versions_are_mixed,
     data::the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts,
     data::backups_and_restores_survive_crashes_and_full_disks,
     data::five_previews_run_beside_production_and_expire,

@@ -14,6 +14,7 @@ mod hazards;
 mod hosts;
 mod journey;
 mod manual;
+mod mixed_versions;
 mod move_faults;
 mod nested;
 mod paths;
@@ -40,6 +41,7 @@ pub(crate) use disaster::{
 pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
+pub(crate) use mixed_versions::guards_moves_and_backups_work_while_versions_are_mixed;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
 pub(crate) use previews::five_previews_run_beside_production_and_expire;
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;

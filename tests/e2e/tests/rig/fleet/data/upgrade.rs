@@ -67,11 +67,7 @@ pub(crate) fn an_upgrade_keeps_every_container_on_its_storage(fleet: &mut Fleet)
     }
 
     for host in [1, 2, 0] {
-        let current = testbed.fleet.cluster().binaries().jacod.clone();
-        let node = testbed.fleet.cluster_mut().node_mut(host);
-        node.binaries_mut().jacod = current;
-        node.restart()?;
-        testbed.fleet.cluster().wait_ready(Timeout::NORMAL)?;
+        upgrade_host(testbed.fleet, host)?;
         deployments.iter().try_for_each(EarlierDeployment::assert_untouched)?;
     }
     for (id, node) in VOLUMES {
@@ -109,11 +105,20 @@ pub(crate) fn an_upgrade_keeps_every_container_on_its_storage(fleet: &mut Fleet)
     Ok(())
 }
 
-fn use_earlier_binary(cli: &Cli) -> Cli {
+/// Restarts a daemon with the current binary, as a package manager does.
+pub(super) fn upgrade_host(fleet: &mut Fleet, host: usize) -> Outcome {
+    let current = fleet.cluster().binaries().jacod.clone();
+    let node = fleet.cluster_mut().node_mut(host);
+    node.binaries_mut().jacod = current;
+    node.restart()?;
+    Ok(fleet.cluster().wait_ready(Timeout::NORMAL)?)
+}
+
+pub(super) fn use_earlier_binary(cli: &Cli) -> Cli {
     env::var_os("JACO_EARLIER_JACO").map_or_else(|| cli.clone(), |binary| cli.with_binary(binary))
 }
 
-fn form_earlier_cluster(fleet: &mut Fleet) -> Outcome<Testbed<'_>> {
+pub(super) fn form_earlier_cluster(fleet: &mut Fleet) -> Outcome<Testbed<'_>> {
     let cluster = fleet.cluster_mut();
     cluster.prepare(&NodeOptions::default())?;
     if let Some(earlier) = env::var_os("JACO_EARLIER_JACOD") {
