@@ -10,11 +10,11 @@ use std::{
 use flate2::read::GzDecoder;
 use futures::TryStreamExt as _;
 use jaco_api::model::{
-    ContainerSpec, CopyRole, NotificationKind, ReplicaId, ReplicaState, Role, ServiceName,
-    Timestamp, VolumeTransfer,
+    ContainerSpec, CopyId, CopyRole, NotificationKind, ReplicaId, ReplicaState, Role, ServiceName,
+    Timestamp,
 };
 use jaco_backup::{BackupArchive, RecoverySecret, RestoreOrder, StagedRestore};
-use jaco_client::{Manifest, StatusQuery, TransferOptions};
+use jaco_client::{ExportOptions, Manifest, RestoreOptions, StatusQuery, VolumeBackupOptions};
 use jaco_engine::{node::check_data, rpc::open_channel, testing::SimulatedClock};
 use jaco_runtime::{
     ContainerRuntime as _,
@@ -223,14 +223,6 @@ async fn wait_for_takeover(client: &Client, containers: &BTreeMap<String, Option
     .await;
 }
 
-async fn finish(client: &Client, transfer: &VolumeTransfer) -> VolumeTransfer {
-    let wait = client.wait_for_transfer(&transfer.id, |_| ());
-    match tokio::time::timeout(TEST_TIMEOUT, wait).await {
-        Ok(result) => result.unwrap(),
-        Err(_) => panic!("the transfer has not ended: {:#?}", client.transfers().await),
-    }
-}
-
 /// Restores each backup of the release in turn, and checks the volume's content.
 async fn assert_backups_are_restored(host: &ReleasedHost, client: &Client) {
     let list = client.volume_backups(Some("shop/data")).await.unwrap();
@@ -240,10 +232,9 @@ async fn assert_backups_are_restored(host: &ReleasedHost, client: &Client) {
         let backup = list.backups.iter().find(|backup| backup.id.starts_with(id)).unwrap();
         assert_eq!(backup.volumes.len(), 2, "{id} also has the anonymous volume");
 
-        let mut options = TransferOptions::default();
-        options.at = Some(backup.taken_at);
-        let restore = client.restore_volume("shop/data", None, &options).await.unwrap();
-        let restored = finish(client, &restore).await;
+        let options = RestoreOptions::new().with_latest_time(backup.taken_at);
+        let restore = client.volume("shop/data").start_restore(&options).await.unwrap();
+        let restored = restore.wait_at_most(TEST_TIMEOUT).await.unwrap();
         assert_eq!(restored.backup.unwrap().id, backup.id);
         assert_eq!(host.read_rows(), rows, "the content of {id}");
     }
@@ -287,8 +278,9 @@ async fn the_copies_are_read_and_updated() {
     }
 
     // A backup first updates the standing copy from its index, and then adds to the repository.
-    let backup = client.back_up_volume("shop/data").await.unwrap();
-    finish(&client, &backup).await;
+    let backup =
+        client.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await.unwrap();
+    backup.wait_at_most(TEST_TIMEOUT).await.unwrap();
     assert_eq!(export_rows(&client, STANDING_COPY).await, CURRENT_ROWS);
     let list = client.volume_backups(Some("shop/data")).await.unwrap();
     assert_eq!(list.backups.len(), VOLUME_BACKUPS.len() + 1);
@@ -298,10 +290,9 @@ async fn the_copies_are_read_and_updated() {
 
 /// Returns the file `rows` of `shop/data` in a copy.
 async fn export_rows(client: &Client, copy: &str) -> String {
-    let mut options = TransferOptions::default();
-    options.copy = Some(copy.to_owned());
-    let chunks = client.export_volume("shop/data", &options, |_| ()).await.unwrap();
-    let chunks: Vec<_> = chunks.try_collect().await.unwrap();
+    let options = ExportOptions::new().with_copy(CopyId::from(copy));
+    let export = client.volume("shop/data").start_export(&options).await.unwrap();
+    let chunks: Vec<_> = export.download().await.unwrap().try_collect().await.unwrap();
 
     let exported = tempfile::tempdir().unwrap();
     tar::Archive::new(chunks.concat().as_slice()).unpack(exported.path()).unwrap();
