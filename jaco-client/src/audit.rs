@@ -1,8 +1,11 @@
 //! The audit log.
 
-use futures::{Stream, StreamExt as _, future::BoxFuture};
+use futures::{
+    Stream, StreamExt as _, TryStreamExt as _,
+    future::{self, BoxFuture},
+};
 use jaco_api::{
-    model::{AuditEvent, AuditKind, Identity, Timestamp},
+    model::{AuditClassifier, AuditEvent, AuditKind, AuditRecord, AuditType, Identity, Timestamp},
     pb,
 };
 
@@ -13,7 +16,69 @@ use crate::{
     retry::Idempotent,
 };
 
-/// Selects audit events.
+/// Selects the events of [`Client::audit_log`]. The default selects all that the cluster keeps.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AuditQuery {
+    /// Only events at or after this time.
+    pub since: Option<Timestamp>,
+    /// Only events at or before this time.
+    pub until: Option<Timestamp>,
+    /// Only events whose exact or broad type is one of these. Empty means every type.
+    pub types: Vec<AuditType>,
+    /// Only events that this identity caused.
+    pub identity: Option<Identity>,
+    /// Keeps the stream open for new events.
+    pub follow: bool,
+}
+
+impl AuditQuery {
+    /// Selects only events at or after this time.
+    #[must_use]
+    pub fn since(self, time: impl Into<Option<Timestamp>>) -> Self {
+        Self { since: time.into(), ..self }
+    }
+
+    /// Selects only events at or before this time.
+    #[must_use]
+    pub fn until(self, time: impl Into<Option<Timestamp>>) -> Self {
+        Self { until: time.into(), ..self }
+    }
+
+    /// Selects only events whose exact or broad type is one of these.
+    #[must_use]
+    pub fn types(self, types: impl IntoIterator<Item = AuditType>) -> Self {
+        Self { types: types.into_iter().collect(), ..self }
+    }
+
+    /// Selects only events that this identity caused.
+    #[must_use]
+    pub fn identity(self, identity: impl Into<Option<Identity>>) -> Self {
+        Self { identity: identity.into(), ..self }
+    }
+
+    /// Sets whether the stream stays open for new events.
+    #[must_use]
+    pub fn follow(self, follow: bool) -> Self {
+        Self { follow, ..self }
+    }
+
+    /// Returns a filter that nodes of every release accept, and that selects at least these events.
+    fn widen(&self) -> AuditFilter {
+        // The broad type of a later release's type is unknown, so that needs all events.
+        let kinds: Option<_> = self.types.iter().map(AuditType::broad_kind).collect();
+
+        AuditFilter {
+            since: self.since,
+            until: self.until,
+            kinds: kinds.unwrap_or_default(),
+            identity: self.identity.clone(),
+            follow: self.follow,
+        }
+    }
+}
+
+/// Selects the events of [`Client::audit`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuditFilter {
     /// Only events at or after this time.
@@ -31,9 +96,23 @@ pub struct AuditFilter {
 /// Resumes behind the last event that was read.
 struct AuditCursor(pb::AuditRequest);
 
+impl AuditCursor {
+    fn new(filter: &AuditFilter) -> Self {
+        Self(pb::AuditRequest {
+            since: filter.since.map(|time| time.0),
+            until: filter.until.map(|time| time.0),
+            types: filter.kinds.iter().map(ToString::to_string).collect(),
+            identity: filter.identity.as_ref().map(ToString::to_string).unwrap_or_default(),
+            follow: filter.follow,
+            after: 0,
+        })
+    }
+}
+
 impl Cursor for AuditCursor {
-    type Item = AuditEvent;
-    fn open(&self, client: Client) -> BoxFuture<'static, Result<Opened<AuditEvent>, Error>> {
+    type Item = pb::AuditEvent;
+
+    fn open(&self, client: Client) -> BoxFuture<'static, Result<Opened<Self::Item>, Error>> {
         let request = self.0.clone();
         Box::pin(async move {
             let stream = client
@@ -44,32 +123,60 @@ impl Cursor for AuditCursor {
                         .await
                 })
                 .await?;
-            Ok(stream.map(|event| event?.try_into().map_err(Error::answer)).boxed())
+            Ok(stream.map_err(Error::from).boxed())
         })
     }
-    fn note(&mut self, event: &AuditEvent) {
+
+    fn note(&mut self, event: &Self::Item) {
         self.0.after = event.sequence;
     }
 }
 
 /// # Audit log
 impl Client {
-    /// Streams audit events, oldest first. With `follow`, the stream reconnects and continues where it was.
+    /// Streams the audit events that the caller may see, oldest first. With `follow`, the stream
+    /// reconnects and continues where it was.
+    ///
+    /// ```no_run
+    /// use futures::TryStreamExt as _;
+    /// use jaco_client::{AuditQuery, Client, model::AuditType};
+    ///
+    /// # async fn example(client: Client) -> Result<(), jaco_client::Error> {
+    /// let query = AuditQuery::default().types([AuditType::VolumeDownload]);
+    /// let mut downloads = client.audit_log(&query).await?;
+    /// while let Some(event) = downloads.try_next().await? {
+    ///     println!("{} by {}", event.payload["volume"], event.actor.identity);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
     ///
     /// # Errors
-    /// When no node answers.
+    /// If no node responds.
+    pub async fn audit_log(
+        &self,
+        query: &AuditQuery,
+    ) -> Result<impl Stream<Item = Result<AuditRecord, Error>> + Send + Unpin + use<>, Error> {
+        let messages = open_resumable(self.clone(), AuditCursor::new(&query.widen())).await?;
+
+        let mut classifier = AuditClassifier::default();
+        let records =
+            messages.map(move |message| classifier.read_message(message?).map_err(Error::answer));
+
+        let types = query.types.clone();
+        Ok(records.try_filter(move |record| future::ready(record.is_selected_by(&types))))
+    }
+
+    /// Streams audit events with only their broad types. Prefer [`Client::audit_log`], which tells
+    /// a restore or a download from a changed setting or a command.
+    ///
+    /// # Errors
+    /// If no node responds.
     pub async fn audit(
         &self,
         filter: &AuditFilter,
     ) -> Result<impl Stream<Item = Result<AuditEvent, Error>> + Send + Unpin + use<>, Error> {
-        let events = AuditCursor(pb::AuditRequest {
-            since: filter.since.map(|t| t.0),
-            until: filter.until.map(|t| t.0),
-            types: filter.kinds.iter().map(|k| k.as_str().to_owned()).collect(),
-            identity: filter.identity.as_ref().map(ToString::to_string).unwrap_or_default(),
-            follow: filter.follow,
-            after: 0,
-        });
-        open_resumable(self.clone(), events).await
+        let messages = open_resumable(self.clone(), AuditCursor::new(filter)).await?;
+        Ok(messages.map(|message| message?.try_into().map_err(Error::answer)))
     }
 }

@@ -53,7 +53,7 @@ mod volumes;
 mod wait;
 mod watch;
 
-pub use audit::AuditFilter;
+pub use audit::{AuditFilter, AuditQuery};
 pub use backups::BackupOptions;
 pub use backups::schedule::{BackupScheduleStatus, ScheduledBackup};
 pub use builder::{Builder, DEFAULT_SOCKET, Notice};

@@ -351,7 +351,7 @@ fn names(nodes: &[NodeName]) -> String {
 }
 
 fn audit_types() -> String {
-    let all: Vec<_> = jaco_api::model::AuditKind::ALL.iter().map(|k| k.as_str()).collect();
+    let all: Vec<_> = jaco_api::model::AuditType::ALL.iter().map(|k| k.as_str()).collect();
     all.join(", ")
 }
 

@@ -2,8 +2,8 @@
 
 use clap::Args;
 use futures::TryStreamExt as _;
-use jaco_api::model::{AuditEvent, AuditKind, Identity};
-use jaco_client::{AuditFilter, Client};
+use jaco_api::model::{AuditRecord, AuditType, Identity};
+use jaco_client::{AuditQuery, Client};
 
 use crate::{
     args::time::point,
@@ -37,27 +37,28 @@ pub struct AuditArgs {
 /// When a type does not exist. The message lists all types.
 pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
-    let filter = AuditFilter {
-        since: time(&args.since)?,
-        until: time(&args.until)?,
-        kinds: kinds(&args.types)?,
-        identity: args.identity.clone(),
-        follow: args.follow,
-    };
-    let mut events = client.audit(&filter).await?;
+    let query = AuditQuery::default()
+        .since(time(&args.since)?)
+        .until(time(&args.until)?)
+        .types(parse_types(&args.types)?)
+        .identity(args.identity.clone())
+        .follow(args.follow);
+    let mut events = client.audit_log(&query).await?;
+
     if !args.follow {
-        let all: Vec<AuditEvent> = events.try_collect().await?;
+        let all: Vec<AuditRecord> = events.try_collect().await?;
         return out.result(&all, |out| {
             let table = table(&all).render(out);
             out.text(&table)
         });
     }
+
     while let Some(event) = events.try_next().await? {
         out.item(&event, |out| {
-            let kind = event.kind.as_str();
             out.line(&format!(
-                "{}  {kind:<22} {:<12} {:<12} {}",
+                "{}  {:<22} {:<12} {:<12} {}",
                 event.at,
+                event.exact_type,
                 event.actor.identity,
                 node(&event),
                 payload(&event)
@@ -67,29 +68,29 @@ pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<
     Ok(())
 }
 
-fn kinds(names: &[String]) -> Result<Vec<AuditKind>, Error> {
+fn parse_types(names: &[String]) -> Result<Vec<AuditType>, Error> {
     names
         .iter()
         .map(|name| name.parse().map_err(|_| Error::AuditType { name: name.clone() }))
         .collect()
 }
 
-fn node(event: &AuditEvent) -> &str {
+fn node(event: &AuditRecord) -> &str {
     event.actor.node.as_ref().map_or("-", |n| n.as_str())
 }
 
-fn payload(event: &AuditEvent) -> String {
+fn payload(event: &AuditRecord) -> String {
     let fields: Vec<_> = event.payload.iter().map(|(k, v)| format!("{k}={v}")).collect();
     fields.join(" ")
 }
 
-fn table(events: &[AuditEvent]) -> Table {
+fn table(events: &[AuditRecord]) -> Table {
     let mut table =
         Table::new(&["TIME", "TYPE", "IDENTITY", "NODE", "PAYLOAD"]).with_optional(&["NODE"]);
     for event in events {
         table.row([
             event.at.to_string().into(),
-            event.kind.as_str().into(),
+            event.exact_type.as_str().into(),
             event.actor.identity.as_str().into(),
             node(event).into(),
             payload(event).into(),

@@ -70,7 +70,7 @@ pub use assignment::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, Assignment, DependencyStatus,
     HealthyRun, Intent,
 };
-pub use audit::{AuditEvent, AuditKind, UnknownAuditKind};
+pub use audit::{AuditClassifier, AuditEvent, AuditKind, AuditRecord, AuditType, UnknownAuditKind};
 pub use backups::target::{BackupBucket, BackupTarget, InvalidBackupTarget};
 pub use backups::{BackupRecipient, BackupSettings, InvalidRecipient, PassphraseSalt};
 pub use bind_allowlist::{BindAllowlist, InvalidBindAllowlist};

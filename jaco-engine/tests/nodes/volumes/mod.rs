@@ -1,5 +1,6 @@
 //! Tests that no ordinary command loses, swaps or shares data, whichever machine it comes from.
 
+mod audited;
 mod backups;
 mod calls;
 mod copies;

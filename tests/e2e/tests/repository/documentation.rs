@@ -11,7 +11,7 @@ use std::{
 
 use jaco_api::{
     error::{ErrorCode, ErrorSubcode},
-    model::AuditKind,
+    model::AuditType,
 };
 
 fn page(name: &str) -> PathBuf {
@@ -66,7 +66,7 @@ fn every_audit_type_is_documented() {
         .filter_map(|line| line.strip_prefix("| `"))
         .filter_map(|line| line.split_once('`').map(|(kind, _)| kind))
         .collect();
-    let kinds: BTreeSet<&str> = AuditKind::ALL.iter().map(|kind| kind.as_str()).collect();
+    let kinds: BTreeSet<&str> = AuditType::ALL.iter().map(AuditType::as_str).collect();
     assert_eq!(rows, kinds, "docs/audit.md has one row per audit type");
 }
 

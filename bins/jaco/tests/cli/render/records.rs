@@ -87,6 +87,32 @@ async fn audit_and_events() {
     insta::assert_snapshot!("events", jaco(&fake, &["events", "shop"]).await);
 }
 
+/// The fake cluster responds like a node of 0.1.2, which knows only the broad types.
+#[tokio::test]
+async fn a_restore_is_found_by_its_exact_and_by_its_broad_type() {
+    let fake = shop();
+    let transfer = |sequence, action: &str| AuditEvent {
+        sequence,
+        at: ago(60),
+        kind: AuditKind::SettingsChanged,
+        actor: Actor::system(None),
+        payload: [("key", "volume"), ("action", action)]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
+    };
+    fake.edit(|t| t.audit = vec![transfer(1, "move"), transfer(2, "restore")]);
+
+    let exact = jaco(&fake, &["audit", "--type", "volume_restore"]).await;
+    assert!(exact.contains("volume_restore") && !exact.contains("move"), "{exact}");
+
+    let broad = jaco(&fake, &["audit", "--type", "settings_changed", "-o", "json"]).await;
+    let broad: Vec<serde_json::Value> = serde_json::from_str(&broad).unwrap();
+    assert_eq!(broad.len(), 2);
+    assert_eq!(broad[1]["type"], "settings_changed");
+    assert_eq!(broad[1]["exact_type"], "volume_restore");
+    assert_eq!(broad[1]["payload"]["action"], "restore");
+}
+
 #[tokio::test]
 async fn the_text_of_users_forges_no_line_and_moves_no_cursor() {
     let fake = shop();

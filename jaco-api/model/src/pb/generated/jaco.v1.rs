@@ -197,6 +197,7 @@ pub struct AuditEvent {
     pub sequence: u64,
     #[prost(uint64, tag = "2")]
     pub at: u64,
+    /// The broad type, which every release knows.
     #[prost(string, tag = "3")]
     pub r#type: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "4")]
@@ -206,6 +207,9 @@ pub struct AuditEvent {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The type that says what happened. Later releases add types. Empty in snapshots, and from nodes before 0.1.3.
+    #[prost(string, tag = "6")]
+    pub exact_type: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Route {
@@ -1189,6 +1193,7 @@ pub struct AuditRequest {
     pub since: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "2")]
     pub until: ::core::option::Option<u64>,
+    /// Selects events by their broad or their exact type. Nodes before 0.1.3 accept only broad types.
     #[prost(string, repeated, tag = "3")]
     pub types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "4")]

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{AuditEvent, AuditKind},
+    model::{AuditClassifier, AuditRecord, AuditType, UnknownAuditKind},
     pb::{self, audit_server},
 };
 use tonic::{Request, Response, Status};
@@ -33,26 +33,33 @@ impl audit_server::Audit for AuditService {
         request: Request<pb::AuditRequest>,
     ) -> Result<Response<Self::StreamStream>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
-        let filter = AuditSelection { visible, ..AuditSelection::parse(request.into_inner())? };
+        let filter = AuditSelection::parse(request.into_inner())?;
         let watch = self.0.membership()?.state.subscribe();
-        Ok(answers(&self.0, move |reader| Box::pin(run(watch, filter, reader))))
+        Ok(answers(&self.0, move |reader| Box::pin(run(watch, filter, visible, reader))))
     }
 }
 
 async fn run(
     mut watch: StateWatch,
     filter: AuditSelection,
+    visible: VisibleDeployments,
     reader: StreamClient<pb::AuditEvent>,
 ) -> Result<(), Gone> {
-    let mut last = filter.after;
+    // The type of an event may depend on earlier ones, so every stream reads the log from its
+    // beginning, even if it resumes later.
+    let mut classifier = AuditClassifier::default();
+    let mut last = 0;
+
     loop {
         let state = watch.newest();
         for event in state.audit_after(last) {
             last = event.sequence;
-            if filter.includes(event) {
-                reader.send((**event).clone().into()).await?;
+            let record = classifier.read(event);
+            if visible.includes_event(event) && filter.includes(&record) {
+                reader.send(record.into()).await?;
             }
         }
+
         if !filter.follow {
             return Ok(());
         }
@@ -63,42 +70,42 @@ async fn run(
     }
 }
 
-fn unknown(kind: &impl std::error::Error) -> ApiError {
-    let known: Vec<_> = AuditKind::ALL.iter().map(|k| k.as_str()).collect();
-    ApiError::new(ErrorCode::ValidationFailed, kind.to_string()).with("types", known.join(", "))
+fn refuse_unknown_type(error: UnknownAuditKind) -> ApiError {
+    let known: Vec<_> = AuditType::ALL.iter().map(AuditType::as_str).collect();
+    ApiError::new(ErrorCode::ValidationFailed, error.to_string()).with("types", known.join(", "))
 }
 
+/// The events that a caller has asked for.
 struct AuditSelection {
     since: u64,
     until: u64,
-    kinds: BTreeSet<AuditKind>,
+    types: Vec<AuditType>,
     identity: String,
     follow: bool,
     /// Only events with a higher sequence.
     after: u64,
-    /// Leaves out the events of other deployments.
-    visible: VisibleDeployments,
 }
 
 impl AuditSelection {
     fn parse(message: pb::AuditRequest) -> Result<Self, ApiError> {
-        let parse = |text: &String| text.parse::<AuditKind>().map_err(|e| unknown(&e));
-        let kinds = message.types.iter().map(parse).collect::<Result<_, _>>()?;
+        // Each event is compared with the list, so repetitions must not make it longer.
+        let names = BTreeSet::from_iter(message.types);
+        let types = names.iter().map(|name| name.parse().map_err(refuse_unknown_type));
+
         Ok(Self {
             since: message.since.unwrap_or(0),
             until: message.until.unwrap_or(u64::MAX),
-            kinds,
+            types: types.collect::<Result<_, _>>()?,
             identity: message.identity,
             follow: message.follow,
             after: message.after,
-            visible: VisibleDeployments::default(),
         })
     }
 
-    fn includes(&self, event: &AuditEvent) -> bool {
-        (self.since..=self.until).contains(&event.at.0)
-            && (self.kinds.is_empty() || self.kinds.contains(&event.kind))
-            && (self.identity.is_empty() || event.actor.identity == self.identity.as_str())
-            && self.visible.includes_event(event)
+    fn includes(&self, record: &AuditRecord) -> bool {
+        record.sequence > self.after
+            && (self.since..=self.until).contains(&record.at.0)
+            && record.is_selected_by(&self.types)
+            && (self.identity.is_empty() || record.actor.identity == self.identity.as_str())
     }
 }

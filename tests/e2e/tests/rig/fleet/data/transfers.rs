@@ -87,7 +87,7 @@ fn links_to_the_host_are_not_followed(testbed: &mut Testbed<'_>) -> Outcome {
         ("only on the host", 1)
     );
     assert_eq!(project.read("app", "/data/kept")?, "row");
-    assert_mentions(&cli.run(&["audit"])?, &["move", "import", "download_volume"]);
+    assert_mentions(&cli.run(&["audit"])?, &["volume_move", "volume_import", "volume_download"]);
     Ok(cli.run(&["delete", "links", "--volumes", WAIT]).map(drop)?)
 }
 

@@ -1,0 +1,52 @@
+//! The audit log says who restored or downloaded a volume.
+
+use futures::TryStreamExt as _;
+use jaco_api::model::{AuditKind, AuditRecord, AuditType};
+use jaco_client::{AuditFilter, AuditQuery, TransferOptions};
+
+use super::{moves::NODES, *};
+
+async fn read_log(client: &Client, audit_type: AuditType) -> Vec<AuditRecord> {
+    let query = AuditQuery::default().types([audit_type]);
+    client.audit_log(&query).await.unwrap().try_collect().await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_its_own_team_learns_who_restored_or_downloaded_a_volume() {
+    let site = Site::start(&NODES[..1]).await;
+    Project::new("shop", &database("")).deploy(&site.laptop).await;
+    site.create_recovery_key().await;
+    site.back_up("shop/data").await.unwrap();
+    let owner = site.connect("shopkeeper", &["shop"]).await;
+    let stranger = site.connect("blogger", &["blog"]).await;
+
+    let options = TransferOptions::default();
+    site.finish(owner.restore_volume("shop/data", None, &options).await).await.unwrap();
+    let archive = owner.export_volume("shop/data", &options, |_| ()).await.unwrap();
+    archive.try_collect::<Vec<_>>().await.unwrap();
+
+    // The markers are those that 0.1.2 stores and that its readers expect.
+    for (exact_type, kind, action) in [
+        (AuditType::VolumeRestore, AuditKind::SettingsChanged, "restore"),
+        (AuditType::VolumeExport, AuditKind::SettingsChanged, "export"),
+        (AuditType::VolumeDownload, AuditKind::Exec, "download_volume"),
+    ] {
+        let records = read_log(&owner, exact_type.clone()).await;
+        assert!(records.iter().all(|record| record.exact_type == exact_type), "{records:?}");
+        let first = &records[0];
+        assert_eq!(first.actor.identity, "shopkeeper");
+        assert_eq!(first.payload["volume"], "shop/data");
+        assert_eq!(first.payload["action"], action);
+        assert!(read_log(&owner, kind.into()).await.contains(first));
+
+        let filter = AuditFilter { kinds: vec![kind], ..AuditFilter::default() };
+        let events: Vec<_> = owner.audit(&filter).await.unwrap().try_collect().await.unwrap();
+        assert!(events.iter().any(|event| event.sequence == first.sequence), "{events:?}");
+    }
+
+    for audit_type in AuditType::ALL {
+        for record in read_log(&stranger, audit_type.clone()).await {
+            assert!(!record.payload.contains_key("volume"), "{record:?}");
+        }
+    }
+}
