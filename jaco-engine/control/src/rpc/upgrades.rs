@@ -9,7 +9,7 @@ use async_trait::async_trait;
 pub use jaco_api::pb::upgrade_change_request::Change as UpgradeChange;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Actor, AuditKind, Node, NodeUpgrade, Principal},
+    model::{Actor, AuditType, Node, NodeUpgrade, Principal},
     pb::{self, relay_client::RelayClient, upgrades_server},
 };
 use tonic::{Request, Response, Status};
@@ -129,11 +129,7 @@ async fn record_finish(
     who: &Principal,
     status: &pb::NodeUpgrade,
 ) -> Result<(), ApiError> {
-    let payload = payload([
-        ("node", status.node.clone()),
-        ("version", status.version.clone()),
-        ("finished", "true".to_owned()),
-    ]);
-    let command = Command::RecordAudit(RecordAudit { kind: AuditKind::UpgradeSucceeded, payload });
+    let payload = payload([("node", status.node.clone()), ("version", status.version.clone())]);
+    let command = Command::RecordAudit(RecordAudit::new(AuditType::UpgradeFinished, payload));
     membership.submit(who, "", command).await.map(drop)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::AuditKind,
+    model::{AuditKind, AuditType},
     pb,
 };
 
@@ -21,6 +21,13 @@ pub struct RecordAudit {
 }
 
 impl RecordAudit {
+    /// Creates the command for an event of this type.
+    #[must_use]
+    pub fn new(audit_type: AuditType, mut payload: BTreeMap<String, String>) -> Self {
+        let kind = audit_type.encode(&mut payload);
+        Self { kind, payload }
+    }
+
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         tx.audit(self.kind, self.payload.clone());
         Ok(Outcome::Done)

@@ -4,7 +4,7 @@ use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ApiError,
-    model::{AuditKind, DeploymentName, DeploymentPhase, PreviewSpec, Timestamp},
+    model::{AuditType, DeploymentName, DeploymentPhase, PreviewSpec, Timestamp},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -40,15 +40,12 @@ impl UpdateMode {
             Self::Maintain(name, allowed) => {
                 content::find_deployment(tx.view(), name)?;
                 tx.edit_mode(name, |mode| mode.maintenance.clone_from(allowed));
-                let facts = [
-                    ("deployment", name.as_str()),
-                    ("key", "maintenance"),
-                    ("value", if allowed.is_some() { "on" } else { "off" }),
-                ];
-                tx.audit(
-                    AuditKind::SettingsChanged,
-                    payload(facts.map(|(key, value)| (key, value.to_owned()))),
-                );
+
+                let audit_type = match allowed {
+                    Some(_) => AuditType::MaintenanceOn,
+                    None => AuditType::MaintenanceOff,
+                };
+                tx.audit(audit_type, payload([("deployment", name.to_string())]));
             }
             Self::Reserve(preview) => renew_lease(tx, &preview.deployment, Some(preview))?,
             Self::Expire(name, at) if !tx.view().list_expiries().any(|due| due == (*at, name)) => {}

@@ -4,7 +4,7 @@
 use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
-    model::{AuditKind, ClusterProblem, NodeId, Notification, NotificationKind},
+    model::{AuditType, ClusterProblem, NodeId, Notification, NotificationKind},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -102,7 +102,10 @@ fn set_target(
 ) -> Result<Outcome, Rejection> {
     let at = tx.at();
     let state = tx.edit_monitoring();
-    let action = if new.is_some() { "add" } else { "remove" };
+    let audit_type = match new {
+        Some(_) => AuditType::NotificationTargetAdd,
+        None => AuditType::NotificationTargetRemove,
+    };
     let refuse = |message| Err(Rejection::new(ErrorCode::ValidationFailed, message));
     match (state.targets.remove(name), new) {
         (None, None) => return refuse(format!("there is no notification target {name}")),
@@ -122,13 +125,7 @@ fn set_target(
         }
         (Some(_), None) => state.announced.retain(|_, _| !state.targets.is_empty()),
     }
-    tx.audit(
-        AuditKind::SettingsChanged,
-        payload(
-            [("key", "notify"), ("action", action), ("target", name)]
-                .map(|(key, value)| (key, value.to_owned())),
-        ),
-    );
+    tx.audit(audit_type, payload([("target", name.to_owned())]));
     Ok(Outcome::Done)
 }
 

@@ -9,8 +9,8 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        AuditKind, Availability, Intent, Node, NodeCondition, NodeFacts, NodeId, Observation,
-        Reason, Replica, ReplicaState,
+        AuditKind, AuditType, Availability, Intent, Node, NodeCondition, NodeFacts, NodeId,
+        Observation, Reason, Replica, ReplicaState,
     },
     pb,
 };
@@ -216,9 +216,8 @@ impl LabelNode {
             return Ok(Outcome::Done);
         }
         let shown = labels.iter().map(|(k, v)| format!("{k}={v}")).collect::<Vec<_>>().join(",");
-        let facts =
-            payload([("node", old.name.to_string()), ("key", "labels".to_owned()), ("new", shown)]);
-        tx.audit(AuditKind::SettingsChanged, facts);
+        let facts = payload([("node", old.name.to_string()), ("new", shown)]);
+        tx.audit(AuditType::NodeLabel, facts);
         tx.put_node(Node { labels, ..old });
         Ok(Outcome::Done)
     }

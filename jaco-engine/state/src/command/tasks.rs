@@ -6,7 +6,7 @@ use jaco_model::{
     convert::{InvalidMessage, parse},
     error::ErrorCode,
     model::{
-        AuditKind, Concurrency, Deployment, DeploymentName, MainContainerRef, NodeId, Replica,
+        AuditType, Concurrency, Deployment, DeploymentName, MainContainerRef, NodeId, Replica,
         ReplicaId, Run, RunFate, Sealed, Slot, Timestamp,
     },
     pb,
@@ -88,7 +88,7 @@ impl CreateTask {
         if !self.privileges.is_empty() {
             audit_privileges(tx, deployment, &task.service, &self.privileges);
         }
-        audit(tx, "task", (&id, node), self.facts.clone());
+        audit(tx, AuditType::TaskStart, (&id, node), self.facts.clone());
         Ok(Outcome::TaskCreated { replica: id, node })
     }
 
@@ -151,7 +151,7 @@ impl StopTask {
             ));
         };
         if row.takes_room() {
-            audit(tx, "stop_task", (id, row.node), BTreeMap::new());
+            audit(tx, AuditType::TaskStop, (id, row.node), BTreeMap::new());
             placing::remove(tx, &row);
         }
         Ok(Outcome::Done)
@@ -169,14 +169,13 @@ pub(crate) fn stop_tasks(tx: &mut Transaction<'_>, deployment: &DeploymentName) 
 
 fn audit(
     tx: &mut Transaction<'_>,
-    action: &str,
+    audit_type: AuditType,
     (id, node): (&ReplicaId, NodeId),
     mut facts: BTreeMap<String, String>,
 ) {
-    facts.insert("action".to_owned(), action.to_owned());
     facts.insert("replica".to_owned(), id.to_string());
     facts.insert("on".to_owned(), tx.view().node_name(node).to_string());
-    tx.audit(AuditKind::Exec, facts);
+    tx.audit(audit_type, facts);
 }
 
 impl Row for CreateTask {

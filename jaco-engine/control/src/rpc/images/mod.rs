@@ -17,7 +17,7 @@ use futures::StreamExt as _;
 use jaco_api::{
     convert::{parse, parse_digest},
     error::{ApiError, ErrorCode},
-    model::{AuditKind, Digest, ImageName, ImageOrigin, NodeName, Principal, StoredImage},
+    model::{AuditType, Digest, ImageName, ImageOrigin, NodeName, Principal, StoredImage},
     pb::{self, image_piece::Piece, images_server},
 };
 use jaco_client::ImageTransfer;
@@ -153,7 +153,6 @@ async fn record_push(
     id: &str,
 ) -> Result<(), ApiError> {
     let mut payload = BTreeMap::from([
-        ("action".to_owned(), "push_image".to_owned()),
         ("image".to_owned(), name.to_string()),
         ("on".to_owned(), membership.name.to_string()),
     ]);
@@ -162,7 +161,7 @@ async fn record_push(
     }
     // A push that continues after an interruption is the same one.
     let request_id = format!("push-{}", Digest::of(format!("{name} {id}").as_bytes()).short());
-    let command = Command::RecordAudit(RecordAudit { kind: AuditKind::Exec, payload });
+    let command = Command::RecordAudit(RecordAudit::new(AuditType::ImagePush, payload));
     membership.submit(who, &request_id, command).await.map(drop)
 }
 

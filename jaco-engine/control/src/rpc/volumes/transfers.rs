@@ -6,7 +6,7 @@ use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
     model::{
-        AuditKind, CopyRole, Principal, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
+        AuditType, CopyRole, Principal, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
         VolumeTransfer,
     },
     pb::{self, volume_transfers_server::VolumeTransfers},
@@ -222,15 +222,10 @@ async fn audit_download(
     volume: &VolumeRef,
     source: (&str, &str),
 ) -> Result<(), ApiError> {
-    let facts = [
-        ("action", "download_volume"),
-        ("deployment", volume.deployment.as_str()),
-        ("volume", &volume.id),
-        source,
-    ];
+    let facts = [("deployment", volume.deployment.as_str()), ("volume", &volume.id), source];
     let payload = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     membership
-        .submit(who, "", Command::RecordAudit(RecordAudit { kind: AuditKind::Exec, payload }))
+        .submit(who, "", Command::RecordAudit(RecordAudit::new(AuditType::VolumeDownload, payload)))
         .await
         .map(drop)
 }

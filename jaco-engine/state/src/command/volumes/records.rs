@@ -9,7 +9,7 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        AuditKind, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
+        AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
         PreviewSpec, Replica, ReplicaState, TransferKind, VolumeRef, VolumeTransfer,
         volume_location,
     },
@@ -166,7 +166,7 @@ impl AdoptVolumes {
             }
             tx.put_volume_record(record.clone());
             select(tx, record);
-            audit(tx, record, "adopt");
+            audit(tx, record, AuditType::VolumeAdopt);
         }
         self.volumes.iter().try_for_each(|record| refuse_split_service(tx.view(), record))?;
         Ok(Outcome::Done)
@@ -182,16 +182,8 @@ impl ForgetVolume {
             .map(|s| s.volume.clone())
         {
             tx.stop_awaiting_restore(|volume| volume.name == self.name);
-            let facts = [
-                ("deployment", deployment.as_str()),
-                ("key", "volume"),
-                ("action", "forget"),
-                ("volume", &id),
-            ];
-            tx.audit(
-                AuditKind::SettingsChanged,
-                payload(facts.map(|(key, value)| (key, value.to_owned()))),
-            );
+            let facts = payload([("deployment", deployment.to_string()), ("volume", id)]);
+            tx.audit(AuditType::VolumeForget, facts);
             return Ok(Outcome::Done);
         }
         let Some(record) = tx.view().volume_record(&self.name, self.node).cloned() else {
@@ -224,7 +216,7 @@ impl ForgetVolume {
                 self.is_present.then_some(self.node),
             );
         }
-        audit(tx, &record, "forget");
+        audit(tx, &record, AuditType::VolumeForget);
         // The scheduler chooses their node again.
         users
             .iter()
@@ -243,15 +235,13 @@ fn check_node(state: &State, node: NodeId) -> Result<(), Rejection> {
     state.node(node).map(drop).ok_or_else(unknown)
 }
 
-fn audit(tx: &mut Transaction<'_>, record: &VolumeRecord, action: &str) {
+fn audit(tx: &mut Transaction<'_>, record: &VolumeRecord, audit_type: AuditType) {
     let facts = payload([
         ("deployment", record.volume.deployment.to_string()),
-        ("key", "volume".to_owned()),
-        ("action", action.to_owned()),
         ("volume", tx.view().volume_id(record)),
         ("node", tx.view().node_name(record.volume.node).to_string()),
     ]);
-    tx.audit(AuditKind::SettingsChanged, facts);
+    tx.audit(audit_type, facts);
 }
 
 /// Removes a replica. A sidecar cannot leave its node alone, so its main replica is removed instead.

@@ -2,7 +2,7 @@
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AuditKind, Deployment, Intent, NodeId, Volume, volume_location},
+    model::{AuditType, Deployment, Intent, NodeId, Volume, volume_location},
 };
 
 use crate::{
@@ -39,7 +39,7 @@ impl VolumeRemoval {
             ("volume", name.clone()),
             ("node", tx.view().node_name(node).to_string()),
         ]);
-        tx.audit(AuditKind::Delete, facts);
+        tx.audit(AuditType::VolumeRemove, facts);
         // The next replica of the service must not get it.
         tx.forget_anonymous_volume(name, node);
         tx.put_volume(Volume { removing: true, ..volume });

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use jaco_model::model::{AuditEvent, AuditKind, DeploymentName, Replica, ReplicaEvent, ReplicaId};
+use jaco_model::model::{AuditEvent, AuditType, DeploymentName, Replica, ReplicaEvent, ReplicaId};
 
 use super::{Transaction, drop_oldest};
 use crate::{
@@ -24,8 +24,14 @@ impl Transaction<'_> {
     }
 
     /// Adds an audit event. The payload must not contain a secret.
-    pub(crate) fn audit(&mut self, kind: AuditKind, payload: BTreeMap<String, String>) {
+    pub(crate) fn audit(
+        &mut self,
+        audit_type: impl Into<AuditType>,
+        mut payload: BTreeMap<String, String>,
+    ) {
         let Some(sequence) = self.next_sequence(|cluster| &mut cluster.last_audit) else { return };
+
+        let kind = audit_type.into().encode(&mut payload);
         let event = AuditEvent { sequence, at: self.at, kind, actor: self.actor.clone(), payload };
         self.state.audit.put(sequence, Arc::new(event));
         self.trim_audit();

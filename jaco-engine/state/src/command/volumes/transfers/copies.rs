@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    AuditKind, CopyRole, NodeName, Span, Timestamp, TransferKind, TransferPhase, VolumeCopy,
+    AuditType, CopyRole, NodeName, Span, Timestamp, TransferKind, TransferPhase, VolumeCopy,
     VolumeRef, VolumeTransfer,
 };
 
@@ -41,7 +41,7 @@ impl RemoveCopy {
         };
         for VolumeRef { id, deployment, .. } in audited {
             tx.audit(
-                AuditKind::Delete,
+                AuditType::VolumeCopyRemove,
                 payload([
                     ("deployment", deployment.to_string()),
                     ("volume", id),

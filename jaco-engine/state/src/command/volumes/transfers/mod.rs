@@ -10,7 +10,7 @@ mod switch;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditKind, NodeName, Span, TransferKind, TransferPhase, VolumeBackup, VolumeRef,
+        AuditType, NodeName, Span, TransferKind, TransferPhase, VolumeBackup, VolumeRef,
         VolumeTransfer,
     },
 };
@@ -229,17 +229,13 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
     backups::forget_node(tx, node);
 }
 
-/// Audits a transfer for each volume that it concerns. The updates of standing copies would flood the log.
+/// Audits a transfer for each volume that it concerns.
 fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
-    for volume in transfer
-        .all_volumes()
-        .filter(|_| transfer.kind != TransferKind::Copy)
-        .skip(usize::from(transfer.kind == TransferKind::Import))
-    {
+    let Some(audit_type) = AuditType::of_transfer(transfer.kind) else { return };
+
+    for volume in transfer.all_volumes().skip(usize::from(transfer.kind == TransferKind::Import)) {
         let mut facts = payload([
             ("deployment", volume.deployment.to_string()),
-            ("key", "volume".to_owned()),
-            ("action", transfer.kind.to_string()),
             ("volume", volume.id.clone()),
             ("transfer", transfer.id.clone()),
             ("from", transfer.from.to_string()),
@@ -250,6 +246,6 @@ fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
             transfer.backup.as_ref().map(|backup| ("backup".to_owned(), backup.id.clone())),
         );
         facts.extend(transfer.reason.clone().map(|reason| ("reason".to_owned(), reason)));
-        tx.audit(AuditKind::SettingsChanged, facts);
+        tx.audit(audit_type.clone(), facts);
     }
 }
