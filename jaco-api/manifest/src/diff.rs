@@ -6,8 +6,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use jaco_model::model::{
-    Change, ContainerSpec, DeploymentDefinition, Difference, Digest, FileSource, Healthcheck, Mode,
-    MountSource, Password, RouteDefinition, ServiceDefinition, UpdateOrder,
+    Change, ContainerSpec, DeploymentDefinition, Difference, DifferenceSubject, Digest, FileSource,
+    Healthcheck, Mode, MountSource, NetworkName, Password, RouteDefinition, ServiceDefinition,
+    ServiceName, UpdateOrder, VolumeName,
 };
 
 /// The placeholder for a secret.
@@ -37,15 +38,30 @@ pub fn diff(
     };
     let old = old.unwrap_or(&none);
     let mut out = Vec::new();
-    compare(&mut out, "service ", &old.services, &new.services, show_secrets, service_effect);
-    compare(&mut out, "network ", &old.networks, &new.networks, show_secrets, |_, _| None);
-    compare(&mut out, "volume ", &old.volumes, &new.volumes, show_secrets, |_, new| {
+
+    let service = |name: &ServiceName| DifferenceSubject::Service(name.clone());
+    compare(&mut out, service, &old.services, &new.services, show_secrets, service_effect);
+
+    let network = |name: &NetworkName| DifferenceSubject::Network(name.clone());
+    compare(&mut out, network, &old.networks, &new.networks, show_secrets, |_, _| None);
+
+    let volume = |name: &VolumeName| DifferenceSubject::Volume(name.clone());
+    compare(&mut out, volume, &old.volumes, &new.volumes, show_secrets, |_, new| {
         new.is_none().then(|| "the volume and its data are kept".to_owned())
     });
-    compare(&mut out, "route ", &routes(old), &routes(new), show_secrets, |_, _| None);
-    compare(&mut out, "page ", &pages(old), &pages(new), show_secrets, |_, _| None);
-    compare(&mut out, "port ", &bound_ports(old), &bound_ports(new), show_secrets, |_, _| None);
-    compare(&mut out, "", &contact(old), &contact(new), show_secrets, |_, _| None);
+
+    let route = |address: &String| DifferenceSubject::Route { address: address.clone() };
+    compare(&mut out, route, &routes(old), &routes(new), show_secrets, |_, _| None);
+
+    let page = |name: &&str| DifferenceSubject::Page { name: (*name).to_owned() };
+    compare(&mut out, page, &pages(old), &pages(new), show_secrets, |_, _| None);
+
+    let port = |binding: &String| DifferenceSubject::Port { binding: binding.clone() };
+    compare(&mut out, port, &bound_ports(old), &bound_ports(new), show_secrets, |_, _| None);
+
+    let certificates = |_: &&str| DifferenceSubject::Certificates;
+    compare(&mut out, certificates, &contact(old), &contact(new), show_secrets, |_, _| None);
+
     out
 }
 
@@ -174,9 +190,9 @@ fn bound_ports(document: &DeploymentDefinition) -> BTreeMap<String, Value> {
     ports
 }
 
-fn compare<K: Ord + ToString, V: Serialize>(
+fn compare<K: Ord, V: Serialize>(
     out: &mut Vec<Difference>,
-    kind: &str,
+    subject: impl Fn(&K) -> DifferenceSubject,
     old: &BTreeMap<K, V>,
     new: &BTreeMap<K, V>,
     show_secrets: bool,
@@ -194,7 +210,7 @@ fn compare<K: Ord + ToString, V: Serialize>(
             _ if fields.is_empty() && effect.is_none() => continue,
             _ => Change::Changed,
         };
-        let subject = format!("{kind}{}", key.to_string());
+        let subject = subject(key).to_string();
         out.push(Difference { change, subject, fields, effect });
     }
 }

@@ -44,10 +44,8 @@ pub async fn run(
 
     let mut preview = client.diff(&manifest).await?;
     let is_selected = |difference: &Difference| {
-        let service = difference.subject.strip_prefix("service ");
-        service.is_some_and(|name| {
-            args.services.is_empty() || args.services.iter().any(|s| *s == name)
-        })
+        let service = difference.service();
+        service.is_some_and(|name| args.services.is_empty() || args.services.contains(&name))
     };
     preview.differences.retain_mut(|difference| {
         difference

@@ -134,15 +134,15 @@ async fn refuse_other_changes(
     let preview = client.diff(manifest).await?;
     let current = find_deployment(&preview.deployment, true, client).await?;
 
-    let changed = preview.differences.iter().filter_map(|d| d.subject.strip_prefix("service "));
-    let mut others: BTreeSet<_> = changed.collect();
+    let changed = preview.differences.iter().filter_map(|difference| difference.service());
+    let mut others: BTreeSet<_> = changed.map(String::from).collect();
     // An apply starts all services of a stopped deployment.
     if let Some(current) = &current
         && current.state == DeploymentState::Stopped
     {
-        others.extend(current.services.iter().map(|service| service.name.as_str()));
+        others.extend(current.services.iter().map(|service| service.name.to_string()));
     }
-    others.retain(|name| !selected.contains(*name));
+    others.retain(|name| !selected.contains(name));
 
     if others.is_empty() {
         return Ok(());

@@ -50,6 +50,7 @@ mod settings;
 mod sidecar;
 mod start_check;
 mod status;
+mod subjects;
 mod subnet;
 mod time;
 mod timetable;
@@ -166,6 +167,7 @@ pub use status::{
     Change, ClusterStatus, DeploymentState, DeploymentStatus, Difference, MemberStatus, RaftRole,
     ReplicaStatus, RolloutStatus, ServiceStatus,
 };
+pub use subjects::{DifferenceSubject, ExplanationSubject, ProblemSubject};
 pub use subnet::{BlockCount, PoolStatus, Subnet, SubnetKey, bridge_name};
 pub use time::{Span, Timestamp};
 pub use timetable::{InvalidCron, Timetable, check_expression, check_timezone};

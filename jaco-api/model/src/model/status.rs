@@ -244,6 +244,7 @@ pub struct Difference {
     /// The kind of the change.
     pub change: Change,
     /// Its subject: `service web`, `network default`, `route shop.example/`, `volume data`.
+    /// [`Self::about`] returns it typed.
     pub subject: String,
     /// Changed fields: path to (old, new). Secrets are replaced by `•••` unless requested.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

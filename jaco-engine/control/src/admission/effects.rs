@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use jaco_api::model::{
-    Change, DeploymentName, Difference, Intent, Mode, Placement, ServiceDefinition, ServiceName,
-    UpdateOrder,
+    Change, DeploymentName, Difference, DifferenceSubject, Intent, Mode, Placement,
+    ServiceDefinition, ServiceName, UpdateOrder,
 };
 
 use super::AdmittedManifest;
@@ -43,20 +43,19 @@ pub fn describe_effects(
     });
     for (name, effect) in planned.chain(gone) {
         let Some(effect) = effect else { continue };
-        let subject = format!("service {name}");
-        match differences.iter_mut().find(|d| d.subject == subject) {
+        match differences.iter_mut().find(|d| d.service().as_ref() == Some(name)) {
             Some(difference) => difference.effect = Some(effect),
             None => differences.push(Difference {
                 change: Change::Changed,
-                subject,
+                subject: DifferenceSubject::Service(name.clone()).to_string(),
                 fields: Default::default(),
                 effect: Some(effect),
             }),
         }
     }
     for (name, images) in &admitted.moved_images {
-        let subject = format!("service {name}");
-        let Some(difference) = differences.iter_mut().find(|d| d.subject == subject) else {
+        let Some(difference) = differences.iter_mut().find(|d| d.service().as_ref() == Some(name))
+        else {
             continue;
         };
         let images: Vec<&str> = images.iter().map(String::as_str).collect();

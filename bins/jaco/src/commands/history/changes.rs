@@ -48,7 +48,8 @@ pub(super) async fn describe_all(
 }
 
 fn describe(difference: &Difference) -> String {
-    let subject = difference.subject.strip_prefix("service ").unwrap_or(&difference.subject);
+    // Most changes concern services, so their names stand alone.
+    let subject = difference.service().map_or_else(|| difference.subject.clone(), String::from);
     let fields = difference.fields.iter().map(|(path, values)| match (path.as_str(), values) {
         ("image", (_, Some(new))) => format!("image {}", new.split('@').next().unwrap_or(new)),
         ("replicas", (Some(old), Some(new))) => format!("replicas {old}→{new}"),

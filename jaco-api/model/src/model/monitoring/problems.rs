@@ -43,7 +43,8 @@ named_enum! {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ClusterProblem {
-    /// Its subject, such as `node/node2` or `service/shop/web`. It stays the same while the problem lasts.
+    /// Its subject, such as `node/node2` or `service/shop/web`. It stays the same while the problem
+    /// lasts. [`Self::about`] returns it typed.
     pub id: String,
     /// Its kind.
     pub kind: ProblemKind,
@@ -70,7 +71,7 @@ pub struct ClusterProblem {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explanation {
-    /// Its kind and its name.
+    /// Its kind and its name, such as `service shop/web`. [`Self::about`] returns it typed.
     pub subject: String,
     /// Its state.
     pub state: String,

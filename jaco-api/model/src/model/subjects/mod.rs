@@ -1,0 +1,164 @@
+//! The things that problems, explanations and differences are about.
+//!
+//! Messages, the state and JSON output carry a subject as the string that `Display` writes. Scripts
+//! and earlier releases read these strings, so they must not change. `compat.rs` reads them back.
+
+mod compat;
+
+use std::fmt;
+
+use super::{DeploymentName, NetworkName, NodeName, ReplicaId, ServiceName, VolumeName};
+
+/// The subject of a [`ClusterProblem`](super::ClusterProblem). It displays as the problem's id.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum ProblemSubject {
+    /// The leader, as the responding node sees it.
+    Leader,
+    /// The scheduled backups of the cluster state.
+    ClusterBackup,
+    /// A node.
+    Node(NodeName),
+    /// The disks of a node.
+    Disk(NodeName),
+    /// The latest rollout of a deployment.
+    Rollout(DeploymentName),
+    /// The ports that nodes open for a deployment.
+    Ports(DeploymentName),
+    /// A service.
+    Service {
+        /// Its deployment.
+        deployment: DeploymentName,
+        /// Its name.
+        service: ServiceName,
+    },
+    /// A route.
+    Route {
+        /// Its domain and path, without a trailing slash.
+        address: String,
+    },
+    /// A certificate.
+    Certificate {
+        /// Its domain.
+        domain: String,
+    },
+    /// The backups and the standing copy of a volume.
+    Volume {
+        /// The volume's id, such as `shop/data`.
+        id: String,
+    },
+    /// A failover.
+    Failover {
+        /// The id of its transfer, and of the diverged copy that it leaves.
+        id: String,
+    },
+    /// A target of notifications.
+    NotificationTarget {
+        /// Its name.
+        name: String,
+    },
+    /// The message of `jaco notify test`.
+    TestMessage,
+}
+
+impl fmt::Display for ProblemSubject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Leader => write!(f, "cluster/leader"),
+            Self::ClusterBackup => write!(f, "cluster/backup"),
+            Self::Node(node) => write!(f, "node/{node}"),
+            Self::Disk(node) => write!(f, "disk/{node}"),
+            Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),
+            Self::Ports(deployment) => write!(f, "ports/{deployment}"),
+            Self::Service { deployment, service } => write!(f, "service/{deployment}/{service}"),
+            Self::Route { address } => write!(f, "route/{address}"),
+            Self::Certificate { domain } => write!(f, "certificate/{domain}"),
+            Self::Volume { id } => write!(f, "volume/{id}"),
+            Self::Failover { id } => write!(f, "failover/{id}"),
+            Self::NotificationTarget { name } => write!(f, "notify/{name}"),
+            Self::TestMessage => write!(f, "test"),
+        }
+    }
+}
+
+/// The subject of an [`Explanation`](super::Explanation).
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExplanationSubject {
+    /// A deployment.
+    Deployment(DeploymentName),
+    /// A service.
+    Service {
+        /// Its deployment.
+        deployment: DeploymentName,
+        /// Its name.
+        service: ServiceName,
+    },
+    /// A replica.
+    Replica(ReplicaId),
+    /// A route.
+    Route {
+        /// Its domain and path.
+        address: String,
+    },
+    /// A volume.
+    Volume {
+        /// Its id, such as `shop/data`.
+        id: String,
+    },
+}
+
+impl fmt::Display for ExplanationSubject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Deployment(deployment) => write!(f, "deployment {deployment}"),
+            Self::Service { deployment, service } => write!(f, "service {deployment}/{service}"),
+            Self::Replica(replica) => write!(f, "replica {replica}"),
+            Self::Route { address } => write!(f, "route {address}"),
+            Self::Volume { id } => write!(f, "volume {id}"),
+        }
+    }
+}
+
+/// The part of a manifest that a [`Difference`](super::Difference) is about.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DifferenceSubject {
+    /// A service.
+    Service(ServiceName),
+    /// A network.
+    Network(NetworkName),
+    /// A volume.
+    Volume(VolumeName),
+    /// A route.
+    Route {
+        /// Its domain and path.
+        address: String,
+    },
+    /// An error or maintenance page.
+    Page {
+        /// Its name.
+        name: String,
+    },
+    /// A port that is bound to one address.
+    Port {
+        /// The address, the port and the protocol.
+        binding: String,
+    },
+    /// The options for obtaining certificates.
+    Certificates,
+}
+
+impl fmt::Display for DifferenceSubject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Service(service) => write!(f, "service {service}"),
+            Self::Network(network) => write!(f, "network {network}"),
+            Self::Volume(volume) => write!(f, "volume {volume}"),
+            Self::Route { address } => write!(f, "route {address}"),
+            Self::Page { name } => write!(f, "page {name}"),
+            Self::Port { binding } => write!(f, "port {binding}"),
+            Self::Certificates => write!(f, "certificates"),
+        }
+    }
+}
