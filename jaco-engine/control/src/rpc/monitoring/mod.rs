@@ -9,7 +9,9 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Notification, NotificationChannel, ProblemKind, Timestamp, UsageHistory},
+    model::{
+        Notification, NotificationChannel, ProblemKind, ProblemSubject, Timestamp, UsageHistory,
+    },
     pb::{self, monitoring_server::Monitoring},
 };
 use tonic::{Request, Response, Status};
@@ -80,7 +82,7 @@ fn find_overdue_backup(membership: &Membership, state: &State, now: Timestamp) -
     };
     let symptom = Symptom::new(
         ProblemKind::Backup,
-        "cluster/backup".to_owned(),
+        ProblemSubject::ClusterBackup,
         "The backup of the cluster is overdue".to_owned(),
         due,
     );
@@ -97,12 +99,12 @@ fn find_missing_leader(api: &Api, membership: &Membership, now: Timestamp) -> Op
 
     let symptom = Symptom::new(
         ProblemKind::NoLeader,
-        "cluster/leader".to_owned(),
+        ProblemSubject::Leader,
         format!("{} reaches no leader", api.node),
         Timestamp(now.0.saturating_sub(silence.as_millis() as u64)),
     );
     let cause = "it is cut off, or most voters are down; what it shows may be outdated";
-    Some(symptom.with_advice(cause, "jaco cluster status").with_impact([], true))
+    Some(symptom.with_advice(cause, "jaco cluster status").critical_if(true))
 }
 
 pub(crate) struct MonitoringService(pub(crate) Arc<Api>);

@@ -3,7 +3,10 @@
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{Feature, FileName, Notification, NotificationChannel, Principal, ProblemKind},
+    model::{
+        Feature, FileName, Notification, NotificationChannel, Principal, ProblemKind,
+        ProblemSubject,
+    },
     pb::{self, notifications_server::Notifications},
 };
 use tonic::{Request, Response, Status};
@@ -115,12 +118,13 @@ impl Notifications for MonitoringService {
             )
             .with("hint", "`jaco notify list` shows the targets")
         })?;
-        let test =
-            Symptom::new(ProblemKind::Other, "test".to_owned(), "Test message".to_owned(), at)
-                .with_advice(
-                    format!("{} has sent it from {}", who.identity, self.0.node),
-                    "jaco problems",
-                );
+        let test = Symptom::new(
+            ProblemKind::Other,
+            ProblemSubject::TestMessage,
+            "Test message".to_owned(),
+            at,
+        )
+        .with_advice(format!("{} has sent it from {}", who.identity, self.0.node), "jaco problems");
         self.0
             .monitoring()?
             .notify(

@@ -2,39 +2,50 @@
 
 mod cluster;
 mod hold;
+mod replicas;
 mod services;
 mod volumes;
 
 use std::collections::BTreeSet;
 
 pub use hold::ProblemHold;
-use jaco_model::model::{ClusterProblem, DeploymentName, ProblemKind, Replica, Sealed, Timestamp};
+use jaco_model::model::{
+    ClusterProblem, DeploymentName, ProblemKind, ProblemSubject, Replica, Sealed, Timestamp,
+};
 
 use crate::state::State;
 
+/// The number of effects that a problem lists before it only counts the others.
 const MAX_EFFECTS: usize = 10;
 
 /// A problem that may be an effect of another.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Symptom {
     /// The problem.
     pub problem: ClusterProblem,
     /// The last output of the container that has failed.
     pub output: Option<Sealed>,
-    /// The id of the problem from which it follows. That problem follows from no other.
-    origin: Option<String>,
+    subject: ProblemSubject,
+    /// The subject of the problem from which it follows. That problem follows from no other.
+    origin: Option<ProblemSubject>,
 }
 
 impl Symptom {
     /// Creates a problem of the whole cluster that is not critical.
     #[must_use]
-    pub fn new(kind: ProblemKind, id: String, title: String, since: Timestamp) -> Self {
+    pub fn new(
+        kind: ProblemKind,
+        subject: ProblemSubject,
+        title: String,
+        since: Timestamp,
+    ) -> Self {
         let mut problem = ClusterProblem::default();
         problem.kind = kind;
-        problem.id = id;
+        problem.id = subject.to_string();
         problem.title = title;
         problem.since = since;
-        Self { problem, ..Self::default() }
+
+        Self { problem, output: None, subject, origin: None }
     }
 
     /// Adds its cause, and the command to run next.
@@ -45,24 +56,49 @@ impl Symptom {
         self
     }
 
-    /// Sets the deployments that it affects, and whether something is unavailable.
+    /// Sets whether something is unavailable.
     #[must_use]
-    pub fn with_impact<'a>(
-        mut self,
-        deployments: impl IntoIterator<Item = &'a DeploymentName>,
-        is_critical: bool,
-    ) -> Self {
-        self.problem.deployments = deployments.into_iter().cloned().collect();
+    pub fn critical_if(mut self, is_critical: bool) -> Self {
         self.problem.is_critical = is_critical;
         self
+    }
+
+    /// Sets the deployments that it affects. Only callers who may see one of them see the problem.
+    fn affecting<'a>(mut self, deployments: impl IntoIterator<Item = &'a DeploymentName>) -> Self {
+        self.problem.deployments = deployments.into_iter().cloned().collect();
+        self
+    }
+
+    fn with_origin(self, origin: Option<ProblemSubject>) -> Self {
+        Self { origin, ..self }
     }
 
     fn with_output(self, replica: Option<&Replica>) -> Self {
         Self { output: replica.and_then(|replica| replica.log_tail.clone()), ..self }
     }
 
-    fn root(&self) -> String {
-        self.origin.as_ref().unwrap_or(&self.problem.id).clone()
+    /// Returns the subject that an effect of this symptom must name as its origin.
+    fn root(&self) -> ProblemSubject {
+        self.origin.as_ref().unwrap_or(&self.subject).clone()
+    }
+
+    /// Adds the symptoms that follow from this one to its problem.
+    fn absorb_effects(&mut self, effects: &[Symptom]) {
+        let problem = &mut self.problem;
+        for effect in effects {
+            if effect.origin.as_ref() == Some(&self.subject) {
+                problem.is_critical |= effect.problem.is_critical;
+                problem.deployments.extend(effect.problem.deployments.iter().cloned());
+                problem.effects.push(effect.problem.title.clone());
+            }
+        }
+
+        // "and 1 more" would take the same room as the effect itself.
+        let surplus = problem.effects.len().saturating_sub(MAX_EFFECTS);
+        if surplus > 1 {
+            problem.effects.truncate(MAX_EFFECTS);
+            problem.effects.push(format!("and {surplus} more"));
+        }
     }
 }
 
@@ -71,36 +107,39 @@ impl Symptom {
 pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut all = cluster::check_nodes(state);
     all.extend(services::check_deployments(state, now));
-    all.extend(cluster::check_certificates(state, now).chain(cluster::check_targets(state)));
+    all.extend(cluster::check_certificates(state, now));
+    all.extend(cluster::check_targets(state));
     all.extend(volumes::check_volumes(state, now));
     all
 }
 
-/// Folds effects into their causes, and sorts these by urgency. Nothing of other deployments than the visible ones remains.
+/// Folds effects into their causes, and sorts the causes by urgency.
+///
+/// Nothing remains of deployments that are not visible.
 pub fn fold_symptoms(
     mut all: Vec<Symptom>,
     is_visible: impl Fn(&DeploymentName) -> bool,
 ) -> Vec<Symptom> {
     all.retain_mut(|Symptom { problem, .. }| {
-        let is_general = problem.deployments.is_empty();
+        let concerns_cluster = problem.deployments.is_empty();
         problem.deployments.retain(&is_visible);
-        is_general || !problem.deployments.is_empty()
+        concerns_cluster || !problem.deployments.is_empty()
     });
-    let ids: BTreeSet<_> = all.iter().map(|symptom| symptom.problem.id.clone()).collect();
+
+    // Critical effects come first, so that a shortened list keeps them.
     all.sort_by_key(|symptom| !symptom.problem.is_critical);
-    let (effects, mut causes): (Vec<_>, Vec<_>) = all
-        .into_iter()
-        .partition(|symptom| symptom.origin.as_ref().is_some_and(|id| ids.contains(id)));
-    for Symptom { problem, .. } in &mut causes {
-        for effect in effects.iter().filter(|effect| effect.origin.as_ref() == Some(&problem.id)) {
-            problem.is_critical |= effect.problem.is_critical;
-            problem.deployments.extend(effect.problem.deployments.iter().cloned());
-            problem.effects.push(effect.problem.title.clone());
-        }
-        if let more @ 2.. = problem.effects.len().saturating_sub(MAX_EFFECTS) {
-            problem.effects.splice(MAX_EFFECTS.., [format!("and {more} more")]);
-        }
+
+    // An effect whose origin is hidden or over counts as a cause.
+    let subjects: BTreeSet<_> = all.iter().map(|symptom| symptom.subject.clone()).collect();
+    let is_effect =
+        |symptom: &Symptom| symptom.origin.as_ref().is_some_and(|origin| subjects.contains(origin));
+    let (effects, mut causes): (Vec<_>, Vec<_>) = all.into_iter().partition(is_effect);
+
+    for cause in &mut causes {
+        cause.absorb_effects(&effects);
     }
+
+    // An effect may have made its cause critical.
     causes.sort_by_key(|symptom| !symptom.problem.is_critical);
     causes
 }

@@ -3,65 +3,88 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, CronSchedule, ProblemKind, Timestamp, Timetable, TransferKind, VolumeRef,
+    CopyRole, CronSchedule, NodeName, ProblemKind, ProblemSubject, Timestamp, Timetable,
+    TransferKind, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, cluster::identify_outage};
 use crate::state::State;
 
-/// The time after its schedule at which a backup is overdue, if it has not begun and if it has.
-const BACKUP_GRACE: [Duration; 2] = [Duration::from_hours(1), Duration::from_hours(24)];
+/// The time after its schedule at which a backup that has not begun is overdue.
+const BACKUP_START_GRACE: Duration = Duration::from_hours(1);
+/// The time after its schedule at which a running backup is overdue.
+const BACKUP_RUN_GRACE: Duration = Duration::from_hours(24);
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
+
     for record in state.volume_records().filter(|record| !record.spare) {
         let volume = state.volume_ref(record);
         let copy = state.copies().find(|copy| {
             copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some()
         });
-        let of_copy = || {
-            copy.and_then(|copy| {
-                Some((
-                    "copy",
-                    "has failed",
-                    copy.taken_at.unwrap_or(copy.attempted_at),
-                    copy.error.clone()?,
-                ))
-            })
-        };
-        let Some((noun, verdict, since, cause)) =
-            check_backup(state, &volume, now).or_else(of_copy)
-        else {
+
+        let symptom = check_backup(state, &volume, now).or_else(|| check_copy(&volume, copy?));
+        let Some(symptom) = symptom else { continue };
+
+        // The protection of a volume that no service uses is not urgent.
+        if state.dependants_of_volume(record).next().is_none() {
             continue;
-        };
-        if state.dependants_of_volume(record).next().is_some() {
-            let VolumeRef { id, deployment, .. } = &volume;
-            let command = if noun == "copy" {
-                "jaco volume copies".to_owned()
-            } else {
-                format!("jaco volume backup {} --wait", quote(id))
-            };
-            let mut symptom = Symptom::new(
-                ProblemKind::Backup,
-                format!("volume/{id}"),
-                format!("The {noun} of {id} {verdict}"),
-                since,
-            )
-            .with_advice(&cause, command)
-            .with_impact([deployment], false);
-            let nodes = [
-                state.node(record.volume.node),
-                copy.and_then(|copy| state.node_named(&copy.node)),
-            ];
-            let alike =
-                || found.iter().find(|other| other.problem.cause == cause).map(Symptom::root);
-            symptom.origin =
-                nodes.into_iter().flatten().find_map(|node| identify_outage(node)).or_else(alike);
-            found.push(symptom);
         }
+
+        let own_node = state.node(record.volume.node);
+        let copy_node = copy.and_then(|copy| state.node_named(&copy.node));
+        let outage = own_node.into_iter().chain(copy_node).find_map(|node| identify_outage(node));
+
+        // One full or unreachable target fails the backups of all volumes with the same error.
+        let same_cause = found.iter().find(|other| other.problem.cause == symptom.problem.cause);
+
+        let origin = outage.or(same_cause.map(Symptom::root));
+        found.push(symptom.with_origin(origin));
     }
+
     found.extend(check_failovers(state));
     found
+}
+
+fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
+    let subject = ProblemSubject::Volume { id: volume.id.clone() };
+    Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
+}
+
+fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+    let status = state.backup_status(&volume.name)?;
+    let policy = state.backup_policy(volume);
+    if policy.is_off {
+        return None;
+    }
+
+    let describe = |verdict: &str, since, cause: &str| {
+        let title = format!("The backup of {} {verdict}", volume.id);
+        let command = format!("jaco volume backup {} --wait", quote(&volume.id));
+        describe_volume(volume, title, since).with_advice(cause, command)
+    };
+
+    if let Some(error) = &status.error {
+        return Some(describe("has failed", status.attempted_at, error));
+    }
+    if let Some(warning) = &status.warning {
+        return Some(describe("needs attention", status.attempted_at, warning));
+    }
+
+    let last = status.taken_at?;
+    let timetable = Timetable::of(&CronSchedule::new(policy.schedule?))?;
+    let due = timetable.next_after(status.attempted_at)?;
+
+    let is_running = state.transfers().any(|transfer| {
+        transfer.kind.is_backup() && !transfer.has_ended() && transfer.volumes.contains(volume)
+    });
+    let grace = if is_running { BACKUP_RUN_GRACE } else { BACKUP_START_GRACE };
+    if now.since(due) <= grace {
+        return None;
+    }
+
+    Some(describe("is overdue", due, &format!("the last one is from {last}")))
 }
 
 /// Makes the id of a volume, which may contain a path, safe to paste into a shell.
@@ -73,55 +96,52 @@ fn quote(id: &str) -> String {
     }
 }
 
-fn check_backup(
-    state: &State,
-    volume: &VolumeRef,
-    now: Timestamp,
-) -> Option<(&'static str, &'static str, Timestamp, String)> {
-    let status = state.backup_status(&volume.name)?;
-    let policy = Some(state.backup_policy(volume)).filter(|policy| !policy.is_off)?;
-    if let Some(cause) = status.error.clone().or(status.warning.clone()) {
-        return Some((
-            "backup",
-            if status.error.is_some() { "has failed" } else { "needs attention" },
-            status.attempted_at,
-            cause,
-        ));
-    }
-    let last = status.taken_at?;
-    let is_running = state
-        .transfers()
-        .any(|t| t.kind.is_backup() && !t.has_ended() && t.volumes.contains(volume));
-    let due =
-        Timetable::of(&CronSchedule::new(policy.schedule?))?.next_after(status.attempted_at)?;
-    (now.since(due) > BACKUP_GRACE[usize::from(is_running)])
-        .then(|| ("backup", "is overdue", due, format!("the last one is from {last}")))
+fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
+    let error = copy.error.as_ref()?;
+
+    let title = format!("The copy of {} has failed", volume.id);
+    let since = copy.taken_at.unwrap_or(copy.attempted_at);
+    Some(describe_volume(volume, title, since).with_advice(error, "jaco volume copies"))
 }
 
-fn check_failovers(state: &State) -> impl Iterator<Item = Symptom> {
-    let open = state
-        .transfers()
-        .filter(|t| t.kind == TransferKind::Failover && t.has_succeeded() && !t.has_ended());
-    let diverged = state.copies().filter(|copy| copy.role == CopyRole::Diverged);
-    let all = open
-        .map(|t| (&t.id, &t.volumes, &t.from, t.changed_at))
-        .chain(diverged.map(|c| (&c.id, &c.volumes, &c.node, c.taken_at.unwrap_or_default())));
-    all.filter_map(|(id, volumes, from, since)| {
-        let first = volumes.first()?;
-        let loss = state.transfer(id).and_then(|t| t.reason.clone());
-        let symptom = Symptom::new(
-            ProblemKind::Failover,
-            format!("failover/{id}"),
-            format!("{} has failed over from {from}", first.id),
-            since,
-        );
-        Some(
-            symptom
-                .with_advice(
-                    loss.unwrap_or(format!("its last writes are in the diverged copy {id}")),
-                    "jaco volume copies",
-                )
-                .with_impact([&first.deployment], false),
-        )
-    })
+/// Reports each failover until an operator has removed the data that it left behind.
+fn check_failovers(state: &State) -> Vec<Symptom> {
+    let mut found = Vec::new();
+
+    // The transfer stays open until the lost node returns.
+    for transfer in state.transfers() {
+        let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
+        if transfer.kind == TransferKind::Failover && awaits_node {
+            let since = transfer.changed_at;
+            let volumes = &transfer.volumes;
+            found.extend(describe_failover(state, &transfer.id, volumes, &transfer.from, since));
+        }
+    }
+
+    // The node's data then becomes a copy with the id of the transfer, so the problem continues.
+    for copy in state.copies().filter(|copy| copy.role == CopyRole::Diverged) {
+        let since = copy.taken_at.unwrap_or_default();
+        found.extend(describe_failover(state, &copy.id, &copy.volumes, &copy.node, since));
+    }
+
+    found
+}
+
+fn describe_failover(
+    state: &State,
+    id: &str,
+    volumes: &[VolumeRef],
+    from: &NodeName,
+    since: Timestamp,
+) -> Option<Symptom> {
+    let first = volumes.first()?;
+    let loss = state.transfer(id).and_then(|transfer| transfer.reason.clone());
+    let cause = loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
+
+    let subject = ProblemSubject::Failover { id: id.to_owned() };
+    let title = format!("{} has failed over from {from}", first.id);
+    let symptom = Symptom::new(ProblemKind::Failover, subject, title, since)
+        .with_advice(cause, "jaco volume copies")
+        .affecting([&first.deployment]);
+    Some(symptom)
 }
