@@ -1,59 +1,99 @@
 //! Describes how well volumes are protected against the loss of their nodes.
 
-use jaco_model::model::{CopyRole, FailoverPolicy, Node, ProtectionGap, Replica, VolumeRef};
+use jaco_model::model::{
+    CopyRole, FailoverPolicy, Node, ProtectionGap, Replica, VolumeBackupStatus, VolumeCopy,
+    VolumeRef,
+};
 
 use crate::{
     scheduler::failover::{find_automatic_policy, measure_loss, plan_failover},
     state::State,
 };
 
-/// Lists the volumes of services that have no protection, failing backups, or a failover that would not work.
+/// Lists the volumes of services that have no protection, failing backups, or a failover that would
+/// not work.
 #[must_use]
 pub fn protection_gaps(state: &State) -> Vec<ProtectionGap> {
     let mut gaps = Vec::new();
-    for record in state
-        .volume_records()
-        .filter(|r| r.confirmed && state.dependants_of_volume(r).next().is_some())
-    {
-        let volume = state.volume_ref(record);
-        let is_off = state.backup_policy(&volume).is_off;
-        let status = state.backup_status(&volume.name);
-        let copies = state
-            .copies()
-            .filter(|c| c.role == CopyRole::Standing && c.find_volume(&volume.name).is_some());
-        let copy = copies.filter(|copy| copy.taken_at.is_some()).max_by_key(|copy| copy.taken_at);
-        let of_backups = status.filter(|_| !is_off).and_then(|status| {
-            status
-                .error
-                .as_ref()
-                .map(|error| format!("its last backup has failed: {error}"))
-                .or(status.warning.clone())
-        });
-        let of_failover =
-            state.copy_policy(std::slice::from_ref(&volume)).failover.and_then(|_| match copy {
-                _ if state.nodes().count() < FailoverPolicy::MIN_NODES => {
-                    Some("the cluster has fewer than three nodes".to_owned())
-                }
-                Some(copy) => plan_failover(state, copy, "").err(),
-                None => Some("it has no copy yet".to_owned()),
-            });
-        let problems = of_backups
-            .into_iter()
-            .chain(of_failover.map(|reason| format!("it cannot fail over: {reason}")));
-        let is_bare =
-            !is_off && copy.is_none() && status.is_none_or(|status| status.taken_at.is_none());
-        let all = problems.map(Some).chain(is_bare.then_some(None));
-        gaps.extend(all.map(|problem| ProtectionGap { volume: volume.clone(), problem }));
+    for record in state.volume_records() {
+        if record.confirmed && state.dependants_of_volume(record).next().is_some() {
+            gaps.extend(find_gaps(state, &state.volume_ref(record)));
+        }
     }
     gaps
 }
 
-/// Explains how a replica can get its data without its node, which is down.
+fn find_gaps(state: &State, volume: &VolumeRef) -> Vec<ProtectionGap> {
+    let wants_backups = !state.backup_policy(volume).is_off;
+    let status = state.backup_status(&volume.name);
+    let copy = find_newest_copy(state, volume);
+
+    let gap = |problem| ProtectionGap { volume: volume.clone(), problem };
+    let mut gaps = Vec::new();
+
+    if wants_backups && let Some(problem) = status.and_then(describe_backup_problem) {
+        gaps.push(gap(Some(problem)));
+    }
+
+    if let Some(reason) = find_failover_obstacle(state, volume, copy) {
+        gaps.push(gap(Some(format!("it cannot fail over: {reason}"))));
+    }
+
+    // A gap without a problem says that nothing protects the volume.
+    let has_backup = status.is_some_and(|status| status.taken_at.is_some());
+    if wants_backups && !has_backup && copy.is_none() {
+        gaps.push(gap(None));
+    }
+
+    gaps
+}
+
+/// Returns the newest complete standing copy of a volume.
+fn find_newest_copy<'a>(state: &'a State, volume: &VolumeRef) -> Option<&'a VolumeCopy> {
+    state
+        .copies()
+        .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some())
+        .filter(|copy| copy.taken_at.is_some())
+        .max_by_key(|copy| copy.taken_at)
+}
+
+fn describe_backup_problem(status: &VolumeBackupStatus) -> Option<String> {
+    match &status.error {
+        Some(error) => Some(format!("its last backup has failed: {error}")),
+        None => status.warning.clone(),
+    }
+}
+
+/// Returns the reason why a volume that is meant to fail over could not do so now.
+fn find_failover_obstacle(
+    state: &State,
+    volume: &VolumeRef,
+    copy: Option<&VolumeCopy>,
+) -> Option<String> {
+    let wants_failover = state.copy_policy(std::slice::from_ref(volume)).failover.is_some();
+    if !wants_failover {
+        return None;
+    }
+
+    if state.nodes().count() < FailoverPolicy::MIN_NODES {
+        return Some("the cluster has fewer than three nodes".to_owned());
+    }
+
+    match copy {
+        Some(copy) => plan_failover(state, copy, "").err(),
+        None => Some("it has no copy yet".to_owned()),
+    }
+}
+
+/// Explains how a replica can get its data without its node, if that node is down.
 pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) -> Option<String> {
-    state.is_down(&node.name).then_some(())?;
-    if let Some(copy) =
-        state.standing_copies_of(replica).find(|copy| plan_failover(state, copy, "").is_ok())
-    {
+    if !state.is_down(&node.name) {
+        return None;
+    }
+
+    // A standing copy is usually newer than a backup.
+    let mut copies = state.standing_copies_of(replica);
+    if let Some(copy) = copies.find(|copy| plan_failover(state, copy, "").is_ok()) {
         let id = &copy.volumes[0].id;
         let to = &copy.node;
         let loss = measure_loss(copy, node);
@@ -64,10 +104,11 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
             ),
         });
     }
-    let mut saved = state
+
+    let mut backed_up = state
         .backup_statuses()
         .filter(|status| status.taken_at.is_some())
         .map(|status| &status.volume);
-    let VolumeRef { id, .. } = saved.find(|volume| state.mounts_volume(replica, &volume.name))?;
-    Some(format!("`jaco volume restore {id}` starts it on its last backup"))
+    let volume = backed_up.find(|volume| state.mounts_volume(replica, &volume.name))?;
+    Some(format!("`jaco volume restore {}` starts it on its last backup", volume.id))
 }
