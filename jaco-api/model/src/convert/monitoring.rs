@@ -1,91 +1,96 @@
-//! Converts problems, explanations, usage and notification targets. Values of newer versions are tolerated.
+//! Converts problems, explanations, usage and notification targets.
+//!
+//! Values of newer versions are tolerated.
 
 use std::collections::BTreeMap;
 
 use crate::{
     model::{
-        ClusterProblem, Explanation, NotificationTarget, Span, Timestamp, UsageHistory, UsagePoint,
-        UsageSeries,
+        ClusterProblem, Explanation, NotificationTarget, ProblemKind, Span, Timestamp,
+        UsageHistory, UsagePoint, UsageSeries,
     },
     pb,
 };
 
+/// The number of values that a message has for each point of a series.
+const VALUES_PER_POINT: usize = 7;
+
 impl From<ClusterProblem> for pb::ClusterProblem {
-    fn from(v: ClusterProblem) -> Self {
-        let ClusterProblem { id, title, cause, effects, last_output, command, .. } = v;
-        let kind = v.kind.to_string();
-        let deployments = v.deployments.iter().map(ToString::to_string).collect();
+    fn from(problem: ClusterProblem) -> Self {
         Self {
-            id,
-            kind,
-            critical: v.is_critical,
-            title,
-            cause,
-            since: v.since.0,
-            deployments,
-            effects,
-            last_output,
-            command,
+            id: problem.id,
+            kind: problem.kind.to_string(),
+            critical: problem.is_critical,
+            title: problem.title,
+            cause: problem.cause,
+            since: problem.since.0,
+            deployments: problem.deployments.iter().map(ToString::to_string).collect(),
+            effects: problem.effects,
+            last_output: problem.last_output,
+            command: problem.command,
         }
     }
 }
 
 impl From<pb::ClusterProblem> for ClusterProblem {
-    fn from(m: pb::ClusterProblem) -> Self {
-        let pb::ClusterProblem { id, title, cause, effects, last_output, command, .. } = m;
-        let kind = m.kind.parse().unwrap_or_default();
-        let deployments = m.deployments.iter().flat_map(|name| name.parse()).collect();
+    fn from(message: pb::ClusterProblem) -> Self {
         Self {
-            id,
-            kind,
-            is_critical: m.critical,
-            title,
-            cause,
-            since: Timestamp(m.since),
-            deployments,
-            effects,
-            last_output,
-            command,
+            id: message.id,
+            kind: ProblemKind::from_name(&message.kind).unwrap_or(ProblemKind::Other),
+            is_critical: message.critical,
+            title: message.title,
+            cause: message.cause,
+            since: Timestamp(message.since),
+            deployments: message.deployments.iter().flat_map(|name| name.parse()).collect(),
+            effects: message.effects,
+            last_output: message.last_output,
+            command: message.command,
         }
     }
 }
 
 impl From<Explanation> for pb::Explanation {
-    fn from(
-        Explanation { subject, state, placement, waits_for, happened, next }: Explanation,
-    ) -> Self {
+    fn from(explanation: Explanation) -> Self {
+        let Explanation { subject, state, placement, waits_for, happened, next } = explanation;
         Self { subject, state, placement, waits_for, happened, next }
     }
 }
 
 impl From<pb::Explanation> for Explanation {
-    fn from(
-        pb::Explanation { subject, state, placement, waits_for, happened, next }: pb::Explanation,
-    ) -> Self {
+    fn from(message: pb::Explanation) -> Self {
+        let pb::Explanation { subject, state, placement, waits_for, happened, next } = message;
         Self { subject, state, placement, waits_for, happened, next }
     }
 }
 
+/// Returns the values of a point, which are NaN if nothing was recorded.
+fn write_point(point: Option<UsagePoint>) -> [f32; VALUES_PER_POINT] {
+    point.map_or([f32::NAN; VALUES_PER_POINT], UsagePoint::to_array)
+}
+
+fn read_point(values: [f32; VALUES_PER_POINT]) -> Option<UsagePoint> {
+    let is_recorded = values.iter().all(|value| value.is_finite());
+    if is_recorded { Some(values.into()) } else { None }
+}
+
 impl From<UsageSeries> for pb::UsageSeries {
-    fn from(UsageSeries { points, cpu_limit_millis, memory_limit_bytes }: UsageSeries) -> Self {
-        let values = points
-            .iter()
-            .flat_map(|point| point.map_or([f32::NAN; 7], UsagePoint::to_array))
-            .collect();
-        Self { values, cpu_limit_millis, memory_limit_bytes }
+    fn from(series: UsageSeries) -> Self {
+        Self {
+            values: series.points.into_iter().flat_map(write_point).collect(),
+            cpu_limit_millis: series.cpu_limit_millis,
+            memory_limit_bytes: series.memory_limit_bytes,
+        }
     }
 }
 
 impl From<pb::UsageSeries> for UsageSeries {
-    fn from(
-        pb::UsageSeries { values, cpu_limit_millis, memory_limit_bytes }: pb::UsageSeries,
-    ) -> Self {
-        let points = values
-            .as_chunks::<7>()
-            .0
-            .iter()
-            .map(|all| all.iter().all(|value| value.is_finite()).then(|| (*all).into()));
-        Self { points: points.collect(), cpu_limit_millis, memory_limit_bytes }
+    fn from(message: pb::UsageSeries) -> Self {
+        let (points, _incomplete) = message.values.as_chunks::<VALUES_PER_POINT>();
+        Self {
+            points: points.iter().copied().map(read_point).collect(),
+            cpu_limit_millis: message.cpu_limit_millis,
+            memory_limit_bytes: message.memory_limit_bytes,
+        }
     }
 }
 
@@ -94,35 +99,32 @@ fn convert_values<A, B: From<A>>(map: BTreeMap<String, A>) -> BTreeMap<String, B
 }
 
 impl From<UsageHistory> for pb::UsageHistory {
-    fn from(v: UsageHistory) -> Self {
-        let [nodes, services] = [v.nodes, v.services].map(convert_values);
+    fn from(history: UsageHistory) -> Self {
         Self {
-            start: v.start.0,
-            step_ms: v.step.0,
-            nodes,
-            services,
-            missing_nodes: v.missing_nodes,
+            start: history.start.0,
+            step_ms: history.step.0,
+            nodes: convert_values(history.nodes),
+            services: convert_values(history.services),
+            missing_nodes: history.missing_nodes,
         }
     }
 }
 
 impl From<pb::UsageHistory> for UsageHistory {
-    fn from(m: pb::UsageHistory) -> Self {
-        let [nodes, services] = [m.nodes, m.services].map(convert_values);
+    fn from(message: pb::UsageHistory) -> Self {
         Self {
-            start: Timestamp(m.start),
-            step: Span(m.step_ms),
-            nodes,
-            services,
-            missing_nodes: m.missing_nodes,
+            start: Timestamp(message.start),
+            step: Span(message.step_ms),
+            nodes: convert_values(message.nodes),
+            services: convert_values(message.services),
+            missing_nodes: message.missing_nodes,
         }
     }
 }
 
 impl From<pb::NotificationTarget> for NotificationTarget {
-    fn from(
-        pb::NotificationTarget { name, kind, host, pending, error }: pb::NotificationTarget,
-    ) -> Self {
+    fn from(message: pb::NotificationTarget) -> Self {
+        let pb::NotificationTarget { name, kind, host, pending, error } = message;
         Self { name, kind: kind.parse().unwrap_or_default(), host, pending, error }
     }
 }

@@ -41,9 +41,13 @@ impl From<[f32; 7]> for UsagePoint {
 
 impl std::ops::AddAssign for UsagePoint {
     fn add_assign(&mut self, other: Self) {
-        let own = self.to_array();
-        let other = other.to_array();
-        *self = std::array::from_fn(|at| own[at] + other[at]).into();
+        self.cpu += other.cpu;
+        self.memory += other.memory;
+        self.received += other.received;
+        self.sent += other.sent;
+        self.requests += other.requests;
+        self.errors += other.errors;
+        self.request_time += other.request_time;
     }
 }
 
@@ -71,7 +75,7 @@ impl UsagePoint {
     /// Returns the mean duration of a request in seconds, if there was one.
     #[must_use]
     pub fn latency(&self) -> Option<f32> {
-        (self.requests > 0.0).then(|| self.request_time / self.requests)
+        if self.requests > 0.0 { Some(self.request_time / self.requests) } else { None }
     }
 }
 
@@ -91,22 +95,26 @@ impl UsageSeries {
     /// Adds the points of another series with the same steps.
     pub fn add_points(&mut self, points: &[Option<UsagePoint>]) {
         self.points.resize(points.len(), None);
+
         for (own, other) in self.points.iter_mut().zip(points) {
-            other.iter().for_each(|other| *own.get_or_insert_default() += *other);
+            // A step stays empty only if neither series has recorded it.
+            if let Some(other) = other {
+                *own.get_or_insert_default() += *other;
+            }
         }
     }
 
-    /// Returns the mean of the recorded points.
+    /// Returns the mean of the recorded points, or zero if there are none.
     #[must_use]
     pub fn mean(&self) -> UsagePoint {
         let mut sum = UsagePoint::default();
-        let count = self
-            .points
-            .iter()
-            .flatten()
-            .map(|point| sum += *point)
-            .fold(0.0, |count, ()| count + 1.0);
-        sum.scale(1.0 / f32::max(count, 1.0))
+        let mut count = 0_usize;
+        for point in self.points.iter().flatten() {
+            sum += *point;
+            count += 1;
+        }
+
+        sum.scale(1.0 / count.max(1) as f32)
     }
 }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::problems::ClusterProblem;
-use crate::model::Timestamp;
+use crate::model::{Digest, Timestamp};
 
 named_enum! {
     /// The format that a target expects.
@@ -52,6 +52,7 @@ impl NotificationChannel {
 
 impl fmt::Debug for NotificationChannel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The URL is a secret, too: it often contains a token or a password.
         write!(f, "NotificationChannel({})", self.kind)
     }
 }
@@ -88,6 +89,7 @@ impl Notification {
     #[must_use]
     pub fn id(&self) -> String {
         let facts = format!("{} {} {}", self.at, self.is_resolved, self.problem.id);
-        format!("msg_{}", hex::encode(&crate::model::Digest::of(facts.as_bytes()).0[..12]))
+        let digest = Digest::of(facts.as_bytes());
+        format!("msg_{}", hex::encode(&digest.0[..12]))
     }
 }

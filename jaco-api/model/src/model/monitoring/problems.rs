@@ -67,7 +67,7 @@ pub struct ClusterProblem {
     pub command: String,
 }
 
-/// The situation of a deployment, a service, a replica, a route or a volume, in sentences for people.
+/// The situation of a deployment, service, replica, route or volume, in sentences for people.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explanation {
@@ -88,13 +88,12 @@ pub struct Explanation {
 impl Explanation {
     /// Lists the parts that are not empty, with their headings.
     pub fn sections(&self) -> impl Iterator<Item = (&'static str, &[String])> {
-        [
-            ("Where", &self.placement[..]),
-            ("Waiting", &self.waits_for),
-            ("Recently", &self.happened),
-            ("Next", &self.next),
-        ]
-        .into_iter()
-        .filter(|(_, lines)| !lines.is_empty())
+        let sections = [
+            ("Where", self.placement.as_slice()),
+            ("Waiting", self.waits_for.as_slice()),
+            ("Recently", self.happened.as_slice()),
+            ("Next", self.next.as_slice()),
+        ];
+        sections.into_iter().filter(|(_, lines)| !lines.is_empty())
     }
 }
