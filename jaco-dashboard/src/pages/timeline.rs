@@ -2,8 +2,8 @@
 
 use futures::{TryStreamExt as _, future::Either};
 use jaco_client::{
-    AuditFilter, Error, EventQuery, StatusQuery,
-    model::{AuditEvent, AuditKind, DeploymentName, ReplicaEvent, ReplicaState, Timestamp},
+    AuditQuery, Error, EventQuery, StatusQuery,
+    model::{AuditRecord, AuditType, DeploymentName, ReplicaEvent, ReplicaState, Timestamp},
 };
 use maud::{Markup, html};
 
@@ -20,17 +20,14 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let deployment = visit.fields.parse::<DeploymentName>("name")?;
     let name = visit.fields.text("name");
     let before = visit.fields.parse("before")?.unwrap_or(Timestamp(u64::MAX));
-    let mut audit: Vec<_> = client
-        .audit(&AuditFilter { since: Some(since), ..AuditFilter::default() })
-        .await?
-        .try_collect()
-        .await?;
+    let mut audit: Vec<_> =
+        client.audit_log(&AuditQuery::default().since(since)).await?.try_collect().await?;
     let mut events: Vec<_> =
         client.events(&EventQuery { deployment, follow: false }).await?.try_collect().await?;
     let status = client.status(&StatusQuery::default()).await?;
     // Routine steps would bury the rest.
     audit.retain(|event| {
-        !matches!(event.kind, AuditKind::SubnetAllocated | AuditKind::SubnetReleased)
+        !matches!(event.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
             && (name.is_empty() || event.payload.get("deployment").is_some_and(|own| own == name))
     });
     events.retain(|event| {
@@ -73,21 +70,21 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     Ok(Page { refresh: Some(10), ..Page::new("Timeline", periods(visit), body) })
 }
 
-fn describe_audit(AuditEvent { kind, actor, payload, .. }: &AuditEvent) -> [Markup; 4] {
-    let mut facts = payload.clone();
+fn describe_audit(record: &AuditRecord) -> [Markup; 4] {
+    let mut facts = record.details();
     let subject = ["volume", "replica", "deployment", "node", "domain"]
         .into_iter()
         .find_map(|key| facts.remove(key));
-    let what = if *kind == AuditKind::SettingsChanged { facts.remove("action") } else { None };
-    facts.retain(|key, _| {
-        what.is_none() || !["key", "deployment", "transfer", "backup"].contains(&&**key)
-    });
+    if facts.remove("transfer").is_some() {
+        facts.remove("backup");
+        facts.remove("deployment");
+    }
     let details =
         Vec::from_iter(facts.iter().map(|(key, value)| format!("{key}: {value:.200}"))).join(" · ");
     [
         plain(subject.as_deref().unwrap_or("cluster")),
-        badge(what.as_deref().unwrap_or(kind.as_str())),
-        plain(&actor.identity),
+        badge(&record.exact_type),
+        plain(&record.actor.identity),
         note(Some(details)),
     ]
 }
