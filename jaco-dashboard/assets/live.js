@@ -1,7 +1,12 @@
-// Keeps the page current. It polls, because a stream per tab would use up the six connections that a browser allows.
+// Keeps the page current. It polls, because a stream per tab would use up the six connections that
+// a browser allows.
 "use strict";
 
 const MAX_LOG_LINES = 2000;
+const FETCH_TIMEOUT_MS = 20000;
+// The log is followed while it is scrolled to within this distance of its end.
+const FOLLOW_MARGIN_PIXELS = 40;
+
 const main = document.querySelector("main");
 const log = document.getElementById("log");
 const offline = document.getElementById("offline");
@@ -9,48 +14,79 @@ let updatedAt = new Date();
 
 // Changes only what differs, so that focus, selection and input survive.
 function morph(old, next) {
-  if (old.isEqualNode(next) || (old.nodeName === "FORM" && next.nodeName === "FORM")) return;
-  if (old.nodeName !== next.nodeName || old.nodeType !== Node.ELEMENT_NODE) return old.replaceWith(next);
-  for (const { name } of [...old.attributes]) if (!next.hasAttribute(name)) old.removeAttribute(name);
+  if (old.isEqualNode(next)) return;
+
+  // The user may be filling it in.
+  if (old.nodeName === "FORM" && next.nodeName === "FORM") return;
+
+  if (old.nodeName !== next.nodeName || old.nodeType !== Node.ELEMENT_NODE) {
+    old.replaceWith(next);
+    return;
+  }
+
+  for (const { name } of [...old.attributes]) {
+    if (!next.hasAttribute(name)) old.removeAttribute(name);
+  }
   for (const { name, value } of next.attributes) old.setAttribute(name, value);
-  const [before, after] = [[...old.childNodes], [...next.childNodes]];
-  after.forEach((child, at) => (before[at] ? morph(before[at], child) : old.append(child)));
-  before.slice(after.length).forEach((child) => child.remove());
+
+  // These are copies, because the live lists change while nodes move.
+  const before = [...old.childNodes];
+  const after = [...next.childNodes];
+  for (const [index, child] of after.entries()) {
+    if (before[index]) morph(before[index], child);
+    else old.append(child);
+  }
+  for (const child of before.slice(after.length)) child.remove();
 }
 
 function appendLines(page) {
   const next = page.getElementById("log");
   const lines = [...next.children];
   const fresh = lines.filter((line) => !document.getElementById(line.id));
+
   // The note about omitted lines has no id, and applies only if the two parts don't overlap.
   log.append(...fresh.filter((line) => line.id || fresh.length === lines.length));
   while (log.children.length > MAX_LOG_LINES) log.firstChild.remove();
   log.dataset.next = next.dataset.next;
   log.scrollTop = log.scrollHeight;
+
   const notices = page.getElementById("notices");
   if (notices.children.length) morph(document.getElementById("notices"), notices);
 }
 
-const isPaused = () => document.hidden || (log && log.scrollHeight - log.scrollTop - log.clientHeight > 40);
+function isPaused() {
+  if (document.hidden) return true;
+  if (!log) return false;
+
+  return log.scrollHeight - log.scrollTop - log.clientHeight > FOLLOW_MARGIN_PIXELS;
+}
 
 async function update() {
-  const response = await fetch(log ? log.dataset.next : location.href, { signal: AbortSignal.timeout(20000) });
+  const url = log ? log.dataset.next : location.href;
+  const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) });
+
+  // The session or the subject of the page is gone, and the server says which.
   if ([401, 403, 404].includes(response.status)) return location.reload();
   if (!response.ok) throw new Error(response.statusText);
+
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   if (!log) morph(main, page.querySelector("main"));
   else if (!isPaused()) appendLines(page);
+
   updatedAt = new Date();
   offline.textContent = "";
 }
 
 async function follow() {
   if (log) new ResizeObserver(() => (log.scrollTop = log.scrollHeight)).observe(log);
+
   while (main.dataset.refresh) {
     await new Promise((resume) => setTimeout(resume, main.dataset.refresh * 1000));
     if (isPaused()) continue;
+
     await update().catch(() => {
-      offline.textContent = `No connection to the cluster. This page is from ${updatedAt.toLocaleTimeString()}.`;
+      const time = updatedAt.toLocaleTimeString();
+      offline.textContent = `No connection to the cluster. This page is from ${time}.`;
     });
   }
 }

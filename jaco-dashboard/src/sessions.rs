@@ -1,7 +1,7 @@
 //! Keeps sessions in memory.
 //!
-//! Browsers send cookies to every port of a host, and applications run on the same hosts. So each session has a random path, and its
-//! cookie is limited to that path.
+//! Browsers send cookies to every port of a host, and applications run on the same hosts. Each
+//! session therefore has a random path, and its cookie is limited to that path.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -9,28 +9,41 @@ use jaco_client::Client;
 use subtle::ConstantTimeEq as _;
 use tokio::{sync::Mutex, time::Instant};
 
+pub(crate) const COOKIE_PREFIX: &str = "jaco_session=";
+
 const IDLE_TIMEOUT: Duration = Duration::from_hours(24);
-/// A further login ends the oldest session of the same identity.
+/// A further sign-in ends the oldest session of the same identity.
 const MAX_SESSIONS_PER_IDENTITY: usize = 16;
 
 pub(crate) fn draw_secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
+/// Compares two secrets in constant time.
 pub(crate) fn is_same_secret(one: &str, other: &str) -> bool {
     one.as_bytes().ct_eq(other.as_bytes()).into()
 }
 
+/// The session of one browser. Its path, its cookie and its form key must not be logged.
 #[derive(Clone)]
 pub(crate) struct BrowserSession {
     pub(crate) client: Client,
     pub(crate) path: String,
     pub(crate) cookie: String,
+    /// The secret that each form must send back.
     pub(crate) form_key: String,
     identity: String,
     used_at: Instant,
 }
 
+impl BrowserSession {
+    fn is_named_by(&self, path: &str, cookies: &[&str]) -> bool {
+        is_same_secret(&self.path, path)
+            && cookies.iter().any(|cookie| is_same_secret(cookie, &self.cookie))
+    }
+}
+
+/// The open sessions, the newest first.
 #[derive(Default)]
 pub(crate) struct Sessions(Mutex<VecDeque<BrowserSession>>);
 
@@ -44,20 +57,26 @@ impl Sessions {
             identity: identity.to_owned(),
             used_at: Instant::now(),
         };
+
         let mut all = self.0.lock().await;
-        let mut places = 0..MAX_SESSIONS_PER_IDENTITY;
         all.push_front(session.clone());
-        all.retain(|other| other.identity != identity || places.next().is_some());
+
+        let is_own = |other: &BrowserSession| other.identity == identity;
+        if all.iter().filter(|other| is_own(other)).count() > MAX_SESSIONS_PER_IDENTITY
+            && let Some(oldest) = all.iter().rposition(is_own)
+        {
+            all.remove(oldest);
+        }
+
         session
     }
 
+    /// Finds the session that has this path and one of these cookies, and keeps it alive.
     pub(crate) async fn find(&self, path: &str, cookies: &[&str]) -> Option<BrowserSession> {
         let mut all = self.0.lock().await;
         all.retain(|session| session.used_at.elapsed() < IDLE_TIMEOUT);
-        let session = all.iter_mut().find(|session| {
-            is_same_secret(&session.path, path)
-                && cookies.iter().any(|cookie| is_same_secret(cookie, &session.cookie))
-        })?;
+
+        let session = all.iter_mut().find(|session| session.is_named_by(path, cookies))?;
         session.used_at = Instant::now();
         Some(session.clone())
     }

@@ -4,63 +4,101 @@ use std::{collections::BTreeMap, fmt::Display, str::FromStr, time::Duration};
 
 use jaco_client::{
     ApiError, Client, Error, ErrorCode, UsageQuery,
-    model::{DeploymentName, Principal, Span, Timestamp, UsageHistory},
+    model::{DeploymentName, Principal, ServiceName, Span, Timestamp, UsageHistory},
 };
 
-const MIN_PERIOD: Duration = Duration::from_secs(60);
+const DEFAULT_PERIOD: Span = Span::secs(3600);
+/// The timeline looks further back, because events are rare.
+const DEFAULT_TIMELINE_PERIOD: Span = Span::secs(86_400);
+const MIN_GRAPH_PERIOD: Duration = Duration::from_secs(60);
 
-/// The fields of a query or a form. Empty ones count as absent.
+/// The fields of a query or a form. Empty fields count as absent.
 #[derive(Default)]
-pub(crate) struct Fields(pub(crate) BTreeMap<String, String>);
+pub(crate) struct Fields(BTreeMap<String, String>);
 
 impl Fields {
-    pub(crate) fn decode(text: &[u8]) -> Self {
-        Self(
-            form_urlencoded::parse(text)
-                .into_owned()
-                .filter(|(_, value)| !value.is_empty())
-                .collect(),
-        )
+    pub(crate) fn decode(encoded: &[u8]) -> Self {
+        let pairs = form_urlencoded::parse(encoded).into_owned();
+        Self(pairs.filter(|(_, value)| !value.is_empty()).collect())
     }
 
+    /// Adds other fields, which replace those with the same keys.
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.0.extend(other.0);
+    }
+
+    /// Returns a field, or an empty string if it is absent.
     pub(crate) fn text(&self, key: &str) -> &str {
         self.0.get(key).map_or("", |value| value.trim())
     }
 
+    /// Parses a field that must be present.
     pub(crate) fn require<T: FromStr<Err: Display>>(&self, key: &str) -> Result<T, Error> {
         self.text(key).parse().map_err(|error| {
             refuse(ErrorCode::ValidationFailed, format!("`{key}` is invalid: {error}"))
         })
     }
 
+    /// Parses a field that may be absent.
     pub(crate) fn parse<T: FromStr<Err: Display>>(&self, key: &str) -> Result<Option<T>, Error> {
-        self.0.contains_key(key).then(|| self.require(key)).transpose()
+        if !self.0.contains_key(key) {
+            return Ok(None);
+        }
+        Ok(Some(self.require(key)?))
     }
 }
 
+/// A deployment or one of its services, which URLs name as `shop` or `shop/web`.
+pub(crate) struct ServiceSelection {
+    pub(crate) deployment: DeploymentName,
+    pub(crate) service: Option<ServiceName>,
+}
+
+impl ServiceSelection {
+    pub(crate) fn parse(name: &str) -> Result<Self, Error> {
+        Ok(match name.split_once('/') {
+            Some((deployment, service)) => {
+                Self { deployment: deployment.parse()?, service: Some(service.parse()?) }
+            }
+            None => Self { deployment: name.parse()?, service: None },
+        })
+    }
+
+    pub(crate) fn includes(&self, service: &ServiceName) -> bool {
+        self.service.as_ref().is_none_or(|selected| selected == service)
+    }
+}
+
+/// Returns an error of the dashboard itself.
 pub(crate) fn refuse(code: ErrorCode, message: impl Into<String>) -> Error {
     ApiError::new(code, message).with("hint", "go back, and check the page again").into()
 }
 
 /// Returns the relative URL of a page.
 pub(crate) fn link(page: &str, fields: &[(&str, &str)]) -> String {
-    format!(
-        "./{page}?{}",
-        form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
-    )
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
+    format!("./{page}?{query}")
+}
+
+/// Returns the relative URL of a page about a deployment, a service, a volume or the like.
+pub(crate) fn link_to(page: &str, name: &str) -> String {
+    link(page, &[("name", name)])
 }
 
 /// Returns `None` if the node is too old for a call.
 pub(crate) fn if_supported<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
+        Ok(value) => Ok(Some(value)),
         Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => Ok(None),
-        other => other.map(Some),
+        Err(error) => Err(error),
     }
 }
 
+/// One request of a signed-in user.
 pub(crate) struct Visit {
     pub(crate) client: Client,
-    /// Decides only which buttons are shown; the cluster authorizes every call. Absent if the node does not say.
+    /// The user, unless the node is too old to say. This decides only which buttons are shown; the
+    /// cluster authorizes every call.
     pub(crate) who: Option<Principal>,
     pub(crate) page: String,
     pub(crate) fields: Fields,
@@ -71,24 +109,28 @@ pub(crate) struct Visit {
 impl Visit {
     /// Returns the URL of this page with another value of one field.
     pub(crate) fn link_with(&self, key: &str, value: &str) -> String {
-        let others = self
-            .fields
-            .0
-            .iter()
-            .map(|(key, value)| (&**key, &**value))
-            .filter(|(other, _)| ![key, "after", "form_key"].contains(other));
-        link(&self.page, &Vec::from_iter(others.chain([(key, value)])))
+        // `after` belongs to one update of a log, and `form_key` is a secret.
+        let omitted = [key, "after", "form_key"];
+
+        let mut fields = Vec::new();
+        for (key, value) in &self.fields.0 {
+            if !omitted.contains(&key.as_str()) {
+                fields.push((key.as_str(), value.as_str()));
+            }
+        }
+        fields.push((key, value));
+
+        link(&self.page, &fields)
     }
 
     /// Returns the period that the page shows.
     pub(crate) fn period(&self) -> Result<Span, Error> {
-        Ok(self.fields.parse("period")?.unwrap_or(Span::secs(if self.page == "timeline" {
-            86_400
-        } else {
-            3600
-        })))
+        let default =
+            if self.page == "timeline" { DEFAULT_TIMELINE_PERIOD } else { DEFAULT_PERIOD };
+        Ok(self.fields.parse("period")?.unwrap_or(default))
     }
 
+    /// Returns the beginning of the period that the page shows.
     pub(crate) fn since(&self) -> Result<Timestamp, Error> {
         Ok(Timestamp(self.now.0.saturating_sub(self.period()?.0)))
     }
@@ -103,16 +145,22 @@ impl Visit {
         query.deployment = deployment.cloned();
         query.by_deployment = deployment.is_none();
         let usage = if_supported(self.client.usage_history(&query).await)?.unwrap_or_default();
-        // The graphs of something new begin with its first values.
-        let series =
-            usage.services.values().chain(usage.nodes.values().filter(|_| deployment.is_none()));
-        match series.filter_map(|series| series.points.iter().position(Option::is_some)).min() {
-            Some(empty @ 1..) => {
-                query.period =
-                    query.period.saturating_sub(usage.step.to_std() * empty as u32).max(MIN_PERIOD);
-                self.client.usage_history(&query).await
-            }
-            _ => Ok(usage),
+
+        // The page of a deployment has no graphs of nodes.
+        let mut shown = Vec::from_iter(usage.services.values());
+        if deployment.is_none() {
+            shown.extend(usage.nodes.values());
         }
+
+        let first_values = shown.iter().filter_map(|s| s.points.iter().position(Option::is_some));
+        let empty_steps = first_values.min().unwrap_or(0);
+        if empty_steps == 0 {
+            return Ok(usage);
+        }
+
+        // The graphs of something new begin with its first values, at a finer resolution.
+        let empty_time = usage.step.to_std() * empty_steps as u32;
+        query.period = query.period.saturating_sub(empty_time).max(MIN_GRAPH_PERIOD);
+        self.client.usage_history(&query).await
     }
 }

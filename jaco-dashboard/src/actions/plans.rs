@@ -2,109 +2,172 @@
 
 use jaco_client::{
     Error, ErrorCode, StatusQuery,
-    model::{Mode, NodeName, ServiceSchedule, UpdateOrder, VolumeRef, VolumeState, units},
+    model::{
+        DeploymentName, Mode, NodeName, ServiceName, ServiceSchedule, UpdateOrder, VolumeRef,
+        VolumeState, VolumeTransfer, units,
+    },
 };
 use maud::{Markup, html};
 
-use super::{Action, parse_service, read_move_options, read_restore_options};
+use super::{Action, deployment_part, read_move_options, read_restore_options, read_target_node};
 use crate::{
-    html::{chip, differences},
-    visit::{Visit, refuse},
+    html::{chip, current_if, differences},
+    visit::{ServiceSelection, Visit, refuse},
 };
 
+/// The contents of the page that asks for confirmation.
 #[derive(Default)]
 pub(super) struct ActionPlan {
     pub(super) steps: Vec<String>,
     pub(super) details: Markup,
     /// The fields that tie the action to what was shown.
     pub(super) fixed: Vec<(&'static str, String)>,
+    /// The reason why the action cannot be confirmed as it is.
     pub(super) obstacle: Option<Error>,
 }
 
-pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
-    if action == Action::BackUp {
-        visit
-            .client
-            .deployment(&name.split('/').next().unwrap_or_default().parse()?, None, false)
-            .await?;
+impl ActionPlan {
+    fn add_step(&mut self, step: impl Into<String>) {
+        self.steps.push(step.into());
     }
-    let steps = match action {
-        Action::Drain => return Box::pin(plan_drain(visit, &name.parse()?)).await,
-        Action::Move | Action::Restore => return plan_transfer(action, visit, name).await,
-        Action::Uncordon => vec![format!("{name} takes new replicas again. Replicas that have left it stay where they are.")],
-        Action::BackUp => vec![
-            format!("{name} is backed up together with the other volumes of its services, or dumped if jaco.yaml has a `dump` command."),
-            "Unless it is a dump, its writers are paused for a moment, or restarted if it has `consistency: stop`.".to_owned(),
-            "Older backups are then deleted according to `keep`.".to_owned(),
-        ],
-        _ => return plan_change(action, visit, name).await,
-    };
-    Ok(ActionPlan { steps, ..ActionPlan::default() })
+}
+
+pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
+    let client = &visit.client;
+
+    match action {
+        Action::Restart => Ok(SelectedServices::read(visit, name).await?.plan_restart()),
+        Action::Scale => Ok(SelectedServices::read(visit, name).await?.plan_scale(name)),
+        Action::RollBack => SelectedServices::read(visit, name).await?.plan_rollback(visit).await,
+        Action::Run => Ok(SelectedServices::read(visit, name).await?.plan_run(name)),
+        Action::Drain => Box::pin(plan_drain(visit, &name.parse()?)).await,
+        Action::Uncordon => Ok(plan_uncordon(name)),
+        Action::BackUp => plan_backup(visit, name).await,
+        Action::Move => {
+            let dry_run = client.volume(name).plan_move(&read_move_options(visit)?).await;
+            plan_transfer(visit, dry_run).await
+        }
+        Action::Restore => {
+            let dry_run = client.volume(name).plan_restore(&read_restore_options(visit)?).await;
+            plan_transfer(visit, dry_run).await
+        }
+    }
+}
+
+/// The services that an action concerns, in the current revision. There is at least one.
+struct SelectedServices {
+    deployment: DeploymentName,
+    revision: u64,
+    services: Vec<(ServiceName, ServiceSchedule)>,
+}
+
+impl SelectedServices {
+    async fn read(visit: &Visit, name: &str) -> Result<Self, Error> {
+        let selection = ServiceSelection::parse(name)?;
+        let current = visit.client.deployment(&selection.deployment, None, false).await?;
+
+        let mut services = Vec::new();
+        for (service, (schedule, _)) in current.document.services {
+            if selection.includes(&service) {
+                services.push((service, schedule));
+            }
+        }
+        if services.is_empty() {
+            return Err(refuse(ErrorCode::ServiceNotFound, format!("there is no service {name}")));
+        }
+
+        Ok(Self { deployment: selection.deployment, revision: current.revision, services })
+    }
+
+    /// Returns an empty plan that is valid only for the current revision.
+    fn begin_plan(&self) -> ActionPlan {
+        ActionPlan { fixed: vec![("revision", self.revision.to_string())], ..ActionPlan::default() }
+    }
+
+    /// Lists the services that write to volumes.
+    fn list_writers(&self) -> impl Iterator<Item = &ServiceName> {
+        let writers = self.services.iter().filter(|(_, s)| !s.written_data().is_empty());
+        writers.map(|(name, _)| name)
+    }
+
+    fn plan_restart(&self) -> ActionPlan {
+        let mut plan = self.begin_plan();
+        for (name, schedule) in &self.services {
+            plan.add_step(format!("`{name}` {}.", describe_restart(schedule)));
+        }
+        plan
+    }
+
+    fn plan_scale(&self, name: &str) -> ActionPlan {
+        let (_, schedule) = &self.services[0];
+        let mut plan = self.begin_plan();
+
+        plan.add_step(format!(
+            "{name} has {} now. Missing replicas are started and surplus ones are stopped; \
+             the others keep running.",
+            units::count(schedule.replicas as usize, "replica")
+        ));
+        for writer in self.list_writers() {
+            plan.add_step(format!(
+                "`{writer}` writes to a volume. \
+                 Several replicas of a database would corrupt its data."
+            ));
+        }
+        plan.add_step("The next `jaco apply` returns to the number in your files.");
+
+        plan.details = html! {
+            label {
+                "Replicas"
+                input type="number" name="replicas" min="0" value=(schedule.replicas) required;
+            }
+        };
+        plan
+    }
+
+    async fn plan_rollback(&self, visit: &Visit) -> Result<ActionPlan, Error> {
+        let to = visit.fields.require("to")?;
+        let changes = visit.client.diff_revisions(&self.deployment, self.revision, to).await?;
+        let changed: Vec<_> = changes.iter().filter_map(|change| change.service()).collect();
+
+        let mut plan = self.begin_plan();
+        plan.add_step(format!(
+            "A new revision restores revision {to} through a rolling update. \
+             Your files do not change."
+        ));
+        for writer in self.list_writers().filter(|writer| changed.contains(writer)) {
+            plan.add_step(format!(
+                "`{writer}` keeps its current data, \
+                 which the older version may not be able to read."
+            ));
+        }
+
+        plan.details = differences(&changes);
+        Ok(plan)
+    }
+
+    fn plan_run(&self, name: &str) -> ActionPlan {
+        let mut plan = self.begin_plan();
+        plan.add_step(format!(
+            "{name} runs once now, with its own command and volumes. Its schedule does not change."
+        ));
+        plan
+    }
 }
 
 fn describe_restart(schedule: &ServiceSchedule) -> &'static str {
-    match schedule {
-        ServiceSchedule { cron: Some(_), .. } => "keeps its schedule",
-        ServiceSchedule { mode: Mode::Job, .. } => "is a job, and runs again",
-        _ if schedule.update.order == UpdateOrder::StopFirst => {
-            "stops each replica before its replacement starts"
-        }
-        _ => "starts a replacement before it stops each replica",
+    if schedule.cron.is_some() {
+        "keeps its schedule"
+    } else if schedule.mode == Mode::Job {
+        "is a job, and runs again"
+    } else if schedule.update.order == UpdateOrder::StopFirst {
+        "stops each replica before its replacement starts"
+    } else {
+        "starts a replacement before it stops each replica"
     }
-}
-
-async fn plan_change(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
-    let (deployment, only) = parse_service(name)?;
-    let current = visit.client.deployment(&deployment, None, false).await?;
-    let services: Vec<_> = current
-        .document
-        .services
-        .iter()
-        .filter(|(name, _)| only.iter().all(|only| only == *name))
-        .map(|(name, (schedule, _))| (name, schedule))
-        .collect();
-    let (_, first) = services
-        .first()
-        .ok_or_else(|| refuse(ErrorCode::ServiceNotFound, format!("there is no service {name}")))?;
-    let mut plan = ActionPlan {
-        fixed: vec![("revision", current.revision.to_string())],
-        ..ActionPlan::default()
-    };
-    let writers = services
-        .iter()
-        .filter(|(_, schedule)| !schedule.written_data().is_empty())
-        .map(|(name, _)| name);
-    match action {
-        Action::Restart => plan.steps.extend(
-            services
-                .iter()
-                .map(|(name, schedule)| format!("`{name}` {}.", describe_restart(schedule))),
-        ),
-        Action::Scale => {
-            plan.steps.push(format!("{name} has {} now. Missing replicas are started and surplus ones are stopped; the others keep running.", units::count(first.replicas as usize, "replica")));
-            plan.steps.extend(writers.map(|name| format!("`{name}` writes to a volume. Several replicas of a database would corrupt its data.")));
-            plan.steps
-                .push("The next `jaco apply` returns to the number in your files.".to_owned());
-            plan.details = html! { label { "Replicas" input type="number" name="replicas" min="0" value=(first.replicas) required; } };
-        }
-        Action::RollBack => {
-            let to = visit.fields.require("to")?;
-            let changes = visit.client.diff_revisions(&deployment, current.revision, to).await?;
-            plan.steps.push(format!("A new revision restores revision {to} through a rolling update. Your files do not change."));
-            let affected = writers.filter(|name| {
-                changes.iter().any(|change| change.subject == format!("service {name}"))
-            });
-            plan.steps.extend(affected.map(|name| format!("`{name}` keeps its current data, which the older version may not be able to read.")));
-            plan.details = differences(&changes);
-        }
-        _ => plan.steps.push(format!(
-            "{name} runs once now, with its own command and volumes. Its schedule does not change."
-        )),
-    }
-    Ok(plan)
 }
 
 async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error> {
+    // The first call fails if there is no such node.
     let query = StatusQuery::default();
     let (_, status, mut volumes) = tokio::try_join!(
         visit.client.node(node),
@@ -112,64 +175,125 @@ async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error>
         visit.client.volume_details(false)
     )?;
     volumes.retain(|volume| volume.summary.node == *node && volume.state == VolumeState::InUse);
-    let steps = vec![format!("{node} takes no new replicas until you uncordon it."), "These replicas are replaced on other nodes. If one of them has nowhere to go, nothing changes.".to_owned()];
-    let details = html! {
-        div { @for replica in status.replicas().filter(|replica| replica.node == *node) { (chip(replica, &replica.id)) } }
-        @for volume in &volumes { div.tools { (Action::Move.button(visit, &volume.id)) (volume.id) " ties its services to this node, so move it first." } }
+
+    let mut plan = ActionPlan::default();
+    plan.add_step(format!("{node} takes no new replicas until you uncordon it."));
+    plan.add_step(
+        "These replicas are replaced on other nodes. \
+         If one of them has nowhere to go, nothing changes.",
+    );
+
+    plan.details = html! {
+        div {
+            @for replica in status.replicas().filter(|replica| replica.node == *node) {
+                (chip(replica, &replica.id))
+            }
+        }
+        @for volume in &volumes {
+            div.tools {
+                (Action::Move.button(visit, &volume.id))
+                (volume.id) " ties its services to this node, so move it first."
+            }
+        }
     };
-    Ok(ActionPlan { steps, details, ..ActionPlan::default() })
+    Ok(plan)
 }
 
-async fn plan_transfer(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
-    let client = &visit.client;
-    let requested = visit.fields.parse::<NodeName>("to")?;
+fn plan_uncordon(node: &str) -> ActionPlan {
     let mut plan = ActionPlan::default();
-    let planned = if action == Action::Move {
-        client.volume(name).plan_move(&read_move_options(visit)?).await
-    } else {
-        client.volume(name).plan_restore(&read_restore_options(visit)?).await
+    plan.add_step(format!(
+        "{node} takes new replicas again. Replicas that have left it stay where they are."
+    ));
+    plan
+}
+
+async fn plan_backup(visit: &Visit, volume: &str) -> Result<ActionPlan, Error> {
+    // A backup has no dry run, so this checks that the user may see the deployment.
+    visit.client.deployment(&deployment_part(volume).parse()?, None, false).await?;
+
+    let mut plan = ActionPlan::default();
+    plan.add_step(format!(
+        "{volume} is backed up together with the other volumes of its services, \
+         or dumped if jaco.yaml has a `dump` command."
+    ));
+    plan.add_step(
+        "Unless it is a dump, its writers are paused for a moment, \
+         or restarted if it has `consistency: stop`.",
+    );
+    plan.add_step("Older backups are then deleted according to `keep`.");
+    Ok(plan)
+}
+
+/// Describes a move or a restore by the result of its dry run.
+async fn plan_transfer(
+    visit: &Visit,
+    dry_run: Result<VolumeTransfer, Error>,
+) -> Result<ActionPlan, Error> {
+    let target = match &dry_run {
+        Ok(transfer) => Some(transfer.to.clone()),
+        Err(_) => read_target_node(visit)?,
     };
-    let nodes = client.nodes().await?;
-    let chosen = planned.as_ref().ok().map(|transfer| &transfer.to).or(requested.as_ref());
-    plan.details = html! { div { small { "Target node" } nav.periods aria-label="Target node" {
-        @for node in nodes.iter().map(|row| &row.node.name) {
-            a href=(visit.link_with("to", node.as_str())) aria-current=[(chosen == Some(node)).then_some("true")] { (node) }
-        }
-    } } };
-    let transfer = match planned {
+    let details = render_node_choice(visit, target.as_ref()).await?;
+
+    match dry_run {
+        Ok(transfer) => Ok(ActionPlan { details, ..describe_transfer(&transfer) }),
+        // Another node may be able to take the volume, so the choice stays on the page.
         Err(error)
             if matches!(error.code(), Some(ErrorCode::TransferFailed | ErrorCode::DiskFull)) =>
         {
-            return Ok(ActionPlan { obstacle: Some(error), ..plan });
+            Ok(ActionPlan { details, obstacle: Some(error), ..ActionPlan::default() })
         }
-        other => other?,
-    };
+        Err(error) => Err(error),
+    }
+}
+
+async fn render_node_choice(visit: &Visit, chosen: Option<&NodeName>) -> Result<Markup, Error> {
+    let nodes = visit.client.nodes().await?;
+
+    Ok(html! {
+        div {
+            small { "Target node" }
+            nav.periods aria-label="Target node" {
+                @for node in nodes.iter().map(|row| &row.node.name) {
+                    @let url = visit.link_with("to", node.as_str());
+                    a href=(url) aria-current=[current_if(chosen == Some(node))] { (node) }
+                }
+            }
+        }
+    })
+}
+
+fn describe_transfer(transfer: &VolumeTransfer) -> ActionPlan {
     let volumes = VolumeRef::join(&transfer.volumes);
     let size = units::bytes(transfer.total_bytes);
     let to = &transfer.to;
-    plan.steps.push(match &transfer.backup {
-        Some(backup) => format!("{volumes} ({size}) on {to} returns to the backup of {}. Later writes are no longer in it.", backup.taken_at),
-        None => format!("{volumes} ({size}) is copied from {} to {to}, with about {} of downtime at the end.", transfer.from, units::span(transfer.expected_downtime.to_std())),
+    let mut plan = ActionPlan::default();
+
+    plan.add_step(match &transfer.backup {
+        Some(backup) => format!(
+            "{volumes} ({size}) on {to} returns to the backup of {}. \
+             Later writes are no longer in it.",
+            backup.taken_at
+        ),
+        None => format!(
+            "{volumes} ({size}) is copied from {} to {to}, with about {} of downtime at the end.",
+            transfer.from,
+            units::span(transfer.expected_downtime.to_std())
+        ),
     });
-    plan.steps.extend(
-        transfer
-            .services
-            .iter()
-            .map(|service| format!("`{service}` is stopped, and started again on {to}.")),
-    );
-    plan.steps.extend(
-        transfer
-            .reason
-            .iter()
-            .map(|warning| format!("Note that {warning}."))
-            .chain(["The previous data stays for a week.".to_owned()]),
-    );
-    plan.fixed.extend(
-        transfer
-            .backup
-            .iter()
-            .map(|backup| ("at", backup.taken_at.to_string()))
-            .chain([("to", to.to_string())]),
-    );
-    Ok(plan)
+    for service in &transfer.services {
+        plan.add_step(format!("`{service}` is stopped, and started again on {to}."));
+    }
+    if let Some(warning) = &transfer.reason {
+        plan.add_step(format!("Note that {warning}."));
+    }
+    plan.add_step("The previous data stays for a week.");
+
+    // Without these, the cluster might choose a newer backup or another node than the page shows.
+    if let Some(backup) = &transfer.backup {
+        plan.fixed.push(("at", backup.taken_at.to_string()));
+    }
+    plan.fixed.push(("to", to.to_string()));
+
+    plan
 }

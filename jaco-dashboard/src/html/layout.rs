@@ -1,12 +1,13 @@
-//! The frame around each page, and the pages for errors and for visitors without a session.
+//! The frame around each page, and the pages for errors and for browsers without a session.
 
 use http::StatusCode;
-use jaco_client::Error;
+use jaco_client::{Error, model::Role};
 use maud::{DOCTYPE, Markup, html};
 
 use super::{note, prose};
 use crate::visit::Visit;
 
+/// The pages in the navigation, with their labels.
 const SECTIONS: [(&str, &str); 6] = [
     ("", "Overview"),
     ("logs", "Logs"),
@@ -16,22 +17,56 @@ const SECTIONS: [(&str, &str); 6] = [
     ("timeline", "Timeline"),
 ];
 
+/// How often the browser fetches a page again.
+#[derive(Clone, Copy)]
+pub(crate) enum Refresh {
+    Never,
+    /// For a page that shows a rollout or a transfer.
+    Fast,
+    Logs,
+    Normal,
+    /// For a page that is expensive to render.
+    Slow,
+}
+
+impl Refresh {
+    fn seconds(self) -> Option<u8> {
+        match self {
+            Self::Never => None,
+            Self::Fast => Some(1),
+            Self::Logs => Some(2),
+            Self::Normal => Some(3),
+            Self::Slow => Some(10),
+        }
+    }
+}
+
+/// The contents of a page, without its frame.
 pub(crate) struct Page {
-    pub(crate) title: String,
+    title: String,
     /// The controls beside the title.
-    pub(crate) tools: Markup,
-    pub(crate) body: Markup,
-    /// The seconds between two updates; absent if the page does not change.
-    pub(crate) refresh: Option<u8>,
+    tools: Markup,
+    body: Markup,
+    refresh: Refresh,
 }
 
 impl Page {
-    pub(crate) fn new(title: impl ToString, tools: Markup, body: Markup) -> Self {
-        Self { title: title.to_string(), tools, body, refresh: Some(3) }
+    /// Creates a page that updates itself.
+    pub(crate) fn new(title: impl ToString, body: Markup) -> Self {
+        Self { title: title.to_string(), tools: html! {}, body, refresh: Refresh::Normal }
     }
 
+    /// Creates a page that does not change.
     pub(crate) fn fixed(title: impl ToString, body: Markup) -> Self {
-        Self { refresh: None, ..Self::new(title, html! {}, body) }
+        Self::new(title, body).with_refresh(Refresh::Never)
+    }
+
+    pub(crate) fn with_tools(self, tools: Markup) -> Self {
+        Self { tools, ..self }
+    }
+
+    pub(crate) fn with_refresh(self, refresh: Refresh) -> Self {
+        Self { refresh, ..self }
     }
 }
 
@@ -52,32 +87,63 @@ fn render_document(title: &str, body: &Markup) -> Markup {
     }
 }
 
-pub(crate) fn render_page(visit: &Visit, Page { title, tools, body, refresh }: Page) -> Markup {
+pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
     let body = html! {
+        (render_header(visit))
+        // The script says here when it cannot update the page.
+        p #offline role="status" {}
+        main #main data-refresh=[page.refresh.seconds()] {
+            div.heading { h1 { (page.title) } (page.tools) }
+            (page.body)
+        }
+    };
+    render_document(&page.title, &body)
+}
+
+fn render_header(visit: &Visit) -> Markup {
+    html! {
         header.top {
             a.skip href="#main" { "Skip to content" }
             a.brand href="./" { img src="/icon.svg" alt=""; "JACO" }
+
             nav aria-label="Sections" {
-                @for (page, label) in SECTIONS { a href={ "./" (page) } aria-current=[(visit.page == page).then_some("page")] { (label) } }
+                @for (page, label) in SECTIONS {
+                    @let current = if visit.page == page { Some("page") } else { None };
+                    a href={ "./" (page) } aria-current=[current] { (label) }
+                }
             }
+
             form method="post" action="./sign-out" {
-                @if let Some(who) = &visit.who { span { (who.identity) " · " (format!("{:?}", who.role).to_lowercase()) } }
+                @if let Some(who) = &visit.who {
+                    span { (who.identity) " · " (name_role(who.role)) }
+                }
                 button name="form_key" value=(visit.form_key) { "Sign out" }
             }
         }
-        p #offline role="status" {}
-        main #main data-refresh=[refresh] {
-            div.heading { h1 { (title) } (tools) }
-            (body)
-        }
-    };
-    render_document(&title, &body)
+    }
+}
+
+fn name_role(role: Role) -> &'static str {
+    match role {
+        Role::Viewer => "viewer",
+        Role::Deployer => "deployer",
+        Role::Admin => "admin",
+    }
 }
 
 pub(crate) fn render_error(error: &Error) -> Markup {
-    let message =
-        if let Error::Api(error) = error { error.message.clone() } else { error.to_string() };
-    html! { div.card.problem.bad role="alert" { p { (prose(&message)) } (note(error.hint())) } }
+    // The code of an API error is for scripts.
+    let message = match error {
+        Error::Api(error) => error.message.clone(),
+        other => other.to_string(),
+    };
+
+    html! {
+        div.card.problem.bad role="alert" {
+            p { (prose(&message)) }
+            (note(error.hint()))
+        }
+    }
 }
 
 pub(crate) fn describe_failure(status: StatusCode, error: &Error) -> Page {
@@ -87,10 +153,12 @@ pub(crate) fn describe_failure(status: StatusCode, error: &Error) -> Page {
         StatusCode::SERVICE_UNAVAILABLE => "The cluster does not respond",
         _ => "That did not work",
     };
-    Page::fixed(
-        title,
-        html! { (render_error(error)) p { a.button href="./" { "Back to the overview" } } },
-    )
+
+    let body = html! {
+        (render_error(error))
+        p { a.button href="./" { "Back to the overview" } }
+    };
+    Page::fixed(title, body)
 }
 
 pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Markup {
@@ -98,14 +166,21 @@ pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Markup 
         main.entrance {
             h1.brand { img src="/icon.svg" alt=""; "Sign in to JACO" }
             @if let Some(error) = error { (render_error(error)) }
+
             @if has_login {
                 form.card.stack method="post" {
-                    label { "Token" input type="password" name="token" autocomplete="current-password" required autofocus; }
+                    label {
+                        "Token"
+                        input type="password" name="token" autocomplete="current-password"
+                            required autofocus;
+                    }
                     button.primary { "Sign in" }
                     (note(Some("An administrator creates tokens with `jaco token issue`.")))
                 }
             } @else {
-                p.card { (prose("A link works only once. Run `jaco dashboard` again for a new one.")) }
+                p.card {
+                    (prose("A link works only once. Run `jaco dashboard` again for a new one."))
+                }
             }
         }
     };

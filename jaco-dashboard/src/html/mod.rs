@@ -1,66 +1,50 @@
 //! The parts that pages share. `maud` escapes every value.
 
+mod badges;
 pub(crate) mod charts;
 pub(crate) mod layout;
 pub(crate) mod problems;
 
 use std::fmt::Display;
 
-use jaco_client::model::{DeploymentName, Difference, ReplicaStatus, Timestamp, units};
+use jaco_client::model::{
+    DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, Timestamp, units,
+};
 use maud::{Markup, html};
 
-use crate::visit::{Visit, link};
+use self::badges::BadgeState as _;
+pub(crate) use self::badges::{Tone, badge};
+use crate::visit::{Visit, link_to};
+
+const PERIODS: [&str; 4] = ["5m", "1h", "24h", "7d"];
 
 /// Removes colour codes, and replaces other control characters and those that reorder text.
 pub(crate) fn remove_controls(text: &str) -> String {
     let mut parts = text.split("\u{1b}[");
-    let plain: String = parts
-        .next()
-        .into_iter()
-        .chain(parts.map(|part| {
-            part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';')
-                .strip_prefix(['m', 'K'])
-                .unwrap_or(part)
-        }))
-        .collect();
-    plain.replace(
-        |c: char| {
-            (c.is_control() && !"\n\t".contains(c))
-                || matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-        },
-        "\u{fffd}",
-    )
-}
+    let mut plain = parts.next().unwrap_or_default().to_owned();
 
-/// Returns the colour class of a state.
-fn choose_tone(state: &str) -> &'static str {
-    match state {
-        "active" | "running" | "ready" | "in_use" | "issued" | "imported" | "done" | "serving" => {
-            "good"
-        }
-        "failed"
-        | "down"
-        | "lost"
-        | "missing"
-        | "isolation_unavailable"
-        | "rollout_failed"
-        | "node_down"
-        | "certificate_failed" => "bad",
-        "degraded" | "missed" | "diverged" | "unprotected" => "warn",
-        "pending" | "pulling" | "starting" | "updating" | "stopping" | "draining" | "joining"
-        | "copying" | "archiving" | "installing" | "renewing" => "busy",
-        _ => "idle",
+    // Each further part follows the beginning of an escape sequence, such as `31;1m`.
+    for part in parts {
+        let after_numbers = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        plain.push_str(after_numbers.strip_prefix(['m', 'K']).unwrap_or(part));
     }
+
+    plain.replace(is_deceptive, "\u{fffd}")
 }
 
-pub(crate) fn badge(state: impl Display) -> Markup {
-    let state = state.to_string().to_lowercase();
-    html! { span.state.(choose_tone(&state)) { (state.replace('_', " ")) } }
+fn is_deceptive(c: char) -> bool {
+    let is_control = c.is_control() && c != '\n' && c != '\t';
+    let reorders_text = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    is_control || reorders_text
 }
 
-/// Shows a message, with its commands as code.
+/// Shows a message, with the parts between backticks as code.
 pub(crate) fn prose(text: &str) -> Markup {
-    html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
+    html! {
+        @for (index, part) in text.split('`').enumerate() {
+            @if index % 2 == 1 { code { (part) } } @else { (part) }
+        }
+    }
 }
 
 pub(crate) fn plain(value: impl Display) -> Markup {
@@ -69,30 +53,57 @@ pub(crate) fn plain(value: impl Display) -> Markup {
 
 /// Shows a secondary line, if there is one.
 pub(crate) fn note(text: Option<impl Display>) -> Markup {
-    html! { @if let Some(text) = text { small { (prose(&text.to_string())) } } }
+    html! {
+        @if let Some(text) = text { small { (prose(&text.to_string())) } }
+    }
 }
 
+/// Shows a message in place of missing content.
 pub(crate) fn empty(text: &str) -> Markup {
     html! { p.empty { (prose(text)) } }
 }
 
+/// Shows a time relative to now, with the exact time as its tooltip.
 pub(crate) fn time(now: Timestamp, at: Timestamp) -> Markup {
-    html! { time datetime=(at) title=(at) { @if at.since(now).as_secs() > 0 { "in " (units::age(at, now)) } @else { (units::age(now, at)) " ago" } } }
+    let is_future = at.since(now).as_secs() > 0;
+
+    html! {
+        time datetime=(at) title=(at) {
+            @if is_future { "in " (units::age(at, now)) } @else { (units::age(now, at)) " ago" }
+        }
+    }
 }
 
-/// Shows a table whose rows become cards on a phone, or a text if it has none.
+/// Shows a table whose rows become cards on a phone, or a message if it has no rows.
 pub(crate) fn table<const N: usize>(
     headers: [&str; N],
     rows: impl IntoIterator<Item = [Markup; N]>,
     otherwise: &str,
 ) -> Markup {
-    let rows = html! { @for row in rows { tr { @for (label, cell) in headers.iter().zip(row) { td data-th=(label) { (cell) } } } } };
-    if rows.0.is_empty() {
+    let rows = Vec::from_iter(rows);
+    if rows.is_empty() {
         return empty(otherwise);
     }
-    html! { table.card { thead { tr { @for label in headers { th { (label) } } } } tbody { (rows) } } }
+
+    html! {
+        table.card {
+            thead {
+                tr { @for label in headers { th { (label) } } }
+            }
+            tbody {
+                @for row in rows {
+                    tr {
+                        @for (label, cell) in headers.iter().zip(row) {
+                            td data-th=(label) { (cell) }
+                        }
+                    }
+                }
+            }
+        }
+    }
 }
 
+/// Shows a drop-down list. `none` is the label of the empty choice, if that is allowed.
 pub(crate) fn select(
     label: &str,
     name: &str,
@@ -101,42 +112,78 @@ pub(crate) fn select(
     values: impl IntoIterator<Item = impl Display>,
 ) -> Markup {
     html! {
-        label { (label) select name=(name) {
-            @if let Some(text) = none { option value="" { (text) } }
-            @for value in values { option selected[value.to_string() == chosen] { (value) } }
-        } }
+        label {
+            (label)
+            select name=(name) {
+                @if let Some(text) = none { option value="" { (text) } }
+                @for value in values { option selected[value.to_string() == chosen] { (value) } }
+            }
+        }
     }
 }
 
+/// Returns the value of `aria-current` for one of several choices.
+pub(crate) fn current_if(is_current: bool) -> Option<&'static str> {
+    if is_current { Some("true") } else { None }
+}
+
+/// Shows the links that choose the period of a page.
 pub(crate) fn periods(visit: &Visit) -> Markup {
-    html! { nav.periods aria-label="Period" {
-        @for period in ["5m", "1h", "24h", "7d"] {
-            a href=(visit.link_with("period", period)) aria-current=[(period.parse().ok() == visit.period().ok()).then_some("true")] { (period) }
+    let is_chosen =
+        |period: &str| visit.period().is_ok_and(|chosen| period.parse().ok() == Some(chosen));
+
+    html! {
+        nav.periods aria-label="Period" {
+            @for period in PERIODS {
+                @let url = visit.link_with("period", period);
+                a href=(url) aria-current=[current_if(is_chosen(period))] { (period) }
+            }
         }
-    } }
+    }
 }
 
 pub(crate) fn deployment_link(name: &DeploymentName) -> Markup {
-    html! { a.name href=(link("deployment", &[("name", name.as_str())])) { (name) } }
+    html! { a.name href=(link_to("deployment", name.as_str())) { (name) } }
 }
 
 pub(crate) fn explain_link(name: &str) -> Markup {
-    html! { a.name href=(link("explain", &[("name", name)])) { (name) } }
+    html! { a.name href=(link_to("explain", name)) { (name) } }
 }
 
-/// Shows a replica as a link to its explanation. Any state but `running` is spelt out.
+/// Returns the name of a replica without its deployment, such as `web.1`.
+pub(crate) fn shorten_replica(id: &ReplicaId) -> String {
+    format!("{}.{}", id.service, id.slot)
+}
+
+pub(crate) fn name_raft_role(role: RaftRole) -> &'static str {
+    match role {
+        RaftRole::Leader => "Leader",
+        RaftRole::Voter => "Voter",
+        RaftRole::Learner => "Learner",
+    }
+}
+
+/// Shows a replica as a link to its explanation.
 pub(crate) fn chip(replica: &ReplicaStatus, label: impl Display) -> Markup {
     let id = replica.id.to_string();
-    let state = replica.state.as_str();
-    html! { a.chip.(choose_tone(state)) href=(link("explain", &[("name", &id)])) title=(id) { (label) @if state != "running" { " · " (state) } } }
+    let state = replica.state;
+
+    html! {
+        a.chip.(state.tone().class()) href=(link_to("explain", &id)) title=(id) {
+            (label)
+            // Colour alone must not be the only sign of trouble.
+            @if state != ReplicaState::Running { " · " (state) }
+        }
+    }
 }
 
+/// Shows the differences between two revisions.
 pub(crate) fn differences(all: &[Difference]) -> Markup {
     html! {
         @if all.is_empty() { (empty("The two revisions have no visible differences.")) }
         @for difference in all {
             div.card.diff {
-                p { b { (difference.subject) } " " (badge(format!("{:?}", difference.change))) }
+                p { b { (difference.subject) } " " (badge(&difference.change)) }
                 @for (field, (old, new)) in &difference.fields {
                     @if let Some(old) = old { del { "− " (field) ": " (old) } }
                     @if let Some(new) = new { ins { "+ " (field) ": " (new) } }

@@ -1,53 +1,104 @@
 //! Shows problems, each with its cause, its last output and the next step.
 
-use jaco_client::model::{ClusterProblem, ProblemKind, units};
+use jaco_client::model::{ClusterProblem, ProblemKind, ProblemSubject, units};
 use maud::{Markup, html};
 
 use super::{prose, time};
 use crate::{
     actions::Action,
-    visit::{Visit, link},
+    visit::{Visit, link_to},
 };
 
-const MAX_SHOWN: usize = 5;
-const MAX_LINES: usize = 4;
+const MAX_SHOWN_PROBLEMS: usize = 5;
+const MAX_OUTPUT_LINES: usize = 4;
+const MAX_LINE_CHARS: usize = 200;
 
 pub(crate) fn render_problems(visit: &Visit, all: &[ClusterProblem]) -> Markup {
-    let shown =
-        if visit.fields.text("problems") == "all" { all } else { &all[..all.len().min(MAX_SHOWN)] };
+    let wants_all = visit.fields.text("problems") == "all";
+    let limit = if wants_all { all.len() } else { MAX_SHOWN_PROBLEMS };
+
     html! {
         @if !all.is_empty() { h2 { (units::count(all.len(), "problem")) } }
-        @for problem in shown {
-            article.card.problem.bad[problem.is_critical].warn[!problem.is_critical] {
-                div.heading {
-                    h3 { (problem.title) }
-                    span.state { @if problem.is_critical { "critical" } @else { "warning" } }
-                    small { "began " (time(visit.now, problem.since)) }
-                }
-                dl {
-                    dt { "Cause" } dd { (prose(&problem.cause)) }
-                    @if !problem.effects.is_empty() { dt { "Effects" } dd { @for effect in &problem.effects { p { (effect) } } } }
-                    @if let Some(lines) = problem.last_output.rchunks(MAX_LINES).next() { dt { "Output" } dd { pre { @for line in lines { (format!("{line:.200}\n")) } } } }
-                    dt { "Next" } dd.tools { (render_remedies(visit, problem)) code.command { (problem.command) } }
-                }
-            }
+        @for problem in all.iter().take(limit) { (render_problem(visit, problem)) }
+        @if all.len() > limit {
+            p { a.button href=(visit.link_with("problems", "all")) { "Show all problems" } }
         }
-        @if shown.len() < all.len() { p { a.button href=(visit.link_with("problems", "all")) { "Show all problems" } } }
     }
 }
 
+fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
+    let first_line = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
+    let output = &problem.last_output[first_line..];
+
+    html! {
+        article.card.problem.bad[problem.is_critical].warn[!problem.is_critical] {
+            div.heading {
+                h3 { (problem.title) }
+                span.state { @if problem.is_critical { "critical" } @else { "warning" } }
+                small { "began " (time(visit.now, problem.since)) }
+            }
+            dl {
+                dt { "Cause" }
+                dd { (prose(&problem.cause)) }
+
+                @if !problem.effects.is_empty() {
+                    dt { "Effects" }
+                    dd { @for effect in &problem.effects { p { (effect) } } }
+                }
+
+                @if !output.is_empty() {
+                    dt { "Output" }
+                    dd { pre { @for line in output { (format!("{line:.MAX_LINE_CHARS$}\n")) } } }
+                }
+
+                dt { "Next" }
+                dd.tools {
+                    (render_remedies(visit, problem))
+                    code.command { (problem.command) }
+                }
+            }
+        }
+    }
+}
+
+/// Shows a link to the page with the details of a problem, and the action that may end it.
 fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
-    let (scope, name) = problem.id.split_once('/').unwrap_or_default();
-    let (page, label, action) = match (scope, problem.kind) {
-        ("service", ProblemKind::ServiceBlocked) => ("explain", "Explain", None),
-        ("service", ProblemKind::RunFailed) => ("logs", "Logs", Some(Action::Run)),
-        ("service", _) => ("logs", "Logs", Some(Action::Restart)),
-        ("rollout", _) => ("revisions", "History", None),
-        ("volume", _) => ("volumes", "Volumes", Some(Action::BackUp)),
-        ("failover", _) => ("volumes", "Volumes", None),
-        ("certificate" | "route" | "ports", _) => ("routes", "Routes", None),
-        ("node" | "disk", _) => ("nodes", "Nodes", None),
-        _ => return html! {},
+    let page_button = |page: &str, label: &str, name: &str| {
+        html! { a.button href=(link_to(page, name)) { (label) } }
     };
-    html! { a.button href=(link(page, &[("name", name)])) { (label) } @if let Some(action) = action { (action.button(visit, name)) } }
+
+    match problem.about() {
+        Some(ProblemSubject::Service { deployment, service }) => {
+            let id = format!("{deployment}/{service}");
+            match problem.kind {
+                // It has no logs yet, and a restart would be blocked in the same way.
+                ProblemKind::ServiceBlocked => page_button("explain", "Explain", &id),
+                ProblemKind::RunFailed => html! {
+                    (page_button("logs", "Logs", &id))
+                    (Action::Run.button(visit, &id))
+                },
+                _ => html! {
+                    (page_button("logs", "Logs", &id))
+                    (Action::Restart.button(visit, &id))
+                },
+            }
+        }
+        Some(ProblemSubject::Rollout(deployment)) => {
+            page_button("revisions", "History", deployment.as_str())
+        }
+        Some(ProblemSubject::Volume { id }) => html! {
+            (page_button("volumes", "Volumes", &id))
+            (Action::BackUp.button(visit, &id))
+        },
+        Some(ProblemSubject::Failover { id }) => page_button("volumes", "Volumes", &id),
+        Some(ProblemSubject::Certificate { domain }) => page_button("routes", "Routes", &domain),
+        Some(ProblemSubject::Route { address }) => page_button("routes", "Routes", &address),
+        Some(ProblemSubject::Ports(deployment)) => {
+            page_button("routes", "Routes", deployment.as_str())
+        }
+        Some(ProblemSubject::Node(node) | ProblemSubject::Disk(node)) => {
+            page_button("nodes", "Nodes", node.as_str())
+        }
+        _ => html! {},
+    }
 }

@@ -1,4 +1,6 @@
-//! Shows the merged logs of a deployment, a service or a replica. The script follows them by asking for the lines `after` a time.
+//! Shows the merged logs of a deployment, a service or a replica.
+//!
+//! The script follows them by asking for the lines `after` a time.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -6,13 +8,16 @@ use std::{
 };
 
 use futures::TryStreamExt as _;
-use jaco_client::{Error, LogLine, LogQuery, StatusQuery, model::Timestamp};
+use jaco_client::{Error, LogBatch, LogLine, LogQuery, StatusQuery, StatusView, model::Timestamp};
 use maud::{Markup, html};
 
 use crate::{
-    actions::parse_service,
-    html::{empty, layout::Page, note, periods, remove_controls, select},
-    visit::Visit,
+    html::{
+        empty,
+        layout::{Page, Refresh},
+        note, periods, remove_controls, select, shorten_replica,
+    },
+    visit::{ServiceSelection, Visit},
 };
 
 const MAX_LINES: usize = 500;
@@ -21,6 +26,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time that each update reads again, because the clocks of nodes differ.
 const OVERLAP_MS: u64 = 5000;
 
+/// The newest lines that match a search.
 #[derive(Default)]
 struct Excerpt {
     lines: VecDeque<LogLine>,
@@ -29,110 +35,178 @@ struct Excerpt {
     newest: Timestamp,
 }
 
+impl Excerpt {
+    /// Adds the lines that contain `search`, which is in lower case.
+    fn add(&mut self, batch: LogBatch, search: &str) {
+        for gap in batch.gaps {
+            self.notices.push(format!("Lines from {} are missing: {}.", gap.node, gap.message));
+        }
+
+        for mut line in batch.lines {
+            self.newest = self.newest.max(line.at);
+
+            // Colour codes within a word must not hide it from the search.
+            line.text = remove_controls(line.text.trim_end());
+            if !line.text.to_lowercase().contains(search) {
+                continue;
+            }
+
+            if line.text.len() > MAX_LINE_BYTES {
+                line.text.truncate(line.text.floor_char_boundary(MAX_LINE_BYTES));
+                line.text.push('…');
+            }
+            self.lines.push_back(line);
+        }
+
+        let surplus = self.lines.len().saturating_sub(MAX_LINES);
+        self.lines.drain(..surplus);
+    }
+}
+
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let status = visit.client.status(&StatusQuery::default()).await?;
-    let search = visit.fields.text("search");
+
     let mut name = visit.fields.text("name");
-    let mut sources: Vec<_> = status
-        .deployments()
-        .flat_map(|d| {
-            [d.name.to_string()]
-                .into_iter()
-                .chain(d.services.iter().map(|s| format!("{}/{}", d.name, s.name)))
-        })
-        .collect();
     if name.is_empty() {
         let Some(first) = status.deployments().next() else {
-            return Ok(Page::fixed(
-                "Logs",
-                empty("Nothing is deployed yet, so there are no logs."),
-            ));
+            let body = empty("Nothing is deployed yet, so there are no logs.");
+            return Ok(Page::fixed("Logs", body));
         };
         name = first.name.as_str();
     }
-    sources.extend(Some(name.to_owned()).filter(|name| !sources.contains(name)));
-    let since = visit.fields.parse("after")?.map_or(visit.since()?, Timestamp);
-    let Excerpt { lines, notices, newest } =
-        read(visit, name, since, &search.to_lowercase()).await?;
-    let mut repeats = BTreeMap::new();
+
+    let search = visit.fields.text("search");
+    let after = visit.fields.parse("after")?.map(Timestamp);
+    let since = after.unwrap_or(visit.since()?);
+    let excerpt = read_excerpt(visit, name, since, &search.to_lowercase()).await?;
+
+    let next_after = excerpt.newest.0.saturating_sub(OVERLAP_MS).max(since.0);
+    let next_url = visit.link_with("after", &next_after.to_string());
+
     let body = html! {
         form.filter action="./logs" role="search" {
-            (select("Source", "name", name, None, &sources))
+            (select("Source", "name", name, None, list_sources(&status, name)))
             label { "Search" input type="search" name="search" value=(search); }
             input type="hidden" name="period" value=(visit.fields.text("period"));
             button { "Show" }
         }
-        div #notices { @for notice in notices { (note(Some(notice))) } }
+
+        div #notices {
+            @for notice in &excerpt.notices { (note(Some(notice))) }
+        }
+
         div #log.card role="log" aria-live="off" aria-label="Log lines" tabindex="0"
-            data-next=(visit.link_with("after", &newest.0.saturating_sub(OVERLAP_MS).max(since.0).to_string())) {
-            @if lines.len() == MAX_LINES { p.gap { "Earlier lines are left out. Search, or run " code { "jaco logs " (name) } "." } }
-            @for line in &lines {
-                @let repeat = repeats.entry((&line.replica, line.at)).and_modify(|count| *count += 1).or_insert(0);
-                p id={ (line.replica) "-" (line.at.0) "-" (repeat) } {
-                    time datetime=(line.at) title=(line.at) { (line.at.to_string()[11..19]) }
-                    b title=(line.node) { (line.replica.to_string().split_once('.').unwrap_or_default().1) }
-                    span { (highlight(&line.text, search)) }
+            data-next=(next_url)
+        {
+            @if excerpt.lines.len() == MAX_LINES {
+                p.gap {
+                    "Earlier lines are left out. Search, or run " code { "jaco logs " (name) } "."
                 }
             }
+            (render_lines(&excerpt.lines, search))
         }
+
         small { "Times are in UTC. Scroll up to stop following." }
     };
-    Ok(Page { refresh: Some(2), ..Page::new("Logs", periods(visit), body) })
+    Ok(Page::new("Logs", body).with_tools(periods(visit)).with_refresh(Refresh::Logs))
 }
 
-async fn read(visit: &Visit, name: &str, since: Timestamp, search: &str) -> Result<Excerpt, Error> {
-    let mut query = LogQuery {
-        since: Some(since),
-        tail: search.is_empty().then_some(MAX_LINES as u32),
-        replica: name.parse().ok(),
-        ..LogQuery::default()
-    };
-    if query.replica.is_none() {
-        (query.deployment, query.service) =
-            parse_service(name).map(|(deployment, service)| (Some(deployment), service))?;
+/// Lists all deployments and services, and the chosen source even if it is a replica.
+fn list_sources(status: &StatusView, chosen: &str) -> Vec<String> {
+    let mut sources = Vec::new();
+    for deployment in status.deployments() {
+        sources.push(deployment.name.to_string());
+        for service in &deployment.services {
+            sources.push(format!("{}/{}", deployment.name, service.name));
+        }
     }
+
+    if !sources.iter().any(|source| source == chosen) {
+        sources.push(chosen.to_owned());
+    }
+    sources
+}
+
+async fn read_excerpt(
+    visit: &Visit,
+    name: &str,
+    since: Timestamp,
+    search: &str,
+) -> Result<Excerpt, Error> {
+    let mut query = LogQuery { since: Some(since), ..LogQuery::default() };
+
+    // A search must see all lines of the period.
+    if search.is_empty() {
+        query.tail = Some(MAX_LINES as u32);
+    }
+
+    if let Ok(replica) = name.parse() {
+        query.replica = Some(replica);
+    } else {
+        let selection = ServiceSelection::parse(name)?;
+        query.deployment = Some(selection.deployment);
+        query.service = selection.service;
+    }
+
     let mut batches = visit.client.logs(&query).await?;
     let mut excerpt = Excerpt::default();
-    let collect = async {
+    let reading = async {
         while let Some(batch) = batches.try_next().await? {
-            excerpt.notices.extend(
-                batch
-                    .gaps
-                    .into_iter()
-                    .map(|gap| format!("Lines from {} are missing: {}.", gap.node, gap.message)),
-            );
-            for mut line in batch.lines {
-                excerpt.newest = excerpt.newest.max(line.at);
-                line.text = remove_controls(line.text.trim_end());
-                if line.text.to_lowercase().contains(search) {
-                    if line.text.len() > MAX_LINE_BYTES {
-                        line.text
-                            .replace_range(line.text.floor_char_boundary(MAX_LINE_BYTES).., "…");
-                    }
-                    excerpt.lines.push_back(line);
-                }
-            }
-            excerpt.lines.drain(..excerpt.lines.len().saturating_sub(MAX_LINES));
+            excerpt.add(batch, search);
         }
         Ok::<_, Error>(())
     };
-    if tokio::time::timeout(READ_TIMEOUT, collect).await.ok().transpose()?.is_none() {
-        excerpt.notices.push(
-            "Reading took too long, so lines may be missing. Choose a shorter period.".to_owned(),
-        );
+
+    match tokio::time::timeout(READ_TIMEOUT, reading).await {
+        Ok(result) => result?,
+        Err(_) => {
+            let notice = "Reading took too long, so lines may be missing. Choose a shorter period.";
+            excerpt.notices.push(notice.to_owned());
+        }
     }
     Ok(excerpt)
 }
 
-fn highlight(text: &str, search: &str) -> Markup {
-    match text
-        .to_ascii_lowercase()
-        .find(&search.to_ascii_lowercase())
-        .filter(|_| !search.is_empty())
-    {
-        Some(at) => {
-            html! { (text[..at]) mark { (text[at..at + search.len()]) } (text[at + search.len()..]) }
-        }
-        None => html! { (text) },
+/// Shows lines, each with an id by which the script recognises it in the next update.
+fn render_lines(lines: &VecDeque<LogLine>, search: &str) -> Markup {
+    // A replica may write several lines in one millisecond.
+    let mut counts = BTreeMap::<_, u32>::new();
+
+    let mut rendered = Vec::new();
+    for line in lines {
+        let count = counts.entry((&line.replica, line.at)).or_default();
+        let id = format!("{}-{}-{count}", line.replica, line.at.0);
+        *count += 1;
+
+        rendered.push(html! {
+            p id=(id) {
+                time datetime=(line.at) title=(line.at) { (format_time_of_day(line.at)) }
+                b title=(line.node) { (shorten_replica(&line.replica)) }
+                span { (highlight(&line.text, search)) }
+            }
+        });
     }
+
+    html! { @for line in rendered { (line) } }
+}
+
+/// Formats the time of day in UTC, such as `14:03:59`.
+fn format_time_of_day(at: Timestamp) -> String {
+    let seconds = at.0 / 1000;
+    format!("{:02}:{:02}:{:02}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60)
+}
+
+/// Marks the first match of a search.
+fn highlight(text: &str, search: &str) -> Markup {
+    if search.is_empty() {
+        return html! { (text) };
+    }
+
+    // Only ASCII letters keep their length in lower case, and the offset must fit the original.
+    let Some(start) = text.to_ascii_lowercase().find(&search.to_ascii_lowercase()) else {
+        return html! { (text) };
+    };
+    let end = start + search.len();
+
+    html! { (text[..start]) mark { (text[start..end]) } (text[end..]) }
 }

@@ -1,6 +1,8 @@
-//! The pages. Each reads what it shows through the visitor's client.
+//! The pages. Each reads what it shows through the user's client.
 
+mod backups;
 mod deployment;
+mod explain;
 mod logs;
 mod nodes;
 mod overview;
@@ -11,49 +13,22 @@ mod volumes;
 
 use futures::FutureExt as _;
 use jaco_client::Error;
-use maud::html;
 
-use crate::{
-    actions,
-    html::{layout::Page, prose},
-    visit::{Visit, link},
-};
+use crate::{actions, html::layout::Page, visit::Visit};
 
 pub(crate) async fn render(visit: &Visit) -> Result<Page, Error> {
-    match &*visit.page {
+    let page = match visit.page.as_str() {
         "" => overview::render(visit).boxed(),
         "deployment" => deployment::render(visit).boxed(),
         "revisions" => revisions::render(visit).boxed(),
-        "explain" => explain(visit).boxed(),
+        "explain" => explain::render(visit).boxed(),
         "logs" => logs::render(visit).boxed(),
         "nodes" => nodes::render(visit).boxed(),
         "volumes" => volumes::render(visit).boxed(),
-        "backups" => volumes::render_backups(visit).boxed(),
+        "backups" => backups::render(visit).boxed(),
         "routes" => routes::render(visit).boxed(),
         "timeline" => timeline::render(visit).boxed(),
         _ => actions::preview(visit).boxed(),
-    }
-    .await
-}
-
-async fn explain(visit: &Visit) -> Result<Page, Error> {
-    let name = visit.fields.text("name");
-    let all = visit.client.explain(name).await?;
-    let has_logs = all
-        .iter()
-        .any(|text| !text.subject.starts_with("route ") && !text.subject.starts_with("volume "));
-    let body = html! {
-        @for text in &all {
-            h2 { "About the " (text.subject) }
-            dl.card {
-                dt { "State" } dd { (prose(&text.state)) }
-                @for (heading, lines) in text.sections() { dt { (heading) } dd { @for line in lines { p { (prose(line)) } } } }
-            }
-        }
     };
-    Ok(Page::new(
-        name,
-        html! { @if has_logs { a.button href=(link("logs", &[("name", name)])) { "Logs" } } },
-        body,
-    ))
+    page.await
 }

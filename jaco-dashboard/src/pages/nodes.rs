@@ -1,50 +1,97 @@
 //! Shows each node with its usage and its replicas.
 
 use jaco_client::{
-    Error, NodeSummary, StatusQuery,
-    model::{Availability, NodeVersion, units},
+    Error, NodeSummary, StatusQuery, StatusView,
+    model::{Availability, Node, NodeVersion, UsageHistory, units},
 };
-use maud::html;
+use maud::{Markup, html};
 
 use crate::{
     actions::Action,
-    html::{badge, charts::Measure::*, chip, layout::Page, note, periods},
+    html::{
+        badge,
+        charts::{Curve, Measure},
+        chip,
+        layout::Page,
+        name_raft_role, note, periods,
+    },
     visit::Visit,
 };
+
+const GRAPH_POINTS: u32 = 60;
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let query = StatusQuery::default();
     let (nodes, status, usage) = tokio::try_join!(
         visit.client.nodes(),
         visit.client.status(&query),
-        visit.read_usage(60, None)
+        visit.read_usage(GRAPH_POINTS, None)
     )?;
+
     let body = html! {
-        @for NodeSummary { node, role, replicas, .. } in &nodes {
-            @let name = node.name.as_str();
-            @let facts = &node.facts;
-            @let action = if node.availability == Availability::Active { Action::Drain } else { Action::Uncordon };
-            article.card.stack id={ "node-" (name) } {
-                div.heading { h2 { (name) } (badge(node.status)) (action.button(visit, name)) }
-                small {
-                    (format!("{role:?}")) " · " (facts.api_addr.ip()) " · " (units::count(facts.cpu_millis.div_ceil(1000) as usize, "core"))
-                    " · " (units::bytes(facts.memory_bytes)) " · JACO " (NodeVersion::from(&*facts.version).describe())
-                    @for (key, value) in &node.labels { " · " code { (key) "=" (value) } }
-                }
-                (note(node.reason.as_ref()))
-                @if let series @ Some(_) = usage.nodes.get(name) {
-                    div.charts {
-                        @for (measure, capacity) in [(Cpu, facts.cpu_millis as f32 / 1000.0), (Memory, facts.memory_bytes as f32), (Network, 0.0)] {
-                            (measure.of(series).with_capacity(capacity).chart(&usage, &[]))
-                        }
-                    }
-                }
-                div {
-                    small { (units::count(*replicas as usize, "replica")) }
-                    @for replica in status.replicas().filter(|replica| replica.node == node.name) { (chip(replica, &replica.id)) }
+        @for row in &nodes { (render_node(visit, row, &status, &usage)) }
+    };
+    Ok(Page::new("Nodes", body).with_tools(periods(visit)))
+}
+
+fn render_node(
+    visit: &Visit,
+    row: &NodeSummary,
+    status: &StatusView,
+    usage: &UsageHistory,
+) -> Markup {
+    let node = &row.node;
+    let name = node.name.as_str();
+    let is_active = node.availability == Availability::Active;
+    let action = if is_active { Action::Drain } else { Action::Uncordon };
+    let replicas = status.replicas().filter(|replica| replica.node == node.name);
+
+    html! {
+        article.card.stack id={ "node-" (name) } {
+            div.heading { h2 { (name) } (badge(&node.status)) (action.button(visit, name)) }
+            (render_facts(row))
+            (note(node.reason.as_ref()))
+
+            @if let Some(series) = usage.nodes.get(name) {
+                div.charts {
+                    (trace_cpu(node, usage).chart(usage, &[]))
+                    (trace_memory(node, usage).chart(usage, &[]))
+                    (Measure::Network.of(Some(series)).chart(usage, &[]))
                 }
             }
+
+            div {
+                small { (units::count(row.replicas as usize, "replica")) }
+                @for replica in replicas { (chip(replica, &replica.id)) }
+            }
         }
-    };
-    Ok(Page::new("Nodes", periods(visit), body))
+    }
+}
+
+fn render_facts(row: &NodeSummary) -> Markup {
+    let facts = &row.node.facts;
+    let cores = facts.cpu_millis.div_ceil(1000) as usize;
+
+    html! {
+        small {
+            (name_raft_role(row.role))
+            " · " (facts.api_addr.ip())
+            " · " (units::count(cores, "core"))
+            " · " (units::bytes(facts.memory_bytes))
+            " · JACO " (NodeVersion::from(facts.version.as_str()).describe())
+            @for (key, value) in &row.node.labels { " · " code { (key) "=" (value) } }
+        }
+    }
+}
+
+/// Returns the busy cores of a node, out of all its cores.
+pub(super) fn trace_cpu(node: &Node, usage: &UsageHistory) -> Curve {
+    let series = usage.nodes.get(node.name.as_str());
+    Measure::Cpu.of(series).with_capacity(node.facts.cpu_millis as f32 / 1000.0)
+}
+
+/// Returns the used memory of a node, out of all its memory.
+pub(super) fn trace_memory(node: &Node, usage: &UsageHistory) -> Curve {
+    let series = usage.nodes.get(node.name.as_str());
+    Measure::Memory.of(series).with_capacity(node.facts.memory_bytes as f32)
 }

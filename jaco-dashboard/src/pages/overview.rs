@@ -2,17 +2,18 @@
 
 use jaco_client::{
     Error, NodeSummary, StatusQuery,
-    model::{DeploymentState, DeploymentStatus, UsageHistory, units::count},
+    model::{DeploymentState, DeploymentStatus, UsageHistory, units},
 };
 use maud::{Markup, html};
 
+use super::nodes::{trace_cpu, trace_memory};
 use crate::{
     html::{
         badge,
-        charts::{Measure::*, note_missing_nodes, sum_services},
+        charts::{Measure, note_missing_nodes, sum_services},
         deployment_link, empty,
         layout::Page,
-        periods, plain,
+        name_raft_role, periods, plain,
         problems::render_problems,
         table,
     },
@@ -20,7 +21,7 @@ use crate::{
 };
 
 /// More points would make the page of a hundred deployments larger than 100 KB.
-const POINTS: u32 = 24;
+const GRAPH_POINTS: u32 = 24;
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let client = &visit.client;
@@ -29,69 +30,100 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         client.problems(),
         client.status(&query),
         client.nodes(),
-        visit.read_usage(POINTS, None)
+        visit.read_usage(GRAPH_POINTS, None)
     );
     let problems = if_supported(problems)?;
     let status = status?;
     let nodes = nodes?;
     let usage = usage?;
+
+    // Deployments that need attention come first.
     let mut deployments = Vec::from_iter(status.deployments());
-    let total = sum_services(&usage);
     deployments.sort_by_key(|deployment| {
         matches!(deployment.state, DeploymentState::Active | DeploymentState::Stopped)
     });
-    let body = html! {
-        section {
-            @match problems.as_deref() {
-                None => (empty("This node is too old to report problems and usage. Upgrade it to see them.")),
-                Some([]) => p.card.well.good { b { "All is well." } " " (count(deployments.len(), "deployment")) " on " (count(nodes.len(), "node")) "." },
-                Some(problems) => (render_problems(visit, problems)),
-            }
-        }
-        section.aligned {
-            h2 { "Deployments" }
-            @if !deployments.is_empty() {
-                div.card.charts { @for measure in [Requests, Errors, Latency] { (measure.of(Some(&total)).chart(&usage, &[])) } }
-            }
-            (table(["Name", "State", "Replicas", "Requests", "Errors", "Memory"], deployments.iter().map(|row| list_deployment(row, &usage)),
-                "Nothing is deployed yet. Run `jaco up` in a directory with a compose file."))
-            (note_missing_nodes(&usage))
-        }
-        section.aligned {
-            h2 { "Nodes" }
-            (table(["Name", "State", "Replicas", "CPU", "Memory", "Role"], nodes.iter().map(|row| list_node(row, &usage)), "There are no nodes."))
-        }
+
+    let health = match problems.as_deref() {
+        None => empty("This node is too old to report problems and usage. Upgrade it to see them."),
+        Some([]) => render_all_is_well(deployments.len(), nodes.len()),
+        Some(problems) => render_problems(visit, problems),
     };
-    Ok(Page::new("Overview", periods(visit), body))
+
+    let body = html! {
+        section { (health) }
+        section.aligned { (render_deployments(&deployments, &usage)) }
+        section.aligned { (render_nodes(&nodes, &usage)) }
+    };
+    Ok(Page::new("Overview", body).with_tools(periods(visit)))
+}
+
+fn render_all_is_well(deployments: usize, nodes: usize) -> Markup {
+    html! {
+        p.card.well.good {
+            b { "All is well." }
+            " " (units::count(deployments, "deployment")) " on " (units::count(nodes, "node")) "."
+        }
+    }
+}
+
+fn render_deployments(deployments: &[&DeploymentStatus], usage: &UsageHistory) -> Markup {
+    let total = sum_services(usage);
+
+    let list = table(
+        ["Name", "State", "Replicas", "Requests", "Errors", "Memory"],
+        deployments.iter().map(|row| list_deployment(row, usage)),
+        "Nothing is deployed yet. Run `jaco up` in a directory with a compose file.",
+    );
+
+    html! {
+        h2 { "Deployments" }
+        @if !deployments.is_empty() {
+            div.card.charts {
+                @for measure in Measure::TRAFFIC { (measure.of(Some(&total)).chart(usage, &[])) }
+            }
+        }
+        (list)
+        (note_missing_nodes(usage))
+    }
 }
 
 fn list_deployment(row: &DeploymentStatus, usage: &UsageHistory) -> [Markup; 6] {
-    let (running, desired) = row
-        .services
-        .iter()
-        .fold((0, 0), |sum, service| (sum.0 + service.running, sum.1 + service.desired));
+    let running: u32 = row.services.iter().map(|service| service.running).sum();
+    let desired: u32 = row.services.iter().map(|service| service.desired).sum();
     let series = usage.services.get(row.name.as_str());
+
     [
         deployment_link(&row.name),
-        badge(row.state),
+        badge(&row.state),
         html! { (running) "/" (desired) },
-        Requests.of(series).sparkline(),
-        Errors.of(series).sparkline(),
-        Memory.of(series).figure(),
+        Measure::Requests.of(series).sparkline(),
+        Measure::Errors.of(series).sparkline(),
+        Measure::Memory.of(series).figure(),
     ]
 }
 
-fn list_node(
-    NodeSummary { node, replicas, role, .. }: &NodeSummary,
-    usage: &UsageHistory,
-) -> [Markup; 6] {
-    let series = usage.nodes.get(node.name.as_str());
+fn render_nodes(nodes: &[NodeSummary], usage: &UsageHistory) -> Markup {
+    let list = table(
+        ["Name", "State", "Replicas", "CPU", "Memory", "Role"],
+        nodes.iter().map(|row| list_node(row, usage)),
+        "There are no nodes.",
+    );
+
+    html! {
+        h2 { "Nodes" }
+        (list)
+    }
+}
+
+fn list_node(row: &NodeSummary, usage: &UsageHistory) -> [Markup; 6] {
+    let node = &row.node;
+
     [
         html! { a.name href={ "./nodes#node-" (node.name) } { (node.name) } },
-        badge(node.status),
-        plain(replicas),
-        Cpu.of(series).meter(node.facts.cpu_millis as f32 / 1000.0),
-        Memory.of(series).meter(node.facts.memory_bytes as f32),
-        plain(format!("{role:?}").to_lowercase()),
+        badge(&node.status),
+        plain(row.replicas),
+        trace_cpu(node, usage).meter(),
+        trace_memory(node, usage).meter(),
+        plain(name_raft_role(row.role).to_lowercase()),
     ]
 }

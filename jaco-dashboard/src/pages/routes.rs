@@ -2,50 +2,91 @@
 
 use jaco_client::{
     Error, StatusQuery,
-    model::{Hidden, RouteSpec},
+    model::{
+        CertificateSummary, DeploymentName, DeploymentStatus, Hidden, PortSummary, RouteSpec,
+        ServiceName,
+    },
 };
 use maud::{Markup, html};
 
 use crate::{
-    html::{badge, explain_link, layout::Page, note, plain, table, time},
+    html::{Tone, badge, explain_link, layout::Page, note, plain, table, time},
     visit::Visit,
 };
-
-pub(super) fn route_link(route @ RouteSpec { domain, path, .. }: &RouteSpec<Hidden>) -> Markup {
-    let address = format!("{domain}{}", path.trim_end_matches('/'));
-    html! { @if domain.contains('*') { (address) } @else { a.name href=(route.url()) rel="noreferrer" { (address) } } }
-}
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let status = visit.client.status(&StatusQuery::default()).await?;
     let ports = visit.client.ports().await?;
-    let routes = status.deployments().flat_map(|deployment| deployment.routes.iter().map(|route| {
-        let healthy = deployment.services.iter().find(|service| service.name == route.service).map_or(0, |service| service.running);
-        let (state, target) = match &route.options.redirect_to {
-            Some(redirect) => ("redirect", plain(&redirect.url)),
-            None => (if healthy > 0 { "serving" } else { "down" }, html! { (explain_link(&format!("{}/{}", deployment.name, route.service))) ":" (route.port) }),
-        };
-        [route_link(route), badge(state), target, plain(healthy), plain(if route.has_https() { "on" } else { "off" })]
-    }));
-    let certificates = status.certificates().map(|row| {
-        let (expiry, issuer) = row
-            .certificate
-            .as_ref()
-            .map(|served| (time(visit.now, served.not_after), plain(&served.issuer)))
-            .unwrap_or_default();
-        [
-            plain(&row.domain),
-            badge(format!("{:?}", row.phase)),
-            expiry,
-            issuer,
-            note(row.reason.as_ref()),
-        ]
-    });
-    let ports = ports.iter().map(|row| [html! { (row.port) "/" (row.protocol) }, html! { (explain_link(&format!("{}/{}", row.deployment, row.service))) ":" (row.target) }]);
+
+    let mut routes = Vec::new();
+    for deployment in status.deployments() {
+        routes.extend(deployment.routes.iter().map(|route| list_route(deployment, route)));
+    }
+    let routes = table(
+        ["Route", "State", "Target", "Healthy", "TLS"],
+        routes,
+        "There are no routes. Add `routes` to jaco.yaml to serve a domain.",
+    );
+
+    let certificates = table(
+        ["Domain", "State", "Expires", "Issuer", "Details"],
+        status.certificates().map(|row| list_certificate(visit, row)),
+        "No route uses TLS.",
+    );
+
+    let ports =
+        table(["Port", "Target"], ports.iter().map(list_port), "No service publishes a port.");
+
     let body = html! {
-        (table(["Route", "State", "Target", "Healthy", "TLS"], routes, "There are no routes. Add `routes` to jaco.yaml to serve a domain."))
-        section { h2 { "Certificates" } (table(["Domain", "State", "Expires", "Issuer", "Details"], certificates, "No route uses TLS.")) }
-        section { h2 { "Published ports" } (table(["Port", "Target"], ports, "No service publishes a port.")) }
+        (routes)
+        section { h2 { "Certificates" } (certificates) }
+        section { h2 { "Published ports" } (ports) }
     };
-    Ok(Page::new("Routes and certificates", html! {}, body))
+    Ok(Page::new("Routes and certificates", body))
+}
+
+/// Shows the address of a route, as a link unless it has a wildcard.
+pub(super) fn route_link(route: &RouteSpec<Hidden>) -> Markup {
+    let address = format!("{}{}", route.domain, route.path.trim_end_matches('/'));
+    if route.domain.contains('*') {
+        return plain(address);
+    }
+
+    // The referrer would reveal the path of the session to the application.
+    html! { a.name href=(route.url()) rel="noreferrer" { (address) } }
+}
+
+fn render_target(deployment: &DeploymentName, service: &ServiceName, port: u16) -> Markup {
+    html! { (explain_link(&format!("{deployment}/{service}"))) ":" (port) }
+}
+
+fn list_route(deployment: &DeploymentStatus, route: &RouteSpec<Hidden>) -> [Markup; 5] {
+    let service = deployment.services.iter().find(|service| service.name == route.service);
+    let healthy = service.map_or(0, |service| service.running);
+
+    let state = match &route.options.redirect_to {
+        Some(_) => Tone::Idle.badge("redirect"),
+        None if healthy > 0 => Tone::Good.badge("serving"),
+        None => Tone::Bad.badge("down"),
+    };
+    let target = match &route.options.redirect_to {
+        Some(redirect) => plain(&redirect.url),
+        None => render_target(&deployment.name, &route.service, route.port),
+    };
+    let tls = if route.has_https() { "on" } else { "off" };
+
+    [route_link(route), state, target, plain(healthy), plain(tls)]
+}
+
+fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Markup; 5] {
+    let served = row.certificate.as_ref();
+    let expiry = served.map(|served| time(visit.now, served.not_after)).unwrap_or_default();
+    let issuer = served.map(|served| plain(&served.issuer)).unwrap_or_default();
+
+    [plain(&row.domain), badge(&row.phase), expiry, issuer, note(row.reason.as_ref())]
+}
+
+fn list_port(row: &PortSummary) -> [Markup; 2] {
+    let port = html! { (row.port) "/" (row.protocol) };
+    [port, render_target(&row.deployment, &row.service, row.target)]
 }

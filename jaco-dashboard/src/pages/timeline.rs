@@ -1,6 +1,6 @@
 //! Shows the audit log and the events of replicas in one list.
 
-use futures::{TryStreamExt as _, future::Either};
+use futures::TryStreamExt as _;
 use jaco_client::{
     AuditQuery, Error, EventQuery, StatusQuery,
     model::{AuditRecord, AuditType, DeploymentName, ReplicaEvent, ReplicaState, Timestamp},
@@ -8,83 +8,144 @@ use jaco_client::{
 use maud::{Markup, html};
 
 use crate::{
-    html::{badge, layout::Page, note, periods, plain, select, table, time},
+    html::{
+        badge,
+        layout::{Page, Refresh},
+        note, periods, plain, select, table, time,
+    },
     visit::Visit,
 };
 
 const MAX_ROWS: usize = 100;
+const MAX_VALUE_CHARS: usize = 200;
+/// The entries of a payload that can name the subject of an event, the most specific first.
+const SUBJECT_KEYS: [&str; 5] = ["volume", "replica", "deployment", "node", "domain"];
+
+enum TimelineEntry {
+    Audit(AuditRecord),
+    Replica(ReplicaEvent),
+}
+
+impl TimelineEntry {
+    fn at(&self) -> Timestamp {
+        match self {
+            Self::Audit(record) => record.at,
+            Self::Replica(event) => event.at,
+        }
+    }
+
+    /// Returns whether it is one of the many routine steps that would bury the other entries.
+    fn is_routine(&self) -> bool {
+        use ReplicaState::{Pending, Pulling, Starting, Stopping};
+
+        match self {
+            Self::Audit(record) => {
+                matches!(record.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
+            }
+            Self::Replica(event) => matches!(event.state, Pending | Pulling | Starting | Stopping),
+        }
+    }
+
+    fn render(&self, now: Timestamp) -> [Markup; 5] {
+        match self {
+            Self::Audit(record) => list_audit_record(record, now),
+            Self::Replica(event) => list_replica_event(event, now),
+        }
+    }
+}
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
-    let client = &visit.client;
     let since = visit.since()?;
-    let deployment = visit.fields.parse::<DeploymentName>("name")?;
-    let name = visit.fields.text("name");
+    let deployment = visit.fields.parse("name")?;
     let before = visit.fields.parse("before")?.unwrap_or(Timestamp(u64::MAX));
-    let mut audit: Vec<_> =
-        client.audit_log(&AuditQuery::default().since(since)).await?.try_collect().await?;
-    let mut events: Vec<_> =
-        client.events(&EventQuery { deployment, follow: false }).await?.try_collect().await?;
-    let status = client.status(&StatusQuery::default()).await?;
-    // Routine steps would bury the rest.
-    audit.retain(|event| {
-        !matches!(event.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
-            && (name.is_empty() || event.payload.get("deployment").is_some_and(|own| own == name))
-    });
-    events.retain(|event| {
-        !matches!(
-            event.state,
-            ReplicaState::Pending
-                | ReplicaState::Pulling
-                | ReplicaState::Starting
-                | ReplicaState::Stopping
-        )
-    });
-    let all = audit
-        .iter()
-        .map(|event| (event.at, Either::Left(event)))
-        .chain(events.iter().map(|event| (event.at, Either::Right(event))));
-    let mut all: Vec<_> = all.filter(|(at, _)| (since..before).contains(at)).collect();
-    all.sort_by_key(|(at, _)| *at);
-    let oldest = all.iter().nth_back(MAX_ROWS).map(|(at, _)| *at);
-    let rows = all.iter().rev().take_while(|(at, _)| Some(*at) >= oldest).map(|(at, entry)| {
-        let [subject, what, by, details] = match entry {
-            Either::Left(event) => describe_audit(event),
-            Either::Right(ReplicaEvent { replica, state, node, reason, .. }) => [
-                plain(replica),
-                badge(state),
-                plain(node),
-                note(reason.as_ref().map(|reason| &reason.message)),
-            ],
-        };
-        [subject, what, time(visit.now, *at), by, details]
-    });
+
+    let mut entries = read_entries(visit, since, deployment).await?;
+    let status = visit.client.status(&StatusQuery::default()).await?;
+
+    entries.retain(|entry| !entry.is_routine() && (since..before).contains(&entry.at()));
+    entries.sort_by_key(TimelineEntry::at);
+    entries.reverse();
+
+    // The next page begins before a time, so this page must have all entries of its oldest time.
+    let oldest = entries.get(MAX_ROWS).map(TimelineEntry::at);
+    if let Some(oldest) = oldest {
+        entries.retain(|entry| entry.at() >= oldest);
+    }
+
+    let deployments = status.deployments().map(|deployment| &deployment.name);
+    let list = table(
+        ["Subject", "Event", "Time", "By", "Details"],
+        entries.iter().map(|entry| entry.render(visit.now)),
+        "Nothing has happened in this period.",
+    );
+
     let body = html! {
         form.filter action="./timeline" {
-            (select("Deployment", "name", name, Some("All"), status.deployments().map(|deployment| &deployment.name)))
+            (select("Deployment", "name", visit.fields.text("name"), Some("All"), deployments))
             input type="hidden" name="period" value=(visit.fields.text("period"));
             button { "Show" }
         }
-        (table(["Subject", "Event", "Time", "By", "Details"], rows, "Nothing has happened in this period."))
-        @if let Some(oldest) = oldest { p { a.button href=(visit.link_with("before", &oldest.to_string())) { "Older entries" } } }
+        (list)
+        @if let Some(oldest) = oldest {
+            p { a.button href=(visit.link_with("before", &oldest.to_string())) { "Older entries" } }
+        }
     };
-    Ok(Page { refresh: Some(10), ..Page::new("Timeline", periods(visit), body) })
+    Ok(Page::new("Timeline", body).with_tools(periods(visit)).with_refresh(Refresh::Slow))
 }
 
-fn describe_audit(record: &AuditRecord) -> [Markup; 4] {
+/// Reads the entries of one deployment, or of everything that the user may see.
+async fn read_entries(
+    visit: &Visit,
+    since: Timestamp,
+    deployment: Option<DeploymentName>,
+) -> Result<Vec<TimelineEntry>, Error> {
+    let mut entries = Vec::new();
+
+    let mut records = visit.client.audit_log(&AuditQuery::default().since(since)).await?;
+    while let Some(record) = records.try_next().await? {
+        let owner = record.payload.get("deployment").map(String::as_str);
+        if deployment.as_ref().is_none_or(|chosen| owner == Some(chosen.as_str())) {
+            entries.push(TimelineEntry::Audit(record));
+        }
+    }
+
+    let mut events = visit.client.events(&EventQuery { deployment, follow: false }).await?;
+    while let Some(event) = events.try_next().await? {
+        entries.push(TimelineEntry::Replica(event));
+    }
+
+    Ok(entries)
+}
+
+fn list_audit_record(record: &AuditRecord, now: Timestamp) -> [Markup; 5] {
     let mut facts = record.details();
-    let subject = ["volume", "replica", "deployment", "node", "domain"]
-        .into_iter()
-        .find_map(|key| facts.remove(key));
+    let subject = SUBJECT_KEYS.into_iter().find_map(|key| facts.remove(key));
+
+    // The ids of a transfer and of its backup are too long for a row, and the name of its volume
+    // already has the deployment.
     if facts.remove("transfer").is_some() {
         facts.remove("backup");
         facts.remove("deployment");
     }
-    let details =
-        Vec::from_iter(facts.iter().map(|(key, value)| format!("{key}: {value:.200}"))).join(" · ");
+
+    let details: Vec<_> =
+        facts.iter().map(|(key, value)| format!("{key}: {value:.MAX_VALUE_CHARS$}")).collect();
+
     [
         plain(subject.as_deref().unwrap_or("cluster")),
         badge(&record.exact_type),
+        time(now, record.at),
         plain(&record.actor.identity),
-        note(Some(details)),
+        note(Some(details.join(" · "))),
+    ]
+}
+
+fn list_replica_event(event: &ReplicaEvent, now: Timestamp) -> [Markup; 5] {
+    [
+        plain(&event.replica),
+        badge(&event.state),
+        time(now, event.at),
+        plain(&event.node),
+        note(event.reason.as_ref().map(|reason| &reason.message)),
     ]
 }

@@ -1,4 +1,4 @@
-//! Shows volumes with their copies, their backups and their transfers.
+//! Shows volumes with their copies, their last backups and their transfers.
 
 use jaco_client::{
     Error,
@@ -11,95 +11,134 @@ use maud::{Markup, html};
 
 use crate::{
     actions::Action,
-    html::{badge, explain_link, layout::Page, note, plain, table, time},
-    visit::{Visit, if_supported, link},
+    html::{
+        Tone, badge, explain_link,
+        layout::{Page, Refresh},
+        note, plain, table, time,
+    },
+    visit::{Visit, if_supported, link_to},
 };
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let volumes = visit.client.volume_details(false).await?;
     let mut transfers = if_supported(visit.client.transfers().await)?.unwrap_or_default();
+
+    // The updates of standing copies are routine, and the column of copies shows their results.
     transfers.retain(|transfer| transfer.kind != TransferKind::Copy);
-    let (open, ended): (Vec<_>, Vec<_>) = transfers
-        .iter()
-        .rev()
-        .partition(|transfer| !transfer.has_ended() && !transfer.has_succeeded());
-    let list = |title, all: &[&VolumeTransfer]| {
-        html! { section { @if !all.is_empty() {
-            h2 { (title) }
-            (table(["Transfer", "State", "To", "Started", "Details"], all.iter().map(|transfer| list_transfer(visit, transfer)), ""))
-        } } }
-    };
+    transfers.reverse();
+
+    // A failover has succeeded long before its lost node returns and lets it end.
+    let is_open = |transfer: &VolumeTransfer| !transfer.has_ended() && !transfer.has_succeeded();
+    let (open, ended): (Vec<_>, Vec<_>) = transfers.into_iter().partition(is_open);
+
+    let list = table(
+        ["Volume", "State", "Node", "Backup", "Copies", "Actions"],
+        volumes.iter().map(|volume| list_volume(visit, volume)),
+        "No service has a volume yet.",
+    );
     let body = html! {
-        (list("In progress", &open))
-        (table(["Volume", "State", "Node", "Backup", "Copies", "Actions"], volumes.iter().map(|volume| list_volume(visit, volume)), "No service has a volume yet."))
-        (list("Recent transfers", &ended))
+        section { (render_transfers(visit, "In progress", &open)) }
+        (list)
+        section { (render_transfers(visit, "Recent transfers", &ended)) }
     };
-    Ok(Page {
-        refresh: Some(if open.is_empty() { 3 } else { 1 }),
-        ..Page::new("Volumes", html! { a.button href="./backups" { "All backups" } }, body)
-    })
+
+    let tools = html! { a.button href="./backups" { "All backups" } };
+    let refresh = if open.is_empty() { Refresh::Normal } else { Refresh::Fast };
+    Ok(Page::new("Volumes", body).with_tools(tools).with_refresh(refresh))
+}
+
+/// Returns whether a volume holds current data on a node, which JACO can back up and move.
+fn is_managed(volume: &VolumeDetails) -> bool {
+    volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network
 }
 
 fn list_volume(visit: &Visit, volume: &VolumeDetails) -> [Markup; 6] {
-    let id = &volume.id;
-    let is_local = volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network;
-    let backup = html! {
-        @match volume.backup.as_ref().and_then(|status| Some((status.taken_at?, status.bytes))) {
-            Some((at, bytes)) => { (time(visit.now, at)) small { (units::bytes(bytes)) } }
-            None => @if is_local && volume.copies.iter().all(|copy| copy.role != CopyRole::Standing) { (badge("unprotected")) },
+    [
+        explain_link(&volume.id),
+        badge(&volume.state),
+        plain(&volume.summary.node),
+        render_last_backup(visit, volume),
+        render_copies(visit, volume),
+        render_tools(visit, volume),
+    ]
+}
+
+fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Markup {
+    let status = volume.backup.as_ref();
+    let last = status.and_then(|status| Some((status.taken_at?, status.bytes)));
+    let error = status.and_then(|status| status.error.as_ref());
+    let has_standing_copy = volume.copies.iter().any(|copy| copy.role == CopyRole::Standing);
+
+    html! {
+        @if let Some((taken_at, bytes)) = last {
+            (time(visit.now, taken_at))
+            small { (units::bytes(bytes)) }
+        } @else if is_managed(volume) && !has_standing_copy {
+            (Tone::Warning.badge("unprotected"))
         }
-        @if let Some(error) = volume.backup.as_ref().and_then(|status| status.error.as_ref()) { (badge("failed")) (note(Some(error))) }
-    };
-    let copies = html! { @for copy in &volume.copies {
-        p { (copy.role) " on " (copy.node) @if let Some(at) = copy.taken_at { ", " (time(visit.now, at)) } (note(copy.error.as_ref())) }
-    } };
-    let tools = html! { @if is_local { div.tools {
-        a.button href=(link("backups", &[("name", id)])) aria-label={ "Backups of " (id) } { "Backups" }
-        (Action::BackUp.button(visit, id))
-        (Action::Move.button(visit, id))
-    } } };
-    [explain_link(id), badge(volume.state), plain(&volume.summary.node), backup, copies, tools]
+
+        @if error.is_some() {
+            (Tone::Bad.badge("failed"))
+            (note(error))
+        }
+    }
+}
+
+fn render_copies(visit: &Visit, volume: &VolumeDetails) -> Markup {
+    html! {
+        @for copy in &volume.copies {
+            p {
+                (copy.role) " on " (copy.node)
+                @if let Some(at) = copy.taken_at { ", " (time(visit.now, at)) }
+                (note(copy.error.as_ref()))
+            }
+        }
+    }
+}
+
+fn render_tools(visit: &Visit, volume: &VolumeDetails) -> Markup {
+    if !is_managed(volume) {
+        return html! {};
+    }
+    let id = &volume.id;
+
+    html! {
+        div.tools {
+            a.button href=(link_to("backups", id)) aria-label={ "Backups of " (id) } { "Backups" }
+            (Action::BackUp.button(visit, id))
+            (Action::Move.button(visit, id))
+        }
+    }
+}
+
+fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) -> Markup {
+    if transfers.is_empty() {
+        return html! {};
+    }
+    let rows = transfers.iter().map(|transfer| list_transfer(visit, transfer));
+
+    html! {
+        h2 { (title) }
+        (table(["Transfer", "State", "To", "Started", "Details"], rows, ""))
+    }
 }
 
 fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Markup; 5] {
+    let sent = transfer.sent_bytes;
+    let total = transfer.total_bytes;
     let details = html! {
         @if transfer.is_undecided() {
-            progress.busy max=(transfer.total_bytes) value=(transfer.sent_bytes) aria-label="Progress" {}
-            (units::bytes(transfer.sent_bytes)) " of " (units::bytes(transfer.total_bytes))
+            progress.busy max=(total) value=(sent) aria-label="Progress" {}
+            (units::bytes(sent)) " of " (units::bytes(total))
         }
         (note(transfer.reason.as_ref()))
     };
+
     [
         html! { (transfer.kind) " of " (VolumeRef::join(&transfer.volumes)) },
-        badge(transfer.phase),
+        badge(&transfer.phase),
         plain(&transfer.to),
         time(visit.now, transfer.started_at),
         details,
     ]
-}
-
-pub(super) async fn render_backups(visit: &Visit) -> Result<Page, Error> {
-    let name: Option<String> = visit.fields.parse("name")?;
-    let list = visit.client.volume_backups(name.as_deref()).await?;
-    let rows = list.backups.iter().rev().filter_map(|backup| {
-        let id = &backup.volumes.first()?.volume.id;
-        let at = backup.taken_at.to_string();
-        let restore = match backup.is_dump {
-            true => note(Some("A dump; `jaco volume export --dump` downloads it.")),
-            false => Action::Restore.button_with(visit, &[("name", id), ("at", &at)]),
-        };
-        let volumes = html! { @for stored in &backup.volumes { p { b { (stored.volume.id) } } } };
-        Some([
-            volumes,
-            time(visit.now, backup.taken_at),
-            plain(units::bytes(backup.bytes())),
-            plain(backup.node.as_ref().map_or("bucket", |node| node.as_str())),
-            restore,
-        ])
-    });
-    let body = html! {
-        (table(["Volumes", "Taken", "Size", "Location", "Actions"], rows, "There are no backups. `jaco cluster set volume_backup_schedule @daily` turns them on."))
-        @for problem in &list.problems { small { "The list may be incomplete: " (problem) } }
-    };
-    Ok(Page::fixed(name.map_or("Backups".to_owned(), |name| format!("Backups of {name}")), body))
 }

@@ -1,0 +1,89 @@
+//! Carries out a confirmed action.
+
+use jaco_client::{
+    Error, ErrorCode, TaskOptions, VolumeBackupOptions,
+    model::{Availability, ServiceName},
+};
+
+use super::{Action, read_move_options, read_restore_options};
+use crate::visit::{ServiceSelection, Visit, refuse};
+
+/// Performs the action of a form, and returns the page that shows its progress.
+pub(crate) async fn perform(visit: &Visit) -> Result<String, Error> {
+    let action = Action::from_visit(visit)?;
+    let name = visit.fields.text("name");
+
+    Box::pin(call_cluster(action, visit, name)).await?;
+
+    Ok(action.link_progress(name))
+}
+
+async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), Error> {
+    let client = &visit.client;
+
+    match action {
+        Action::Restart => {
+            let target = read_unchanged_target(visit, name).await?;
+            client.restart(&target.deployment, target.service.as_slice()).await?;
+        }
+        Action::Scale => {
+            let target = read_unchanged_target(visit, name).await?;
+            let service = require_service(&target)?;
+            let replicas = visit.fields.require("replicas")?;
+            client.scale(&target.deployment, &[(service, replicas)].into()).await?;
+        }
+        Action::RollBack => {
+            let target = read_unchanged_target(visit, name).await?;
+            let revision = visit.fields.require("to")?;
+            client.rollback(&target.deployment, Some(revision)).await?;
+        }
+        Action::Run => {
+            let target = read_unchanged_target(visit, name).await?;
+            let service = require_service(&target)?;
+            let mut options = TaskOptions::default();
+            options.detach = true;
+
+            // The task is detached, so it keeps running without its handle.
+            let _task = client.create_task(&target.deployment, &service, options).await?;
+        }
+        Action::Drain => {
+            client.set_availability(&name.parse()?, Availability::Draining, false).await?;
+        }
+        Action::Uncordon => {
+            client.set_availability(&name.parse()?, Availability::Active, false).await?;
+        }
+        Action::BackUp => {
+            let _transfer = client.volume(name).start_backup(&VolumeBackupOptions::new()).await?;
+        }
+        Action::Move => {
+            let _transfer = client.volume(name).start_move(&read_move_options(visit)?).await?;
+        }
+        Action::Restore => {
+            let _transfer =
+                client.volume(name).start_restore(&read_restore_options(visit)?).await?;
+        }
+    }
+
+    Ok(())
+}
+
+/// Reads a deployment or a service, and checks that it is still at the revision of the form.
+async fn read_unchanged_target(visit: &Visit, name: &str) -> Result<ServiceSelection, Error> {
+    let target = ServiceSelection::parse(name)?;
+    let deployment = &target.deployment;
+
+    let current = visit.client.deployment(deployment, None, false).await?.revision;
+    let shown: u64 = visit.fields.require("revision")?;
+    if current != shown {
+        let message =
+            format!("{deployment} has changed since the form was shown, so nothing was done");
+        return Err(refuse(ErrorCode::Conflict, message));
+    }
+
+    Ok(target)
+}
+
+fn require_service(target: &ServiceSelection) -> Result<ServiceName, Error> {
+    let service = target.service.clone();
+    service.ok_or_else(|| refuse(ErrorCode::ValidationFailed, "this action needs a service"))
+}

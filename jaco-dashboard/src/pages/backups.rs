@@ -1,0 +1,57 @@
+//! Shows the backups of one volume or of all volumes, the newest first.
+
+use jaco_client::{
+    Error,
+    model::{VolumeBackup, units},
+};
+use maud::{Markup, html};
+
+use crate::{
+    actions::Action,
+    html::{layout::Page, note, plain, table, time},
+    visit::Visit,
+};
+
+pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
+    let name: Option<String> = visit.fields.parse("name")?;
+    let found = visit.client.volume_backups(name.as_deref()).await?;
+
+    let list = table(
+        ["Volumes", "Taken", "Size", "Location", "Actions"],
+        found.backups.iter().rev().filter_map(|backup| list_backup(visit, backup)),
+        "There are no backups. `jaco cluster set volume_backup_schedule @daily` turns them on.",
+    );
+    let body = html! {
+        (list)
+        @for problem in &found.problems { small { "The list may be incomplete: " (problem) } }
+    };
+
+    let title = match name {
+        Some(name) => format!("Backups of {name}"),
+        None => "Backups".to_owned(),
+    };
+    Ok(Page::fixed(title, body))
+}
+
+fn list_backup(visit: &Visit, backup: &VolumeBackup) -> Option<[Markup; 5]> {
+    // A restore takes all volumes of the backup, so any of them can name it.
+    let id = &backup.volumes.first()?.volume.id;
+
+    let restore = if backup.is_dump {
+        note(Some("A dump; `jaco volume export --dump` downloads it."))
+    } else {
+        Action::Restore.button_with(visit, &[("name", id), ("at", &backup.taken_at.to_string())])
+    };
+    let volumes = html! {
+        @for stored in &backup.volumes { p { b { (stored.volume.id) } } }
+    };
+    let location = backup.node.as_ref().map_or("bucket", |node| node.as_str());
+
+    Some([
+        volumes,
+        time(visit.now, backup.taken_at),
+        plain(units::bytes(backup.bytes())),
+        plain(location),
+        restore,
+    ])
+}

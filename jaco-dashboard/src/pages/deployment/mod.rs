@@ -1,0 +1,166 @@
+//! Shows a deployment: its problems, its rollout, its services, its graphs and its scheduled runs.
+
+mod rollout;
+mod service;
+
+use jaco_client::{
+    Error, ErrorCode, RevisionSummary, StatusQuery, StatusView,
+    model::{
+        DeploymentName, DeploymentState, DeploymentStatus, ReplicaStatus, RunStatus, ServiceName,
+        ServiceStatus, UsageHistory, VolumeDetails, units,
+    },
+};
+use maud::{Markup, html};
+
+use crate::{
+    actions::Action,
+    html::{
+        badge,
+        charts::{Measure, note_missing_nodes, sum_services},
+        chip, explain_link,
+        layout::{Page, Refresh},
+        note, periods, plain,
+        problems::render_problems,
+        shorten_replica, table, time,
+    },
+    visit::{Visit, if_supported, link_to, refuse},
+};
+
+const GRAPH_POINTS: u32 = 120;
+
+/// Everything that the sections of the page show.
+struct DeploymentView<'a> {
+    visit: &'a Visit,
+    status: &'a StatusView,
+    row: &'a DeploymentStatus,
+    volumes: Vec<VolumeDetails>,
+    usage: UsageHistory,
+    revisions: Vec<RevisionSummary>,
+}
+
+pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
+    let client = &visit.client;
+    let name: DeploymentName = visit.fields.require("name")?;
+
+    let query = StatusQuery { deployment: Some(name.clone()), ..StatusQuery::default() };
+    let status = client.status(&query).await?;
+    let Some(row) = status.deployment(&name) else {
+        return Err(refuse(
+            ErrorCode::DeploymentNotFound,
+            format!("there is no deployment {name}"),
+        ));
+    };
+
+    let (problems, revisions, volumes, usage) = tokio::join!(
+        client.problems(),
+        client.history(&name),
+        client.volume_details(false),
+        visit.read_usage(GRAPH_POINTS, Some(&name))
+    );
+    let view = DeploymentView {
+        visit,
+        status: &status,
+        row,
+        volumes: volumes?,
+        usage: usage?,
+        revisions: revisions?,
+    };
+    let mut problems = if_supported(problems)?.unwrap_or_default();
+    problems.retain(|problem| problem.deployments.contains(&name));
+
+    let body = html! {
+        section { (render_problems(visit, &problems)) }
+        section { (view.render_rollout()) }
+        section { (view.render_services()) }
+        section { (view.render_usage()) }
+        section { (view.render_runs()) }
+    };
+
+    let is_changing = matches!(row.state, DeploymentState::Updating | DeploymentState::Pending);
+    let refresh = if is_changing { Refresh::Fast } else { Refresh::Normal };
+    Ok(Page::new(&name, body).with_tools(view.render_tools()).with_refresh(refresh))
+}
+
+/// Shows a replica with its node.
+fn render_replica(replica: &ReplicaStatus) -> Markup {
+    chip(replica, format!("{} on {}", shorten_replica(&replica.id), replica.node))
+}
+
+impl DeploymentView<'_> {
+    fn list_replicas<'a>(
+        &'a self,
+        service: &'a ServiceStatus,
+    ) -> impl Iterator<Item = &'a ReplicaStatus> {
+        self.status.replicas().filter(|replica| replica.id.belongs_to(&service.name))
+    }
+
+    fn render_tools(&self) -> Markup {
+        let row = self.row;
+        let name = row.name.as_str();
+
+        html! {
+            (badge(&row.state))
+            small { "revision " (row.revision) ", " (time(self.visit.now, row.updated_at)) }
+            div.tools {
+                a.button href=(link_to("logs", name)) { "Logs" }
+                a.button href=(link_to("revisions", name)) { "History" }
+                a.button href=(link_to("timeline", name)) { "Timeline" }
+                (Action::Restart.button(self.visit, name))
+            }
+        }
+    }
+
+    fn render_usage(&self) -> Markup {
+        let total = sum_services(&self.usage);
+
+        // Only routes count requests.
+        let mut measures = Vec::new();
+        if !self.row.routes.is_empty() {
+            measures.extend(Measure::TRAFFIC);
+        }
+        measures.extend(Measure::RESOURCES);
+
+        html! {
+            div.heading { h2 { "Usage" } (periods(self.visit)) }
+            div.card.charts {
+                @for measure in measures {
+                    (measure.of(Some(&total)).chart(&self.usage, &self.revisions))
+                }
+            }
+            (note_missing_nodes(&self.usage))
+        }
+    }
+
+    fn render_runs(&self) -> Markup {
+        if self.row.services.iter().all(|service| service.cron.is_none()) {
+            return html! {};
+        }
+
+        let mut rows = Vec::new();
+        for service in &self.row.services {
+            if let Some(cron) = &service.cron {
+                rows.extend(cron.runs.iter().map(|run| self.list_run(&service.name, run)));
+            }
+        }
+
+        html! {
+            h2 { "Scheduled runs" }
+            (table(["Run", "State", "Due", "Took", "Details"], rows, "No run has been due yet."))
+        }
+    }
+
+    fn list_run(&self, service: &ServiceName, run: &RunStatus) -> [Markup; 5] {
+        // A run that was skipped or missed has no replica.
+        let name = match &run.replica {
+            Some(replica) => explain_link(&replica.to_string()),
+            None => plain(service),
+        };
+        let duration = match (run.started_at, run.ended_at) {
+            (Some(start), Some(end)) => units::age(end, start),
+            _ => String::new(),
+        };
+        let due = time(self.visit.now, run.tick);
+
+        [name, badge(&run.state), due, plain(duration), note(run.reason.as_ref())]
+    }
+}
