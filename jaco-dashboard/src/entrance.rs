@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use http::{Response, StatusCode};
-use jaco_client::{Client, Error};
+use jaco_client::{Client, Error, ErrorCode};
 use tokio::sync::Mutex;
 
 use crate::{
@@ -14,6 +14,9 @@ use crate::{
     sessions::{COOKIE_PREFIX, is_same_secret},
     visit::Fields,
 };
+
+/// Stands for the user of the link in the log. No token can have this name.
+const LINK_IDENTITY: &str = "(link)";
 
 type Connect = dyn Fn(&str, SocketAddr) -> Result<Client, Error> + Send + Sync;
 
@@ -44,15 +47,25 @@ impl Entrance {
         match self {
             Self::Link { secret, client } => {
                 let query = Fields::decode(request.query.as_bytes());
-                if !is_same_secret(secret, query.text("key")) {
+                let key = query.text("key");
+                if key.is_empty() {
+                    return Ok(None);
+                }
+
+                let peer = request.peer;
+                if !is_same_secret(secret, key) {
+                    tracing::warn!(%peer, "refused a dashboard link with a wrong key");
                     return Ok(None);
                 }
                 let Some(client) = client.lock().await.take() else {
+                    tracing::warn!(%peer, "refused a dashboard link that has already been used");
                     return Ok(None);
                 };
 
+                let identity = LINK_IDENTITY.to_owned();
+
                 // The overview follows, so that the secret leaves the address bar.
-                Ok(Some(AdmittedUser { client, identity: String::new(), next: String::new() }))
+                Ok(Some(AdmittedUser { client, identity, next: String::new() }))
             }
             Self::Login { connect } => {
                 let token = request.form.as_ref().map_or("", |form| form.text("token"));
@@ -72,7 +85,7 @@ impl Entrance {
 /// A user who may have a session.
 struct AdmittedUser {
     client: Client,
-    /// The name of the token; empty for the link.
+    /// The name of the token, or `LINK_IDENTITY`.
     identity: String,
     /// The page to show first, with its query.
     next: String,
@@ -85,11 +98,16 @@ impl Dashboard {
             Ok(Some(user)) => user,
             Ok(None) => return self.entrance.show(None),
             Err(error) => {
+                // Only the code is logged, because a message might quote the token.
+                let code = error.code().map(ErrorCode::as_str);
+                tracing::warn!(peer = %request.peer, code, "refused a sign-in to the dashboard");
                 return self.entrance.show(Some(&error));
             }
         };
 
         let session = self.sessions.open(user.client, &user.identity).await;
+        let identity = &user.identity;
+        tracing::info!(peer = %request.peer, identity, "signed in to the dashboard");
 
         let root = format!("/{}/", session.path);
         let secure = if self.entrance.is_login() { "; Secure" } else { "" };

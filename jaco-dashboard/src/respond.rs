@@ -57,6 +57,7 @@ impl Dashboard {
         visitor: SocketAddr,
     ) -> Response<String> {
         if let Err(refusal) = gate::check(&request, self.entrance.scheme(), &self.hosts) {
+            tracing::warn!(peer = %visitor, ?refusal, "refused a request to the dashboard");
             return responses::forbidden(refusal.message());
         }
 
@@ -77,6 +78,7 @@ impl Dashboard {
         session: &BrowserSession,
         request: PageRequest<'_>,
     ) -> Response<String> {
+        let peer = request.peer;
         let is_form = request.form.is_some();
         let mut fields = Fields::decode(request.query.as_bytes());
         fields.extend(request.form.unwrap_or_default());
@@ -90,19 +92,32 @@ impl Dashboard {
             now: Timestamp::from_system_time(SystemTime::now()),
         };
 
-        let error = match self.handle_visit(session, &mut visit, is_form).await {
+        let error = match self.handle_visit(session, &mut visit, peer, is_form).await {
             Ok(response) => return response,
             Err(error) => error,
         };
 
         let status = responses::choose_status(&error);
+        let identity = &session.identity;
+        let page = request.page;
+        let name = visit.fields.text("name");
+
         if status == StatusCode::UNAUTHORIZED {
+            tracing::info!(%peer, identity, "ending a dashboard session whose token is invalid");
             self.sessions.close(session).await;
             return self.entrance.show(Some(&error));
         }
 
-        let page = layout::describe_failure(status, &error);
-        responses::page(status, &layout::render_page(&visit, page))
+        // Open pages poll, so an outage of the cluster would flood the log with their failures.
+        let reason = error.to_string();
+        if is_form || status == StatusCode::FORBIDDEN {
+            tracing::warn!(%peer, identity, page, name, reason, "a dashboard request has failed");
+        } else {
+            tracing::debug!(%peer, identity, page, name, reason, "cannot show a dashboard page");
+        }
+
+        let failure = layout::describe_failure(status, &error);
+        responses::page(status, &layout::render_page(&visit, failure))
     }
 
     /// Shows a page, or carries out a form.
@@ -110,6 +125,7 @@ impl Dashboard {
         &self,
         session: &BrowserSession,
         visit: &mut Visit,
+        peer: SocketAddr,
         is_form: bool,
     ) -> Result<Response<String>, Error> {
         // Asking every time ends the session as soon as its token is revoked.
@@ -125,12 +141,18 @@ impl Dashboard {
             return Err(refuse(ErrorCode::PermissionDenied, message));
         }
 
+        let identity = &session.identity;
         if visit.page == "sign-out" {
             self.sessions.close(session).await;
+            tracing::info!(%peer, identity, "signed out of the dashboard");
             return Ok(responses::redirect("/"));
         }
 
         let next = actions::perform(visit).await?;
+        let action = &visit.page;
+        let name = visit.fields.text("name");
+        tracing::info!(%peer, identity, action, name, "performed an action in the dashboard");
+
         Ok(responses::redirect(&next))
     }
 }

@@ -19,6 +19,7 @@ use crate::Dashboard;
 const MAX_CONNECTIONS: usize = 512;
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Ends connections whose clients never read their responses.
 const CONNECTION_LIFETIME: Duration = Duration::from_hours(1);
 
@@ -46,6 +47,7 @@ impl Dashboard {
             // Ended connections count against the limit until they are joined.
             while connections.try_join_next().is_some() {}
             if connections.len() >= MAX_CONNECTIONS {
+                tracing::warn!(%peer, "closing a connection, because the dashboard has too many");
                 continue;
             }
 
@@ -71,8 +73,13 @@ impl Dashboard {
 /// Waits for the next connection that can be accepted.
 async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
-        if let Ok(connection) = listener.accept().await {
-            return connection;
+        match listener.accept().await {
+            Ok(connection) => return connection,
+            Err(error) => {
+                // The usual cause, a lack of file descriptors, would otherwise make this loop spin.
+                tracing::warn!(%error, "the dashboard cannot accept a connection");
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            }
         }
     }
 }

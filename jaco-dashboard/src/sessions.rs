@@ -32,7 +32,7 @@ pub(crate) struct BrowserSession {
     pub(crate) cookie: String,
     /// The secret that each form must send back.
     pub(crate) form_key: String,
-    identity: String,
+    pub(crate) identity: String,
     used_at: Instant,
 }
 
@@ -65,6 +65,7 @@ impl Sessions {
         if all.iter().filter(|other| is_own(other)).count() > MAX_SESSIONS_PER_IDENTITY
             && let Some(oldest) = all.iter().rposition(is_own)
         {
+            tracing::info!(identity, "ending the oldest dashboard session of an identity");
             all.remove(oldest);
         }
 
