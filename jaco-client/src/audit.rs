@@ -35,31 +35,31 @@ pub struct AuditQuery {
 impl AuditQuery {
     /// Selects only events at or after this time.
     #[must_use]
-    pub fn since(self, time: impl Into<Option<Timestamp>>) -> Self {
+    pub fn with_since(self, time: impl Into<Option<Timestamp>>) -> Self {
         Self { since: time.into(), ..self }
     }
 
     /// Selects only events at or before this time.
     #[must_use]
-    pub fn until(self, time: impl Into<Option<Timestamp>>) -> Self {
+    pub fn with_until(self, time: impl Into<Option<Timestamp>>) -> Self {
         Self { until: time.into(), ..self }
     }
 
     /// Selects only events whose exact or broad type is one of these.
     #[must_use]
-    pub fn types(self, types: impl IntoIterator<Item = AuditType>) -> Self {
+    pub fn with_types(self, types: impl IntoIterator<Item = AuditType>) -> Self {
         Self { types: types.into_iter().collect(), ..self }
     }
 
     /// Selects only events that this identity caused.
     #[must_use]
-    pub fn identity(self, identity: impl Into<Option<Identity>>) -> Self {
+    pub fn with_identity(self, identity: impl Into<Option<Identity>>) -> Self {
         Self { identity: identity.into(), ..self }
     }
 
     /// Sets whether the stream stays open for new events.
     #[must_use]
-    pub fn follow(self, follow: bool) -> Self {
+    pub fn with_follow(self, follow: bool) -> Self {
         Self { follow, ..self }
     }
 
@@ -142,7 +142,7 @@ impl Client {
     /// use jaco_client::{AuditQuery, Client, model::AuditType};
     ///
     /// # async fn example(client: Client) -> Result<(), jaco_client::Error> {
-    /// let query = AuditQuery::default().types([AuditType::VolumeDownload]);
+    /// let query = AuditQuery::default().with_types([AuditType::VolumeDownload]);
     /// let mut downloads = client.audit_log(&query).await?;
     /// while let Some(event) = downloads.try_next().await? {
     ///     println!("{} by {}", event.payload["volume"], event.actor.identity);

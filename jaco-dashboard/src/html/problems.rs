@@ -86,11 +86,11 @@ fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
         Some(ProblemSubject::Rollout(deployment)) => {
             page_button("revisions", "History", deployment.as_str())
         }
-        Some(ProblemSubject::Volume { id }) => html! {
-            (page_button("volumes", "Volumes", &id))
-            (Action::BackUp.button(visit, &id))
+        Some(ProblemSubject::Volume(id)) => html! {
+            (page_button("volumes", "Volumes", id.as_str()))
+            (Action::BackUp.button(visit, id.as_str()))
         },
-        Some(ProblemSubject::Failover { id }) => page_button("volumes", "Volumes", &id),
+        Some(ProblemSubject::Failover(id)) => page_button("volumes", "Volumes", id.as_str()),
         Some(ProblemSubject::Certificate { domain }) => page_button("routes", "Routes", &domain),
         Some(ProblemSubject::Route { address }) => page_button("routes", "Routes", &address),
         Some(ProblemSubject::Ports(deployment)) => {

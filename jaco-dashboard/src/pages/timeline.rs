@@ -101,7 +101,7 @@ async fn read_entries(
 ) -> Result<Vec<TimelineEntry>, Error> {
     let mut entries = Vec::new();
 
-    let mut records = visit.client.audit_log(&AuditQuery::default().since(since)).await?;
+    let mut records = visit.client.audit_log(&AuditQuery::default().with_since(since)).await?;
     while let Some(record) = records.try_next().await? {
         let owner = record.payload.get("deployment").map(String::as_str);
         if deployment.as_ref().is_none_or(|chosen| owner == Some(chosen.as_str())) {

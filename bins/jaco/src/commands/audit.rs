@@ -38,11 +38,11 @@ pub struct AuditArgs {
 pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
     let query = AuditQuery::default()
-        .since(time(&args.since)?)
-        .until(time(&args.until)?)
-        .types(parse_types(&args.types)?)
-        .identity(args.identity.clone())
-        .follow(args.follow);
+        .with_since(time(&args.since)?)
+        .with_until(time(&args.until)?)
+        .with_types(parse_types(&args.types)?)
+        .with_identity(args.identity.clone())
+        .with_follow(args.follow);
     let mut events = client.audit_log(&query).await?;
 
     if !args.follow {

@@ -2,12 +2,12 @@
 
 use futures::TryStreamExt as _;
 use jaco_api::model::{AuditKind, AuditRecord, AuditType};
-use jaco_client::{AuditFilter, AuditQuery, TransferOptions};
+use jaco_client::{AuditFilter, AuditQuery};
 
-use super::{moves::NODES, *};
+use super::{copies::export, moves::NODES, *};
 
 async fn read_log(client: &Client, audit_type: AuditType) -> Vec<AuditRecord> {
-    let query = AuditQuery::default().types([audit_type]);
+    let query = AuditQuery::default().with_types([audit_type]);
     client.audit_log(&query).await.unwrap().try_collect().await.unwrap()
 }
 
@@ -20,10 +20,9 @@ async fn only_its_own_team_learns_who_restored_or_downloaded_a_volume() {
     let owner = site.connect("shopkeeper", &["shop"]).await;
     let stranger = site.connect("blogger", &["blog"]).await;
 
-    let options = TransferOptions::default();
-    site.finish(owner.restore_volume("shop/data", None, &options).await).await.unwrap();
-    let archive = owner.export_volume("shop/data", &options, |_| ()).await.unwrap();
-    archive.try_collect::<Vec<_>>().await.unwrap();
+    let restore = owner.volume("shop/data").start_restore(&RestoreOptions::new()).await;
+    site.finish(restore).await.unwrap();
+    export(&owner, "shop/data", &ExportOptions::new()).await.unwrap();
 
     // The markers are those that 0.1.2 stores and that its readers expect.
     for (exact_type, kind, action) in [

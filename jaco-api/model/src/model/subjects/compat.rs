@@ -31,8 +31,8 @@ impl ClusterProblem {
             }
             ("route", _) => ProblemSubject::Route { address: name.to_owned() },
             ("certificate", _) => ProblemSubject::Certificate { domain: name.to_owned() },
-            ("volume", _) => ProblemSubject::Volume { id: name.to_owned() },
-            ("failover", _) => ProblemSubject::Failover { id: name.to_owned() },
+            ("volume", _) => ProblemSubject::Volume(name.into()),
+            ("failover", _) => ProblemSubject::Failover(name.into()),
             ("notify", _) => ProblemSubject::NotificationTarget { name: name.to_owned() },
             ("test", "") => ProblemSubject::TestMessage,
             _ => return None,
@@ -54,7 +54,7 @@ impl Explanation {
             }
             "replica" => ExplanationSubject::Replica(name.parse().ok()?),
             "route" => ExplanationSubject::Route { address: name.to_owned() },
-            "volume" => ExplanationSubject::Volume { id: name.to_owned() },
+            "volume" => ExplanationSubject::Volume(name.into()),
             _ => return None,
         })
     }

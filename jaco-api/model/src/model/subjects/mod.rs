@@ -7,7 +7,9 @@ mod compat;
 
 use std::fmt;
 
-use super::{DeploymentName, NetworkName, NodeName, ReplicaId, ServiceName, VolumeName};
+use super::{
+    DeploymentName, NetworkName, NodeName, ReplicaId, ServiceName, TransferId, VolumeId, VolumeName,
+};
 
 /// The subject of a [`ClusterProblem`](super::ClusterProblem). It displays as the problem's id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,15 +45,9 @@ pub enum ProblemSubject {
         domain: String,
     },
     /// The backups and the standing copy of a volume.
-    Volume {
-        /// The volume's id, such as `shop/data`.
-        id: String,
-    },
-    /// A failover.
-    Failover {
-        /// The id of its transfer, and of the diverged copy that it leaves.
-        id: String,
-    },
+    Volume(VolumeId),
+    /// A failover. The diverged copy that it leaves has the same id as its transfer.
+    Failover(TransferId),
     /// A target of notifications.
     NotificationTarget {
         /// Its name.
@@ -73,8 +69,8 @@ impl fmt::Display for ProblemSubject {
             Self::Service { deployment, service } => write!(f, "service/{deployment}/{service}"),
             Self::Route { address } => write!(f, "route/{address}"),
             Self::Certificate { domain } => write!(f, "certificate/{domain}"),
-            Self::Volume { id } => write!(f, "volume/{id}"),
-            Self::Failover { id } => write!(f, "failover/{id}"),
+            Self::Volume(id) => write!(f, "volume/{id}"),
+            Self::Failover(id) => write!(f, "failover/{id}"),
             Self::NotificationTarget { name } => write!(f, "notify/{name}"),
             Self::TestMessage => write!(f, "test"),
         }
@@ -102,10 +98,7 @@ pub enum ExplanationSubject {
         address: String,
     },
     /// A volume.
-    Volume {
-        /// Its id, such as `shop/data`.
-        id: String,
-    },
+    Volume(VolumeId),
 }
 
 impl fmt::Display for ExplanationSubject {
@@ -115,7 +108,7 @@ impl fmt::Display for ExplanationSubject {
             Self::Service { deployment, service } => write!(f, "service {deployment}/{service}"),
             Self::Replica(replica) => write!(f, "replica {replica}"),
             Self::Route { address } => write!(f, "route {address}"),
-            Self::Volume { id } => write!(f, "volume {id}"),
+            Self::Volume(id) => write!(f, "volume {id}"),
         }
     }
 }

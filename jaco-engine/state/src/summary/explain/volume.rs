@@ -13,7 +13,7 @@ pub(super) fn explain_volume(
     details: &VolumeDetails,
     now: Timestamp,
 ) -> Explanation {
-    let subject = ExplanationSubject::Volume { id: volume.id.clone() };
+    let subject = ExplanationSubject::Volume(volume.volume_id());
     let mut explanation = begin_explanation(&subject, details.state.as_str().replace('_', " "));
 
     let node = &details.summary.node;

@@ -48,7 +48,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
 }
 
 fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
-    let subject = ProblemSubject::Volume { id: volume.id.clone() };
+    let subject = ProblemSubject::Volume(volume.volume_id());
     Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
 }
 
@@ -138,7 +138,7 @@ fn describe_failover(
     let loss = state.transfer(id).and_then(|transfer| transfer.reason.clone());
     let cause = loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
 
-    let subject = ProblemSubject::Failover { id: id.to_owned() };
+    let subject = ProblemSubject::Failover(id.into());
     let title = format!("{} has failed over from {from}", first.id);
     let symptom = Symptom::new(ProblemKind::Failover, subject, title, since)
         .with_advice(cause, "jaco volume copies")
