@@ -97,7 +97,7 @@ impl ArchivingEngine {
 
         // The output of an attached task belongs to its client.
         let labels = &container.labels;
-        if container.started_at.is_none() || ContainerLabels(&labels).is_attached() {
+        if container.started_at.is_none() || ContainerLabels(labels).is_attached() {
             return;
         }
         // Only the containers of replicas have these labels.
