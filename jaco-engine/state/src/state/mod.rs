@@ -220,4 +220,6 @@ pub struct Remembered {
 }
 
 #[cfg(test)]
+mod released_tests;
+#[cfg(test)]
 mod tests;

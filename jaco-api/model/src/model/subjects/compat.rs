@@ -25,6 +25,7 @@ impl ClusterProblem {
             ("disk", _) => ProblemSubject::Disk(name.parse().ok()?),
             ("rollout", _) => ProblemSubject::Rollout(name.parse().ok()?),
             ("ports", _) => ProblemSubject::Ports(name.parse().ok()?),
+            ("settings", _) => ProblemSubject::StoredSettings(name.parse().ok()?),
             ("service", _) => {
                 let (deployment, service) = read_service(name)?;
                 ProblemSubject::Service { deployment, service }

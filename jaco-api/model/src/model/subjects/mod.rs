@@ -27,6 +27,8 @@ pub enum ProblemSubject {
     Rollout(DeploymentName),
     /// The ports that nodes open for a deployment.
     Ports(DeploymentName),
+    /// The settings that the cluster stores for a deployment.
+    StoredSettings(DeploymentName),
     /// A service.
     Service {
         /// Its deployment.
@@ -66,6 +68,7 @@ impl fmt::Display for ProblemSubject {
             Self::Disk(node) => write!(f, "disk/{node}"),
             Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),
             Self::Ports(deployment) => write!(f, "ports/{deployment}"),
+            Self::StoredSettings(deployment) => write!(f, "settings/{deployment}"),
             Self::Service { deployment, service } => write!(f, "service/{deployment}/{service}"),
             Self::Route { address } => write!(f, "route/{address}"),
             Self::Certificate { domain } => write!(f, "certificate/{domain}"),

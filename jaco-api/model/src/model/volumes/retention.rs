@@ -25,6 +25,10 @@ impl BackupRetention {
     pub const DEFAULT: Self =
         Self { last: 7, hourly: 0, daily: 7, weekly: 4, monthly: 0, yearly: 0 };
 
+    /// The retention that removes no backup.
+    #[doc(hidden)]
+    pub const EVERYTHING: Self = Self { last: u32::MAX, ..Self::DEFAULT };
+
     /// Selects from backups that are sorted from the newest to the oldest.
     fn select<'a>(self, series: &[&'a VolumeBackup]) -> Vec<&'a VolumeBackup> {
         let periods = [

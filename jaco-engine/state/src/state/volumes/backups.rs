@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    BackupPolicy, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    BackupPolicy, BackupRetention, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef,
+    VolumeTransfer,
 };
 
 use crate::state::State;
@@ -26,7 +27,17 @@ impl State {
         if policy.schedule.is_none() && !policy.is_off {
             policy.schedule.clone_from(&self.backup_settings().volume_schedule);
         }
+        // The default rule could remove backups that the owner's rule keeps.
+        if self.has_unreadable_policy(volume) {
+            policy.keep = Some(BackupRetention::EVERYTHING);
+        }
         policy
+    }
+
+    fn has_unreadable_policy(&self, volume: &VolumeRef) -> bool {
+        let Some(revision) = self.active_revision(&volume.deployment) else { return false };
+        let mut services = revision.services.values();
+        services.any(|service| service.schedule.unreadable.includes_policy_of(&volume.name))
     }
 
     /// Returns whether the backups of a volume's group include its files.

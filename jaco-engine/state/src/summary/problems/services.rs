@@ -57,6 +57,7 @@ impl DeploymentCheck<'_> {
         found.extend(self.check_rollout());
         found.extend(self.check_routes(&status, &services));
         found.extend(self.check_ports());
+        found.extend(self.check_stored_settings());
         found.extend(services.into_values());
         found
     }
@@ -153,6 +154,27 @@ impl DeploymentCheck<'_> {
             .with_advice(cause, "jaco doctor")
             .affecting([name])
             .critical_if(true);
+        Some(symptom)
+    }
+
+    /// Reports the settings that have no effect because they cannot be read. One may have asked for backups.
+    fn check_stored_settings(&self) -> Option<Symptom> {
+        let name = &self.row.name;
+        let mut causes = Vec::new();
+        for (service, stored) in &self.state.active_revision(name)?.services {
+            for (setting, cause) in stored.schedule.unreadable.iter() {
+                causes.push(format!("`{setting}` of {name}/{service}: {cause}"));
+            }
+        }
+        if causes.is_empty() {
+            return None;
+        }
+
+        let subject = ProblemSubject::StoredSettings(name.clone());
+        let title = format!("A stored setting of {name} cannot be read");
+        let symptom = Symptom::new(ProblemKind::Other, subject, title, self.applied_at)
+            .with_advice(causes.join("; "), "jaco apply")
+            .affecting([name]);
         Some(symptom)
     }
 
