@@ -107,7 +107,7 @@ impl Client {
     pub async fn remove_cert(&self, domain: &str) -> Result<(), Error> {
         let request = pb::RemoveCertRequest { domain: domain.to_owned(), request_id: request_id() };
         self.call(Idempotent::Yes, &request, |c, r| async move { service(c).remove(r).await })
-            .await
-            .map(drop)
+            .await?;
+        Ok(())
     }
 }

@@ -48,7 +48,7 @@ impl Client {
             let request = request.map(futures::stream::iter);
             ContentsClient::new(c).put(request).await
         })
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 }

@@ -89,7 +89,7 @@ impl Client {
             request_id: request_id(),
         };
         self.call(Idempotent::Yes, &request, |c, r| async move { service(c).delete(r).await })
-            .await
-            .map(drop)
+            .await?;
+        Ok(())
     }
 }

@@ -84,7 +84,7 @@ impl Client {
         self.call(Idempotent::Yes, &request, |c, r| async move {
             DeploymentModesClient::new(c).set_maintenance(r).await
         })
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 }

@@ -103,7 +103,9 @@ impl fmt::Display for SshDestination {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let user = self.user.as_ref().map(|user| format!("{user}@"));
         write!(f, "ssh://{}{}", user.unwrap_or_default(), self.host)?;
-        self.port.iter().try_for_each(|port| write!(f, ":{port}"))?;
+        if let Some(port) = &self.port {
+            write!(f, ":{port}")?;
+        }
         if self.api == DEFAULT_API { Ok(()) } else { write!(f, "/{}", self.api) }
     }
 }

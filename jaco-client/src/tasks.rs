@@ -142,7 +142,7 @@ impl Client {
             &request,
             |c, r| async move { TasksClient::new(c).stop(r).await },
         )
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 }

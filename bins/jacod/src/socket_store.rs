@@ -58,7 +58,9 @@ impl DescriptorStore {
             stored.is_closed = true;
             std::mem::take(&mut stored.names)
         };
-        names.iter().for_each(|name| remove_socket(name));
+        for name in names.iter() {
+            remove_socket(name);
+        }
         if !matches!(timeout(CLOSE_TIMEOUT, wait_for_manager()).await, Ok(Ok(()))) {
             tracing::warn!("the service manager may keep sockets open for a moment");
         }

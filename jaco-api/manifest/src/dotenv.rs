@@ -132,11 +132,13 @@ pub(super) fn read(text: &str, around: OuterVariables<'_>) -> Result<EnvFileCont
             let known = FileVariables { around, file: &out.entries };
             let done = interpolate(&raw, &known, left).map_err(|p| fail(p.message))?;
             let unset = done.unset.into_iter().map(|name| (name, WarningReason::Unset));
-            let other =
-                done.other_in_shell.into_iter().map(|name| match known.is_from_shell(&name) {
-                    true => (name, WarningReason::ShellWins),
-                    false => (name, WarningReason::OtherInShell),
-                });
+            let other = done.other_in_shell.into_iter().map(|name| {
+                if known.is_from_shell(&name) {
+                    (name, WarningReason::ShellWins)
+                } else {
+                    (name, WarningReason::OtherInShell)
+                }
+            });
             let room = MAX_WARNINGS.saturating_sub(out.warnings.len());
             out.warnings.extend(unset.chain(other).take(room).map(|(name, reason)| {
                 let (line, column) = place_of(text, value, &name);

@@ -165,7 +165,9 @@ impl Folding<'_> {
         let mut model =
             overlay::without_tags(model.unwrap_or_else(|| YamlNode::null(Mark::default())));
         if let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) {
-            services.iter_mut().for_each(|service| self.absolute_binds(&mut service.value));
+            for service in services.iter_mut() {
+                self.absolute_binds(&mut service.value);
+            }
         }
         self.absolute_devices(&mut model);
         model

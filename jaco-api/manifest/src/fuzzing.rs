@@ -25,9 +25,10 @@ pub fn dotenv(
     raw: bool,
 ) -> Result<BTreeMap<String, Option<String>>, (usize, String)> {
     let around = dotenv::OuterVariables { above: outer, below: &BTreeMap::new() };
-    let read = match raw {
-        true => dotenv::read_raw(text, around),
-        false => dotenv::read(text, around).map(|content| content.entries),
+    let read = if raw {
+        dotenv::read_raw(text, around)
+    } else {
+        dotenv::read(text, around).map(|content| content.entries)
     };
     let entries = read.map_err(|problem| (problem.line, problem.message))?;
     Ok(entries.into_iter().map(|(name, value)| (name, Some(value))).collect())

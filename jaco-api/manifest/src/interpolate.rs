@@ -234,9 +234,10 @@ impl Scan<'_, '_> {
         let state = if colon { "not set or empty" } else { "not set" };
         // Messages must be on one line.
         let reason = reason.replace(char::is_control, " ");
-        let message = match reason.is_empty() {
-            true => format!("the required variable `{name}` is {state}"),
-            false => format!("the required variable `{name}` is {state}: {reason}"),
+        let message = if reason.is_empty() {
+            format!("the required variable `{name}` is {state}")
+        } else {
+            format!("the required variable `{name}` is {state}: {reason}")
         };
         let missing = Some(name.to_owned());
         Err(InterpolationError { start, end: self.at, message, hint: None, missing })

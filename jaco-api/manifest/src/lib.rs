@@ -298,8 +298,12 @@ fn resolve_once(
         let variables = draft
             .and_then(|draft| fold::project_variables(draft, options, files, jaco_report, report));
         fold::fold(root, draft, options, (variables, files), unused, report);
-        draft.into_iter().for_each(|draft| pages::attach(root, draft, files, jaco_report));
-        options.preview.iter().for_each(|spec| preview::attach(root, spec));
+        if let Some(draft) = draft {
+            pages::attach(root, draft, files, jaco_report);
+        }
+        if let Some(spec) = &options.preview {
+            preview::attach(root, spec);
+        }
         let text = yaml::to_json(root);
         if text.len() > yaml::MAX_BYTES {
             let message = "with aliases, variables and other files, the file is larger than 4 MiB";
@@ -409,7 +413,9 @@ pub fn missing_files(compose: &Source, missing: &BTreeSet<FileId>) -> Vec<Diagno
     }
     let mut found = found.finish();
     // As in `check`, the lines may contain secret values.
-    found.iter_mut().for_each(|problem| problem.source.clear());
+    for problem in found.iter_mut() {
+        problem.source.clear();
+    }
     found
 }
 
@@ -467,7 +473,9 @@ fn run(
             traefik::add_routes(jaco, &mut draft, &mut compose_report);
             preview::isolate_storage(jaco, &mut draft, &mut compose_report);
         }
-        storage.into_iter().for_each(|bindings| volumes::bind(&mut draft, bindings));
+        if let Some(bindings) = storage {
+            volumes::bind(&mut draft, bindings);
+        }
         draft
     });
     let document = match (&jaco_draft, &compose_draft) {

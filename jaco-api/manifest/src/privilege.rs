@@ -339,10 +339,9 @@ fn network_rights(network: &NetworkSpec) -> impl Iterator<Item = (HostAccess, St
 
 /// Replaces the content of a seccomp profile by its digest. Returns other options unchanged.
 pub(super) fn shorten_profile(option: &str) -> String {
-    match option.starts_with("seccomp={") {
-        true => {
-            format!("seccomp profile {}", jaco_model::model::Digest::of(option.as_bytes()).short())
-        }
-        false => option.to_owned(),
+    if option.starts_with("seccomp={") {
+        format!("seccomp profile {}", jaco_model::model::Digest::of(option.as_bytes()).short())
+    } else {
+        option.to_owned()
     }
 }

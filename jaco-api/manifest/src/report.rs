@@ -290,7 +290,9 @@ impl<'s> ProblemList<'s> {
                 Some(format!("also at {}:{line}", self.texts.get(usize::from(*of))?.name))
             });
             again.extend(elsewhere);
-            if let Some(diagnostic) = self.found.get_mut(index).filter(|_| !again.is_empty()) {
+            if !again.is_empty()
+                && let Some(diagnostic) = self.found.get_mut(index)
+            {
                 diagnostic.message.push_str(&format!(" ({})", again.join(", ")));
             }
         }

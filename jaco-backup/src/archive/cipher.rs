@@ -26,7 +26,9 @@ impl ArchiveKey {
     /// newer data key.
     pub(super) fn derive(salt: &Salt, keys: &DataKeys) -> Self {
         let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, salt));
-        keys.values().for_each(|key| context.update(&key[..]));
+        for key in keys.values() {
+            context.update(&key[..]);
+        }
         Self(hmac::Key::new(hmac::HMAC_SHA256, context.sign().as_ref()))
     }
 

@@ -85,7 +85,8 @@ impl<R: Read + Seek> BackupArchive<R> {
                 store(&Digest(*content), sealed)
             }
         };
-        unpack(&mut self.source, open).map(drop)
+        unpack(&mut self.source, open)?;
+        Ok(())
     }
 }
 
@@ -197,10 +198,7 @@ fn read_part<R: Read>(
     }
     let mut bytes = Vec::new();
     entry.read_to_end(&mut bytes).map_err(BackupError::Unpack)?;
-    match bytes.len() as u64 == length {
-        true => Ok(bytes),
-        false => Err(BackupError::Unpack(missing())),
-    }
+    if bytes.len() as u64 == length { Ok(bytes) } else { Err(BackupError::Unpack(missing())) }
 }
 
 fn read_json<T: DeserializeOwned, R: Read>(

@@ -87,8 +87,8 @@ impl Client {
         let request =
             pb::RegistryLogoutRequest { registry: registry.to_string(), request_id: request_id() };
         self.call(Idempotent::Yes, &request, |c, r| async move { service(c).logout(r).await })
-            .await
-            .map(drop)
+            .await?;
+        Ok(())
     }
 
     /// Lists the logins without their passwords, sorted by registry.

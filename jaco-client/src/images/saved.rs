@@ -188,7 +188,8 @@ impl<'a, S: FnMut(Piece) -> io::Result<()>> LayerSender<'a, S> {
             }
         }
         // A program that writes the archive reports its failure at the end.
-        io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
+        io::copy(&mut archive.into_inner(), &mut io::sink())?;
+        Ok(())
     }
 
     /// Keeps a file in memory if it is a document, not a layer.

@@ -122,10 +122,8 @@ impl ManifestOptions {
             path.to_owned()
         };
         let is_implied = jaco_path != path;
-        let found = match jaco_path.exists() || !is_implied {
-            true => Some(read_source(&jaco_path)?),
-            false => None,
-        };
+        let found =
+            if jaco_path.exists() || !is_implied { Some(read_source(&jaco_path)?) } else { None };
         let jaco = found.clone();
         let jaco =
             jaco.unwrap_or(Source { name: jaco_path.display().to_string(), text: String::new() });

@@ -28,9 +28,10 @@ pub(super) enum Owners {
 pub(super) fn pack(path: &Path, owners: Owners) -> Result<Vec<u8>, PackProblem> {
     let mut archive = Archive { tar: tar::Builder::new(Vec::new()), owners };
     let found = fs::metadata(path).map_err(unreadable(path))?;
-    match found.is_dir() {
-        true => archive.add_directory(path, Path::new("./"), &found)?,
-        false => archive.add_file(path, Path::new(FILE_NAME), &found)?,
+    if found.is_dir() {
+        archive.add_directory(path, Path::new("./"), &found)?
+    } else {
+        archive.add_file(path, Path::new(FILE_NAME), &found)?
     }
     archive.check_room(0)?;
     archive.tar.into_inner().map_err(unreadable(path))

@@ -334,7 +334,9 @@ impl Client {
         {
             reasons.insert(0, cause);
         }
-        if let Some(reached) = reached.filter(|_| wait.includes_ports()) {
+        if let Some(reached) = reached
+            && wait.includes_ports()
+        {
             // Nodes try to open changed ports a moment after the change, even if no container is replaced.
             let newest = Box::pin(self.status_with_ports(&query));
             if let Ok(Ok(view)) = tokio::time::timeout(PORT_REPORT_TIMEOUT, newest).await
@@ -389,9 +391,10 @@ impl Client {
         };
         let goal = wait.goal;
         let after = wait.timeout;
-        Err(match is_over {
-            true => Error::NotInTime { what, goal, after, reasons },
-            false => Error::NotReached { what, goal, reasons },
+        Err(if is_over {
+            Error::NotInTime { what, goal, after, reasons }
+        } else {
+            Error::NotReached { what, goal, reasons }
         })
     }
 }

@@ -57,10 +57,14 @@ pub fn begin_incarnation(
     });
     tx.clear_join_tokens();
     // A task may have run since the backup, and must not run again.
-    backup.deployments().for_each(|deployment| stop_tasks(&mut tx, &deployment.name));
+    for deployment in backup.deployments() {
+        stop_tasks(&mut tx, &deployment.name);
+    }
     keep_volumes(&mut tx);
     // Transfers may have gone on since the backup.
-    backup.transfers().for_each(|transfer| tx.remove_transfer(&transfer.id));
+    for transfer in backup.transfers() {
+        tx.remove_transfer(&transfer.id);
+    }
     tx.update_copies(|copy| copy.role != CopyRole::Temporary);
     add_member(&mut tx, id, &host.name, &host.facts);
     tx.audit(

@@ -44,7 +44,9 @@ impl ProxyHeader {
                         IpAddr::V6(v6) => out.extend_from_slice(&v6.octets()),
                     }
                 }
-                ports.iter().for_each(|port| out.extend_from_slice(&port.to_be_bytes()));
+                for port in ports.iter() {
+                    out.extend_from_slice(&port.to_be_bytes());
+                }
                 out
             }
         }

@@ -114,9 +114,10 @@ pub(crate) fn strip_prefix<'a>(path: &'a str, prefix: &str) -> Cow<'a, str> {
     }
     // The rest begins behind a slash, unless nothing is left.
     let start = path.len() - rest.len();
-    match path[..start].ends_with('/') {
-        true => Cow::Borrowed(&path[start - 1..]),
-        false => Cow::Borrowed("/"),
+    if path[..start].ends_with('/') {
+        Cow::Borrowed(&path[start - 1..])
+    } else {
+        Cow::Borrowed("/")
     }
 }
 

@@ -138,9 +138,10 @@ fn emit(
     let (authorities, cut_too) = count_written(encoder.emit_iter(&mut content.authority.iter()))?;
     metadata.truncation = cut || cut_too;
     // Additional records may be left out without marking the reply as truncated.
-    let (mut additionals, _) = match metadata.truncation {
-        true => (0, true),
-        false => count_written(encoder.emit_iter(&mut content.additional.iter()))?,
+    let (mut additionals, _) = if metadata.truncation {
+        (0, true)
+    } else {
+        count_written(encoder.emit_iter(&mut content.additional.iter()))?
     };
     encoder.set_max_size(max_bytes);
     if let Some(edns) = edns {

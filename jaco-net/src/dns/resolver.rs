@@ -187,9 +187,12 @@ impl Resolver {
     ) -> PacketAction {
         let QueryOrigin { at, source, transport, seed } = origin;
         let zone = self.zone.load();
-        let Some(view) = zone.view(at, source.ip()).filter(|_| source.port() != 0) else {
+        let Some(view) = zone.view(at, source.ip()) else {
             return PacketAction::Ignore;
         };
+        if source.port() == 0 {
+            return PacketAction::Ignore;
+        }
         let query = match Query::read(packet) {
             Ok(query) => query,
             Err(InvalidQuery::Ignore) => return PacketAction::Ignore,

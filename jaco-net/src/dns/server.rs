@@ -158,9 +158,10 @@ impl ListenerLoop {
             self.converge(&want).await;
             self.report();
             let retry = async {
-                match self.failed.is_empty() {
-                    false => tokio::time::sleep(RETRY_DELAY).await,
-                    true => std::future::pending().await,
+                if self.failed.is_empty() {
+                    std::future::pending().await
+                } else {
+                    tokio::time::sleep(RETRY_DELAY).await
                 }
             };
             tokio::select! {

@@ -165,10 +165,14 @@ fn remove_variable_fields(value: &mut Value, table: &str) {
             if let Some(counter) = fields.get_mut("counter").filter(|c| c.is_object()) {
                 *counter = Value::Null;
             }
-            fields.values_mut().for_each(|value| remove_variable_fields(value, table));
+            for value in fields.values_mut() {
+                remove_variable_fields(value, table);
+            }
         }
         Value::Array(values) => {
-            values.iter_mut().for_each(|value| remove_variable_fields(value, table));
+            for value in values.iter_mut() {
+                remove_variable_fields(value, table);
+            }
         }
         _ => {}
     }

@@ -203,7 +203,9 @@ pub(super) fn elements(rules: &Ruleset, routes_neighbours: bool) -> Elements {
     let mut out = SetWriter { elements, routes_neighbours };
     // Virtual addresses are filtered like unassigned addresses, so that they never leave or enter this node.
     let policed = rules.pools.iter().chain(&rules.virtual_pools);
-    policed.for_each(|pool| out.net(["pools4", "pools6"], *pool));
+    for pool in policed {
+        out.net(["pools4", "pools6"], *pool);
+    }
     for (network, prefixes) in &rules.scopes {
         for &prefix in prefixes {
             let set = if prefix.addr().is_ipv4() { "scoped4" } else { "scoped6" };
@@ -217,8 +219,12 @@ pub(super) fn elements(rules: &Ruleset, routes_neighbours: bool) -> Elements {
     if let Some(mesh) = &rules.mesh {
         out.put("mesh", vec![ElementPart::Interface(mesh.interface.clone())]);
         out.put("links", vec![ElementPart::Interface(mesh.interface.clone())]);
-        mesh.own.iter().for_each(|address| out.net(["own4", "own6"], (*address).into()));
-        mesh.members.iter().for_each(|a| out.net(["members4", "members6"], (*a).into()));
+        for address in &mesh.own {
+            out.net(["own4", "own6"], (*address).into());
+        }
+        for a in &mesh.members {
+            out.net(["members4", "members6"], (*a).into());
+        }
     }
     for ingress in &rules.ingress {
         out.put(
@@ -226,14 +232,18 @@ pub(super) fn elements(rules: &Ruleset, routes_neighbours: bool) -> Elements {
             vec![ElementPart::Protocol(ingress.protocol), ElementPart::Port(ingress.port)],
         );
     }
-    rules.virtual_pools.iter().for_each(|pool| out.net(["virtual4", "virtual6"], *pool));
+    for pool in &rules.virtual_pools {
+        out.net(["virtual4", "virtual6"], *pool);
+    }
     for (&address, replicas) in &rules.virtuals {
         put_virtual(&mut out, address.into(), replicas);
     }
     for local in local_replicas(rules) {
         out.pair(["selves4", "selves6"], local.into(), local.into());
     }
-    rules.homes.iter().for_each(|home| put_multi_homed(&mut out, rules, home));
+    for home in &rules.homes {
+        put_multi_homed(&mut out, rules, home);
+    }
     out.elements
 }
 
@@ -307,12 +317,11 @@ fn put_bridge(out: &mut SetWriter, rules: &Ruleset, name: &InterfaceName, bridge
         out.split(["blocks4", "blocks6"], block, vec![interface(), ElementPart::Net(block)]);
         let gateway = vec![interface(), ElementPart::Net(gateway.into())];
         out.split(["gateways4", "gateways6"], block, gateway);
-        match out.routes_neighbours {
-            true => out.pair(["neighbours4", "neighbours6"], block, block),
-            false => {
-                let element = vec![interface(), ElementPart::Net(block)];
-                out.split(["unrouted4", "unrouted6"], block, element);
-            }
+        if out.routes_neighbours {
+            out.pair(["neighbours4", "neighbours6"], block, block)
+        } else {
+            let element = vec![interface(), ElementPart::Net(block)];
+            out.split(["unrouted4", "unrouted6"], block, element);
         }
         let same_family = |p: &&IpNet| p.addr().is_ipv4() == block.addr().is_ipv4();
         for &prefix in rules.scopes.get(&bridge.scope).into_iter().flatten().filter(same_family) {

@@ -131,7 +131,10 @@ pub struct NoMesh {
 impl fmt::Display for NoMesh {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the mesh is not available on this node (`mesh: {}`)", self.mode)?;
-        self.missing.iter().try_for_each(|missing| write!(f, "; {missing}"))
+        for missing in &self.missing {
+            write!(f, "; {missing}")?;
+        }
+        Ok(())
     }
 }
 

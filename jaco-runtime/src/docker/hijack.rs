@@ -56,7 +56,8 @@ pub(super) async fn post(
     operation: &'static str,
 ) -> Result<(), RuntimeError> {
     let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-    send(socket, (request, body), StatusCode::OK, operation).await.map(drop)
+    send(socket, (request, body), StatusCode::OK, operation).await?;
+    Ok(())
 }
 
 async fn send(

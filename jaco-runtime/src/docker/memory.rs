@@ -187,7 +187,9 @@ impl DockerRuntime {
             let mut all = binds.iter().filter_map(|(path, b)| Some((path, file(&b.target)?)));
             let written = all.try_for_each(|(path, file)| write(path, file));
             if written.is_err() {
-                directories.iter().for_each(|directory| discard(directory));
+                for directory in directories.iter() {
+                    discard(directory);
+                }
             }
             written.map(|()| (binds, Some(lock)))
         })
@@ -246,7 +248,9 @@ impl DockerRuntime {
 
     /// Removes the files of a removed container.
     pub(super) fn discard_files(&self, directories: &[PathBuf]) {
-        directories.iter().for_each(|directory| discard(directory));
+        for directory in directories.iter() {
+            discard(directory);
+        }
     }
 
     /// Returns the files of this module that a container mounts.

@@ -213,7 +213,9 @@ impl DockerRuntime {
         }
         let client = client.with_request_modifier(move |sent| request::correct(sent, spoken));
         let info = client.info().await.engine(self, "info")?;
-        info.docker_root_dir.iter().for_each(|root| self.files.use_engine_directory(root.as_ref()));
+        if let Some(root) = &info.docker_root_dir {
+            self.files.use_engine_directory(root.as_ref());
+        }
         let containerd = tokio::fs::read_to_string(CONTAINERD_CONFIG).await.unwrap_or_default();
         let session = EngineSession { client, config: EngineConfig::from_info(&info, &containerd) };
         *self.cached_session() = Some(session.clone());
@@ -228,7 +230,8 @@ impl ContainerRuntime for DockerRuntime {
     }
 
     async fn ping(&self) -> Result<(), RuntimeError> {
-        self.client().await?.ping().await.engine(self, "ping").map(drop)
+        self.client().await?.ping().await.engine(self, "ping")?;
+        Ok(())
     }
 
     async fn version(&self) -> Result<EngineVersion, RuntimeError> {
@@ -271,7 +274,8 @@ impl ContainerRuntime for DockerRuntime {
         self.fetch_image(image, credential, progress).await
     }
     async fn check_login(&self, host: &str, credential: &Credential) -> Result<bool, RuntimeError> {
-        self.log_in(host, credential).await.map(|()| true)
+        self.log_in(host, credential).await?;
+        Ok(true)
     }
 
     async fn allows_plain_registry(&self, host: &str) -> Result<bool, RuntimeError> {

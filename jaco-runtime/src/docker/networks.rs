@@ -213,7 +213,8 @@ impl DockerRuntime {
             labels: Some(map(&request.labels)),
             ..VolumeCreateRequest::default()
         };
-        self.client().await?.create_volume(body).await.engine(self, "create volume").map(drop)
+        self.client().await?.create_volume(body).await.engine(self, "create volume")?;
+        Ok(())
     }
 
     pub(super) async fn drop_volume(&self, name: &str) -> Result<(), RuntimeError> {

@@ -389,7 +389,9 @@ impl Agent {
                     .filter(|(_, worker)| worker.assignment.is_closed())
                     .map(|(key, _)| key.clone())
                     .collect();
-                lost.iter().for_each(|key| drop(self.workers.remove(key)));
+                for key in lost.iter() {
+                    self.workers.remove(key);
+                }
             }
         }
         self.apply_assignment();
@@ -516,7 +518,9 @@ impl Agent {
         self.actual = by_replica.into_keys().collect();
         self.apply_assignment();
         self.engine.freed.notify_one();
-        events.into_iter().for_each(|event| self.handle_event(Some(Ok(event))));
+        for event in events {
+            self.handle_event(Some(Ok(event)));
+        }
     }
 }
 

@@ -247,13 +247,14 @@ impl SharedEngine {
         tracing::info!(%image, "fetching image");
         match policy {
             PullPolicy::Always => self.pull(image, now).await,
-            PullPolicy::Never => match self.nodes.fetch(image).await? {
-                true => Ok(()),
-                false => {
+            PullPolicy::Never => {
+                if self.nodes.fetch(image).await? {
+                    Ok(())
+                } else {
                     let message = "no node has it, and pull_policy is never".to_owned();
                     Err(RuntimeError::ImageNotFound { image: image.name.clone(), message })
                 }
-            },
+            }
             PullPolicy::Missing => self.fetch_missing(image, now).await,
             PullPolicy::Refresh(_) => {
                 let pulled = self.pull(image, now).await;

@@ -95,9 +95,10 @@ impl FailedHook {
     /// Returns the failure as a reason, with the end of the output.
     pub(crate) fn reason(&self, point: impl fmt::Display) -> Reason {
         let output = last_lines(&self.output);
-        let message = match output.is_empty() {
-            true => format!("{point} {self}"),
-            false => format!("{point} {self}: {output}"),
+        let message = if output.is_empty() {
+            format!("{point} {self}")
+        } else {
+            format!("{point} {self}: {output}")
         };
         reason(ErrorCode::HookFailed, &message)
     }
@@ -290,10 +291,7 @@ pub(crate) fn spec_with_pre_stop<'r>(
     let revision = number(label::REVISION);
     let current =
         number(label::GENERATION) == Some(replica.generation) || revision == Some(replica.revision);
-    let spec = match current {
-        true => replica.spec.as_ref(),
-        false => replica.retired.get(&revision?),
-    };
+    let spec = if current { replica.spec.as_ref() } else { replica.retired.get(&revision?) };
     spec.filter(|spec| !spec.pre_stop.is_empty() && c.status == ContainerStatus::Running)
 }
 

@@ -216,7 +216,8 @@ impl SharedEngine {
         }
         // The fingerprint of an earlier volume of this name would make the empty one look written.
         self.deliveries.forget(&request.name)?;
-        self.runtime.create_volume(request).await.map(|()| true)
+        self.runtime.create_volume(request).await?;
+        Ok(true)
     }
 
     /// Creates the missing volumes of a replica.
@@ -292,14 +293,15 @@ impl SharedEngine {
                 }
                 None => false,
             };
-            let removed = match ours {
-                false => true,
-                true => match self.runtime.remove_volume(name).await {
+            let removed = if ours {
+                match self.runtime.remove_volume(name).await {
                     Ok(()) => true,
                     Err(error) if error.is_not_found() => true,
                     Err(RuntimeError::Conflict { .. } | RuntimeError::Refused { .. }) => false,
                     Err(error) => return Err(error),
-                },
+                }
+            } else {
+                true
             };
             if removed {
                 self.deliveries.forget(name)?;
@@ -329,9 +331,10 @@ pub(crate) async fn run(engine: Arc<SharedEngine>, observations: Arc<Observation
             return;
         }
         let all = engine.remove_unneeded(&observations).await.unwrap_or_else(|error| {
-            match error.is_unreachable() {
-                true => engine.mark_down(&error.to_string()),
-                false => tracing::warn!(%error, "cannot remove unneeded networks and volumes"),
+            if error.is_unreachable() {
+                engine.mark_down(&error.to_string())
+            } else {
+                tracing::warn!(%error, "cannot remove unneeded networks and volumes")
             }
             false
         });

@@ -63,7 +63,10 @@ impl HookMarks {
         let id = run.0.clone();
         let start = text_of(run.1);
         self.known().insert(id.clone(), start.clone());
-        let Some(directory) = self.directory.clone().filter(|_| is_name(&id)) else { return };
+        let Some(directory) = self.directory.clone() else { return };
+        if !is_name(&id) {
+            return;
+        }
         if let Err(error) = blocking(|| write(&directory, &id, &start)) {
             tracing::warn!(%error, "cannot save that the hooks of a container have ended");
         }
@@ -77,7 +80,10 @@ impl HookMarks {
     /// Removes the marks of containers.
     pub(crate) fn forget(&self, gone: BTreeSet<String>) {
         self.known().retain(|id, _| !gone.contains(id));
-        let Some(directory) = self.directory.clone().filter(|_| !gone.is_empty()) else { return };
+        if gone.is_empty() {
+            return;
+        }
+        let Some(directory) = self.directory.clone() else { return };
         let removed = blocking(|| {
             gone.iter().filter(|id| is_name(id)).try_for_each(|id| {
                 match fs::remove_file(directory.join(id)) {

@@ -86,7 +86,9 @@ fn state(
         Some(End::Failed(why)) => return (ReplicaState::Failed, Some(why.clone())),
         None => {}
     }
-    if let Some(wait) = memory.volume_wait.as_ref().filter(|_| replica.waiting_on.is_empty()) {
+    if replica.waiting_on.is_empty()
+        && let Some(wait) = memory.volume_wait.as_ref()
+    {
         return (ReplicaState::Pending, Some(wait.reason.clone()));
     }
     let failure = memory.failure.clone();

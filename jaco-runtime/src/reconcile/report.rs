@@ -237,8 +237,12 @@ impl Reporter {
                     engine: seen.clone(),
                 });
                 status = seen;
-                due.into_iter().for_each(|(id, report)| replicas.mark_sent(id, report, now));
-                gone.into_iter().for_each(|(name, ())| volumes.mark_sent(name, (), now));
+                for (id, report) in due {
+                    replicas.mark_sent(id, report, now);
+                }
+                for (name, ()) in gone {
+                    volumes.mark_sent(name, (), now);
+                }
             }
             let resend_at = replicas.next_resend().into_iter().chain(volumes.next_resend()).min();
             tokio::select! {

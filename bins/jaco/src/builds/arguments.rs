@@ -166,9 +166,8 @@ fn secret(document: &Json, used: &Json, variables: &mut Vec<String>) -> Result<S
             return Err(format!("the secret `{source}` has neither `file` nor `environment`"));
         }
     };
-    let quoted = |part: String| match part.contains([',', '"']) {
-        true => format!("\"{}\"", part.replace('"', "\"\"")),
-        false => part,
+    let quoted = |part: String| {
+        if part.contains([',', '"']) { format!("\"{}\"", part.replace('"', "\"\"")) } else { part }
     };
     Ok(format!("{},{}", quoted(format!("id={id}")), quoted(value)))
 }

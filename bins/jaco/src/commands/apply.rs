@@ -109,7 +109,8 @@ pub(super) async fn apply(
     }
     if args.dry_run {
         let preview = diff::preview(&manifest, args.show_secrets, &args.allow, client, out);
-        return preview.await.map(drop);
+        preview.await?;
+        return Ok(());
     }
     let resolved = client.resolve(&manifest).await?;
     Box::pin(args.preview.clone_data(&resolved, client, out)).await?;

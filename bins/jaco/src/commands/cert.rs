@@ -97,21 +97,23 @@ async fn import(args: ImportArgs, client: &Client, out: &mut Output) -> Result<(
             out.line(&format!("Issued by {}, valid until {}", served.issuer, served.not_after))?;
         }
         let users: Vec<_> = row.deployments.iter().map(ToString::to_string).collect();
-        match users.is_empty() {
-            true => Ok(()),
-            false => out.line(&format!("Used by {}", users.join(", "))),
-        }
+        if users.is_empty() { Ok(()) } else { out.line(&format!("Used by {}", users.join(", "))) }
     })
 }
 
 async fn renew(domain: &str, client: &Client, out: &mut Output) -> Result<(), Error> {
     let renewed = client.renew_cert(domain).await?;
-    out.result(&renewed, |out| match renewed.changed {
-        true => out.line(&format!(
-            "Retrying the certificate for {domain} now; `jaco cert list` shows the progress"
-        )),
-        false => out
-            .line(&format!("Nothing to retry: {domain} is {}", upper(&renewed.certificate.phase))),
+    out.result(&renewed, |out| {
+        if renewed.changed {
+            out.line(&format!(
+                "Retrying the certificate for {domain} now; `jaco cert list` shows the progress"
+            ))
+        } else {
+            out.line(&format!(
+                "Nothing to retry: {domain} is {}",
+                upper(&renewed.certificate.phase)
+            ))
+        }
     })
 }
 
@@ -119,12 +121,11 @@ async fn renew(domain: &str, client: &Client, out: &mut Output) -> Result<(), Er
 /// the text is not PEM.
 fn text(path: &Path) -> Result<String, Error> {
     let mut bytes = Vec::new();
-    let (path, read) = match path == Path::new("-") {
-        true => (Path::new("standard input"), stdin().take(MAX_PEM_BYTES).read_to_end(&mut bytes)),
-        false => {
-            let file = std::fs::File::open(path);
-            (path, file.and_then(|f| f.take(MAX_PEM_BYTES).read_to_end(&mut bytes)))
-        }
+    let (path, read) = if path == Path::new("-") {
+        (Path::new("standard input"), stdin().take(MAX_PEM_BYTES).read_to_end(&mut bytes))
+    } else {
+        let file = std::fs::File::open(path);
+        (path, file.and_then(|f| f.take(MAX_PEM_BYTES).read_to_end(&mut bytes)))
     };
     read.map_err(|source| Error::File {
         path: path.to_owned(),

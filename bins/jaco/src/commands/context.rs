@@ -114,9 +114,10 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
 }
 
 fn known(all: &Contexts, name: &str) -> Result<(), Error> {
-    match all.contexts.contains_key(name) {
-        true => Ok(()),
-        false => Err(ContextError::Unknown { name: name.to_owned() }.into()),
+    if all.contexts.contains_key(name) {
+        Ok(())
+    } else {
+        Err(ContextError::Unknown { name: name.to_owned() }.into())
     }
 }
 

@@ -61,12 +61,13 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     let names = deleted.volumes.iter().filter(|name| args.volumes || !adopted.contains(name));
     let names = Vec::from_iter(names.cloned()).join(", ");
     if !names.is_empty() {
-        out.say(&match args.volumes {
-            true => format!("Volumes are removed: {names}"),
-            false => format!(
+        out.say(&if args.volumes {
+            format!("Volumes are removed: {names}")
+        } else {
+            format!(
                 "Volumes are kept: {names}; to remove them, run `jaco delete {} --volumes`",
                 args.deployment
-            ),
+            )
         });
     }
     report_remaining_volumes(&volumes, out);

@@ -97,7 +97,10 @@ pub fn print(applied: &Applied, out: &mut Output) -> Result<(), Error> {
         n => format!("against revision {n}"),
     };
     out.line(&format!("{} {against}", applied.deployment))?;
-    applied.differences.iter().try_for_each(|d| print_one(d, out))
+    for d in &applied.differences {
+        print_one(d, out)?;
+    }
+    Ok(())
 }
 
 fn print_one(d: &Difference, out: &mut Output) -> Result<(), Error> {

@@ -78,9 +78,10 @@ async fn log_in(args: LoginArgs, client: &Client, out: &mut Output) -> Result<()
     let Some(registry) = registry else {
         return copy_all(skip_check, client, out).await;
     };
-    let login = match from_docker {
-        true => DockerConfig::load()?.login(&registry)?,
-        false => read_login(username, password_stdin, out)?,
+    let login = if from_docker {
+        DockerConfig::load()?.login(&registry)?
+    } else {
+        read_login(username, password_stdin, out)?
     };
     let stored = store(registry, login, skip_check, client, out).await?;
     out.result(&stored, |out| print(&stored, out))
@@ -118,10 +119,8 @@ fn read_login(
         Some(username) => username,
         None => read_line("name of the user", out)?,
     };
-    let password = match password_stdin {
-        true => read_whole_secret("password")?,
-        false => read_secret("password", out)?,
-    };
+    let password =
+        if password_stdin { read_whole_secret("password")? } else { read_secret("password", out)? };
     Ok(DockerLogin { username, password })
 }
 
@@ -167,9 +166,10 @@ fn print(stored: &RegistryLoginSet, out: &mut Output) -> Result<(), Error> {
         Some(username) => format!("as {username}"),
         None => "as the new user".to_owned(),
     };
-    match stored.changed {
-        true => out.line(&format!("All nodes now pull from {registry} {login}")),
-        false => out.line(&format!("The login for {registry} is unchanged")),
+    if stored.changed {
+        out.line(&format!("All nodes now pull from {registry} {login}"))
+    } else {
+        out.line(&format!("The login for {registry} is unchanged"))
     }
 }
 

@@ -64,7 +64,9 @@ pub async fn run(args: &RestoreArgs, env: &Environment, out: &mut Output) -> Res
     })?;
     let backup = BackupArchive::open(file)?;
     check_version(&backup.meta().version, build::VERSION)?;
-    BackupSummary::of(&backup)?.warnings().iter().for_each(|warning| out.warn(warning));
+    for warning in BackupSummary::of(&backup)?.warnings().iter() {
+        out.warn(warning);
+    }
     match &args.name {
         Some(name) if !args.check => restore(args, name, &backup, env, out).await,
         _ => check(args, &backup, env, out),

@@ -138,9 +138,10 @@ pub async fn run(
 
 fn ready_timeout(text: &str) -> Result<Duration, String> {
     let timeout = duration(text).map_err(|error| error.to_string())?;
-    match READY_TIMEOUTS.contains(&timeout) {
-        true => Ok(timeout),
-        false => Err("it must be between 1s and 5m".to_owned()),
+    if READY_TIMEOUTS.contains(&timeout) {
+        Ok(timeout)
+    } else {
+        Err("it must be between 1s and 5m".to_owned())
     }
 }
 

@@ -80,7 +80,9 @@ pub async fn run(
     let Some(since) = &args.since else { return show(&view, client, out).await };
     check_filter(&view, client).await?;
     let history = read_history(&view, now.since(point(since, now)?), client).await?;
-    history.missing_nodes.iter().for_each(|node| out.warn(&format!("no history from {node}")));
+    for node in &history.missing_nodes {
+        out.warn(&format!("no history from {node}"));
+    }
     out.result(&history, |out| {
         if what == Some(TopSection::Replicas) {
             return out.text(&usage::build_table("SERVICE", &history.services).render(out));
@@ -92,7 +94,8 @@ pub async fn run(
 
 async fn check_filter(view: &TopView, client: &Client) -> Result<(), Error> {
     let Some(Target { deployment, service }) = &view.filter else { return Ok(()) };
-    check_services(deployment, service.as_slice(), client).await.map(drop)
+    check_services(deployment, service.as_slice(), client).await?;
+    Ok(())
 }
 
 async fn read_history(

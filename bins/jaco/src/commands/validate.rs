@@ -68,7 +68,9 @@ pub fn run(args: &ValidateArgs, project: &ProjectArgs, out: &mut Output) -> Resu
         out.format = Format::Table;
         let resolved = manifest.check(&allowed)?;
         out.warnings(&resolved.warnings);
-        describe_plan(&resolved.document).iter().for_each(|line| out.say(line));
+        for line in describe_plan(&resolved.document).iter() {
+            out.say(line);
+        }
         warn_about_apply(&manifest, &resolved, out);
         return Ok(());
     }

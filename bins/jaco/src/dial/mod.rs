@@ -88,7 +88,7 @@ pub(crate) async fn connect(
     });
     // For these commands, `--timeout` limits the whole wait instead of one request.
     let waits = matches!(command, Command::Wait(_) | Command::Node(node::Command::Join(_)));
-    if let Some(timeout) = flags.timeout.filter(|_| !waits) {
+    if !waits && let Some(timeout) = flags.timeout {
         builder = builder.timeout(timeout);
     }
     if let DialTarget::Remote { trust, .. } = &mut target

@@ -51,9 +51,10 @@ async fn run(arguments: &[&str]) -> Result<Vec<u8>, Error> {
         io::ErrorKind::NotFound => failed(arguments, "command not found on this machine"),
         _ => failed(arguments, error),
     })?;
-    match output.status.success() {
-        true => Ok(output.stdout),
-        false => Err(failed(arguments, String::from_utf8_lossy(&output.stderr))),
+    if output.status.success() {
+        Ok(output.stdout)
+    } else {
+        Err(failed(arguments, String::from_utf8_lossy(&output.stderr)))
     }
 }
 

@@ -89,7 +89,9 @@ impl Progress {
     /// Prints which services are not complete, if nothing else shows the progress.
     pub fn remind(&self) {
         if let ProgressDisplay::Reminders { stderr, next } = &self.display {
-            next.iter().for_each(|line| stderr.say(line));
+            for line in next.iter() {
+                stderr.say(line);
+            }
         }
     }
 

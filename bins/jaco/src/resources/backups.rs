@@ -53,9 +53,9 @@ pub(crate) async fn run(
         out.text(&table)
     })?;
     out.flush()?;
-    list.problems
-        .iter()
-        .for_each(|problem| out.warn(&format!("the list may be incomplete: {problem}")));
+    for problem in &list.problems {
+        out.warn(&format!("the list may be incomplete: {problem}"));
+    }
     Ok(())
 }
 

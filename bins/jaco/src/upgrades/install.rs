@@ -223,7 +223,8 @@ impl Installation {
             check_space(&staged.directory, size)?;
             write_program(&mut content, &to).map_err(UpgradeError::file("write", &to))?;
         }
-        self.add(&staged, version).map(drop)
+        self.add(&staged, version)?;
+        Ok(())
     }
 
     /// Makes a version the present one, for both programs at once.
@@ -261,7 +262,10 @@ impl Installation {
         others.retain(|(_, name)| !linked.contains(&Some(name.clone())));
         others.sort_unstable();
         let surplus = others.len().saturating_sub(OLD_VERSIONS - 1);
-        others.drain(..surplus).try_for_each(|(_, name)| self.remove(&name))
+        for (_, name) in others.drain(..surplus) {
+            self.remove(&name)?;
+        }
+        Ok(())
     }
 
     /// Lists the versions, with the time at which each was installed.

@@ -21,9 +21,10 @@ impl ReleaseKeys {
         };
         let mut keys = parse(BUILT_IN, Path::new("the built-in keys"))?;
         keys.extend(parse(&own, file)?);
-        match keys.is_empty() {
-            true => Err(UpgradeError::NoKeys { file: file.to_owned() }),
-            false => Ok(Self(keys)),
+        if keys.is_empty() {
+            Err(UpgradeError::NoKeys { file: file.to_owned() })
+        } else {
+            Ok(Self(keys))
         }
     }
 

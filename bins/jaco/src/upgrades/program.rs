@@ -47,18 +47,20 @@ impl OtherVersion<'_> {
                 || failed(program, format!("does not report its version: {}", end(&output)));
             versions.push(version.ok_or_else(problem)?);
         }
-        match versions.iter().any(|version| *version != versions[0]) {
-            true => Err(failed("jacod", "has a different version than jaco".to_owned())),
-            false => Ok(versions.swap_remove(0)),
+        if versions.iter().any(|version| *version != versions[0]) {
+            Err(failed("jacod", "has a different version than jaco".to_owned()))
+        } else {
+            Ok(versions.swap_remove(0))
         }
     }
 
     /// Checks that the daemon accepts the configuration.
     pub(super) async fn check_config(&self) -> Result<(), UpgradeError> {
         let output = self.run("jacod", &self.with("--check-config")).await?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(failed("jacod", format!("refuses the configuration: {}", end(&output)))),
+        if output.status.success() {
+            Ok(())
+        } else {
+            Err(failed("jacod", format!("refuses the configuration: {}", end(&output))))
         }
     }
 

@@ -101,9 +101,10 @@ impl<H: UpgradedHost> HostUpgrade<'_, H> {
             record.upgrade.message = describe(&record.upgrade, None);
             return Ok(record);
         }
-        match is_same_build(&prepared.version, &daemon.version) {
-            true => self.confirm(&daemon, prepared, interrupted, record).await,
-            false => self.replace(&daemon, prepared, readable.as_deref(), record).await,
+        if is_same_build(&prepared.version, &daemon.version) {
+            self.confirm(&daemon, prepared, interrupted, record).await
+        } else {
+            self.replace(&daemon, prepared, readable.as_deref(), record).await
         }
     }
 

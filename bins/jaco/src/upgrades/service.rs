@@ -33,9 +33,10 @@ impl DaemonStarter {
         let unit = daemon.unit.clone().ok_or(UpgradeError::NoService)?;
         let is_main_process = property(&unit, "MainPID").await? == daemon.pid.to_string();
         // One that has just crashed is started again by its service.
-        match is_main_process || !is_running(daemon.pid) {
-            true => Ok(Self::Systemd(unit)),
-            false => Err(UpgradeError::NoService),
+        if is_main_process || !is_running(daemon.pid) {
+            Ok(Self::Systemd(unit))
+        } else {
+            Err(UpgradeError::NoService)
         }
     }
 
@@ -45,7 +46,8 @@ impl DaemonStarter {
             Self::Systemd(unit) => {
                 // After many crashes, systemd would refuse to start it.
                 let _ = systemctl(&["reset-failed", unit]).await;
-                systemctl(&["restart", "--no-block", unit]).await.map(drop)
+                systemctl(&["restart", "--no-block", unit]).await?;
+                Ok(())
             }
             Self::Other(line) => run_line(line, pid).await,
         }

@@ -86,7 +86,8 @@ fn take_lock(file: &File) -> io::Result<LockOwner> {
     if is_taken(file.try_lock())? {
         Ok(LockOwner::This)
     } else if is_taken(file.try_lock_shared())? {
-        file.unlock().map(|()| LockOwner::Daemon)
+        file.unlock()?;
+        Ok(LockOwner::Daemon)
     } else {
         Ok(LockOwner::Upgrade)
     }

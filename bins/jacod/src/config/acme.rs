@@ -285,8 +285,9 @@ fn email(
         let plain = |part: &str| !part.is_empty() && !part.contains(char::is_whitespace);
         plain(who) && plain(at) && !at.contains('@')
     });
-    match good {
-        true => Ok(written.value),
-        false => Err(refuse("acme_email", &written, "must be an e-mail address".to_owned())),
+    if good {
+        Ok(written.value)
+    } else {
+        Err(refuse("acme_email", &written, "must be an e-mail address".to_owned()))
     }
 }

@@ -108,9 +108,10 @@ fn add_directory(tree: &mut FileTree, directory: &Path, path: &str) -> Result<()
     for entry in list.map_err(file_error("list", directory))? {
         let source = entry.path();
         let path = format!("{path}/{}", entry.file_name().display());
-        match source.is_dir() {
-            true => add_directory(tree, &source, &path)?,
-            false => drop(tree.insert(path, InstalledFile::new(FileKind::Data, read(&source)?))),
+        if source.is_dir() {
+            add_directory(tree, &source, &path)?
+        } else {
+            drop(tree.insert(path, InstalledFile::new(FileKind::Data, read(&source)?)))
         }
     }
     Ok(())

@@ -31,8 +31,16 @@ pub(super) fn check_values(draft: &ComposeDraft, root: &YamlNode, report: &mut P
 
 fn refuse(node: &YamlNode, fixed: &BTreeMap<&str, &str>, report: &mut ProblemList<'_>) {
     match &node.value {
-        Value::List(items) => items.iter().for_each(|item| refuse(item, fixed, report)),
-        Value::Map(entries) => entries.iter().for_each(|e| refuse(&e.value, fixed, report)),
+        Value::List(items) => {
+            for item in items.iter() {
+                refuse(item, fixed, report);
+            }
+        }
+        Value::Map(entries) => {
+            for e in entries.iter() {
+                refuse(&e.value, fixed, report);
+            }
+        }
         Value::Scalar(scalar) => {
             let Some((address, service)) =
                 addresses(&scalar.text).find_map(|a| fixed.get_key_value(a))

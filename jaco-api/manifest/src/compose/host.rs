@@ -91,7 +91,9 @@ pub(super) fn extra_hosts(
             let Some(text) = values::text(item, report) else { return };
             match text.split_once('=').or_else(|| text.split_once(':')) {
                 Some((host, addresses)) if !host.is_empty() => {
-                    addresses.split(',').for_each(|address| add(host, address, item, report))
+                    for address in addresses.split(',') {
+                        add(host, address, item, report);
+                    }
                 }
                 _ => drop(values::wrong::<()>(item, "of the form host=address", report)),
             }

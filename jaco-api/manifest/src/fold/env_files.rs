@@ -85,9 +85,10 @@ impl Folding<'_> {
                 let Some(text) = self.text_of(&file, report) else { continue };
                 let Some(known) = known else { continue };
                 let above = LayeredVariables(known, &explicit);
-                let around = match attribute.variables_win {
-                    true => OuterVariables { above: &above, below: &values },
-                    false => OuterVariables { above: &values, below: known },
+                let around = if attribute.variables_win {
+                    OuterVariables { above: &above, below: &values }
+                } else {
+                    OuterVariables { above: &values, below: known }
                 };
                 let more = self.variables_in(&file, &text, around, known, report);
                 marks.extend(more.keys().map(|name| (name.clone(), file.mark)));
@@ -130,10 +131,11 @@ impl Folding<'_> {
         known: &ProjectVariables,
         report: &mut ProblemList<'_>,
     ) -> Entries {
-        let read = match file.raw {
-            true => dotenv::read_raw(text, around)
-                .map(|entries| EnvFileContent { entries, ..EnvFileContent::default() }),
-            false => dotenv::read(text, around),
+        let read = if file.raw {
+            dotenv::read_raw(text, around)
+                .map(|entries| EnvFileContent { entries, ..EnvFileContent::default() })
+        } else {
+            dotenv::read(text, around)
         };
         match read {
             Ok(EnvFileContent { entries, warnings }) => {
@@ -219,7 +221,9 @@ pub(super) fn hook_env_names(
 ) {
     for point in ["post_start", "pre_stop"] {
         if let Some(Value::List(hooks)) = service.get_mut(point).map(|n| &mut n.value) {
-            hooks.iter_mut().for_each(|hook| env_names(hook, known, report));
+            for hook in hooks.iter_mut() {
+                env_names(hook, known, report);
+            }
         }
     }
 }

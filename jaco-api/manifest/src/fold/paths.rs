@@ -105,7 +105,9 @@ pub(super) fn add_build_contexts(model: &mut YamlNode, file: u16) {
 
 fn each(model: &mut YamlNode, key: &str, mut f: impl FnMut(&mut YamlNode)) {
     if let Some(Value::Map(entries)) = model.get_mut(key).map(|n| &mut n.value) {
-        entries.iter_mut().for_each(|MappingEntry { value, .. }| f(value));
+        for MappingEntry { value, .. } in entries.iter_mut() {
+            f(value);
+        }
     }
 }
 
@@ -142,7 +144,9 @@ pub(crate) fn join(directory: &str, path: &str) -> String {
     for part in directory.split('/').chain(path.split('/')) {
         match part {
             "" | "." => {}
-            ".." if parts.last().is_some_and(|last| *last != "..") => drop(parts.pop()),
+            ".." if parts.last().is_some_and(|last| *last != "..") => {
+                parts.pop();
+            }
             ".." if absolute => {}
             part => parts.push(part),
         }

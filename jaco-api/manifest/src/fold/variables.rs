@@ -99,13 +99,12 @@ fn scalar_variables(
                     cut(known.file())
                 );
                 report.once(format!("unset {name} {is_reference} {needed}"), at, |report| {
-                    match needed {
-                        true => {
-                            let message =
-                                format!("the variable `{name}` is not set, but required here");
-                            report.error_hint(at, message, hint);
-                        }
-                        false => report.warn(at, message, Some(hint)),
+                    if needed {
+                        let message =
+                            format!("the variable `{name}` is not set, but required here");
+                        report.error_hint(at, message, hint);
+                    } else {
+                        report.warn(at, message, Some(hint))
                     }
                 });
             }

@@ -101,9 +101,12 @@ impl Merge<'_, '_, '_> {
     pub(super) fn check_shared_names(&mut self, used: &BTreeMap<NetworkName, NetworkSpec>) {
         let mut known: BTreeMap<NetworkName, &NetworkName> = BTreeMap::new();
         for (key, (spec, mark)) in &self.compose.networks {
-            let Some(name) = spec.shared_name().filter(|_| used.contains_key(key)) else {
+            let Some(name) = spec.shared_name() else {
                 continue;
             };
+            if !used.contains_key(key) {
+                continue;
+            }
             if let Some(other) = known.insert(name.clone(), key) {
                 self.report.within(&format!("networks.{key}"), |report| {
                     let message = format!("`{other}` already refers to the network `{name}`");

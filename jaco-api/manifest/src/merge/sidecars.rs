@@ -155,7 +155,9 @@ impl<'a> Merge<'a, '_, '_> {
         }
         let deploy = &draft.deploy;
         let others = self.compose.services.get(main).map(|d| &d.deploy);
-        if let Some(mark) = deploy.global.filter(|_| !main_schedule.is_global()) {
+        if let Some(mark) = deploy.global
+            && !main_schedule.is_global()
+        {
             self.report.within(&format!("{path}.deploy.mode"), |r| {
                 r.error_hint(mark, &*placed, &*there);
             });
@@ -164,13 +166,15 @@ impl<'a> Merge<'a, '_, '_> {
             (&deploy.constraints, &deploy.spread_over, deploy.max_replicas_per_node)
                 == (&o.constraints, &o.spread_over, o.max_replicas_per_node)
         });
-        if let Some(mark) = draft.placement_at.filter(|_| !same) {
+        if !same && let Some(mark) = draft.placement_at {
             self.report.within(&format!("{path}.deploy.placement"), |r| {
                 r.error_hint(mark, &*placed, &*there);
             });
         }
         let labels = &deploy.scheduler_labels;
-        if let Some((true, mark)) = labels.singleton.filter(|_| !main_schedule.singleton) {
+        if !main_schedule.singleton
+            && let Some((true, mark)) = labels.singleton
+        {
             let message = format!("{relation}, which must also be a singleton");
             let hint = format!("set the label `jaco.io/singleton` in `{main}`");
             self.report.within(&path, |r| r.error_hint(mark, message, hint));
@@ -274,7 +278,9 @@ fn attach(
         main_schedule.describe_sidecar_storage(&own);
         if (main_schedule.stateful || writes) && !order_is_given {
             main_schedule.update.order = UpdateOrder::StopFirst;
-            main_schedule.rollback.iter_mut().for_each(|r| r.order = UpdateOrder::StopFirst);
+            if let Some(r) = &mut main_schedule.rollback {
+                r.order = UpdateOrder::StopFirst;
+            }
         }
         if main_schedule.platform.is_none() {
             main_schedule.platform.clone_from(&own.platform);
@@ -295,7 +301,9 @@ fn attach(
     own.constraints.clear();
     own.spread_over.clear();
     own.update.order = UpdateOrder::StopFirst;
-    own.rollback.iter_mut().for_each(|r| r.order = UpdateOrder::StopFirst);
+    if let Some(r) = &mut own.rollback {
+        r.order = UpdateOrder::StopFirst;
+    }
     services.insert(name.clone(), (own, spec));
 }
 

@@ -118,9 +118,12 @@ fn imply_dependencies(service: &mut Map<String, Json>) {
     let present = service.entry("depends_on").or_insert_with(|| Map::new().into());
     let Some(present) = present.as_object_mut() else { return };
     for (name, restart) in implied {
-        present.entry(name).or_insert_with(|| match restart {
-            true => json!({ "condition": "service_started", "required": true, "restart": true }),
-            false => json!({ "condition": "service_started", "required": true }),
+        present.entry(name).or_insert_with(|| {
+            if restart {
+                json!({ "condition": "service_started", "required": true, "restart": true })
+            } else {
+                json!({ "condition": "service_started", "required": true })
+            }
         });
     }
 }
@@ -177,9 +180,12 @@ fn ports(item: &YamlNode) -> Vec<Json> {
     let Ok(targets) = port_range(target) else { return vec![written.into()] };
     let published_range = port_range(published).ok();
     let one = |at: u16| {
-        let published = published_range.map(|range| match range.len() == targets.len() {
-            true => (range.first + at).to_string(),
-            false => published.to_owned(),
+        let published = published_range.map(|range| {
+            if range.len() == targets.len() {
+                (range.first + at).to_string()
+            } else {
+                published.to_owned()
+            }
         });
         object([
             ("mode", "ingress".into()),

@@ -43,9 +43,12 @@ pub(super) fn number(text: &str) -> Option<Json> {
     let whole = text.parse::<i64>().ok().map(Json::from);
     let is_decimal = text.bytes().all(|b| b.is_ascii_digit() || b == b'.') && text.contains('.');
     #[expect(clippy::cast_possible_truncation, reason = "it has no fraction and is small")]
-    let decimal = |number: f64| match number.fract() == 0.0 && number.abs() < 1e9 {
-        true => Json::from(number as i64),
-        false => Json::from(number),
+    let decimal = |number: f64| {
+        if number.fract() == 0.0 && number.abs() < 1e9 {
+            Json::from(number as i64)
+        } else {
+            Json::from(number)
+        }
     };
     whole.or_else(|| text.parse::<f64>().ok().filter(|_| is_decimal).map(decimal))
 }

@@ -104,9 +104,10 @@ pub(super) fn rules(node: &YamlNode, report: &mut ProblemList<'_>) -> HeaderRule
         }
         _ => false,
     };
-    match short {
-        true => set(node, MessageDirection::Response, &mut rules.response, report),
-        false => HEADERS.decode(node, &mut rules, report),
+    if short {
+        set(node, MessageDirection::Response, &mut rules.response, report)
+    } else {
+        HEADERS.decode(node, &mut rules, report)
     }
     rules
 }

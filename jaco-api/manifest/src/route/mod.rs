@@ -244,7 +244,8 @@ fn warn_about_ignored(node: &YamlNode, route: &RouteDraft, report: &mut ProblemL
         }
     } else if route.options.strip_path
         && route.path.as_deref().is_none_or(|path| path == "/")
-        && let Some(mark) = written("strip_path").filter(|_| !route.broken)
+        && !route.broken
+        && let Some(mark) = written("strip_path")
     {
         let message = "`strip_path` has no effect: the path of the route is `/`";
         report.within("strip_path", |report| report.warn(mark, message, None));

@@ -101,9 +101,10 @@ fn pattern(path: &str) -> Option<String> {
     }
     let plain = from[..end].trim_end_matches(['.', '+', '?', '\\']);
     // A part of a segment is probably not intended as a prefix.
-    let whole = match end < from.len() && !plain.ends_with('/') && !from[end..].starts_with('$') {
-        true => &plain[..plain.rfind('/').unwrap_or(0)],
-        false => plain,
+    let whole = if end < from.len() && !plain.ends_with('/') && !from[end..].starts_with('$') {
+        &plain[..plain.rfind('/').unwrap_or(0)]
+    } else {
+        plain
     };
     let prefix = whole.trim_end_matches('/');
     Some(if prefix.is_empty() { "/".to_owned() } else { prefix.to_owned() })

@@ -78,10 +78,7 @@ pub(super) fn redirect(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<
         return None;
     }
     // The path that is appended begins with a slash.
-    let text = match keep_path {
-        true => url.text.trim_end_matches('/').to_owned(),
-        false => url.text,
-    };
+    let text = if keep_path { url.text.trim_end_matches('/').to_owned() } else { url.text };
     Some(RedirectSpec { url: text, permanent: draft.permanent, keep_path })
 }
 
@@ -91,9 +88,10 @@ fn url(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Url> {
         Ok(url) => Some(url),
         Err((problem, hint)) => {
             // The text before an `@` may be a password.
-            let message = match text.contains('@') {
-                true => format!("{} {problem}", report.subject()),
-                false => format!("{} {problem}: `{}`", report.subject(), cut(text)),
+            let message = if text.contains('@') {
+                format!("{} {problem}", report.subject())
+            } else {
+                format!("{} {problem}: `{}`", report.subject(), cut(text))
             };
             match hint {
                 Some(hint) => report.error_hint(node.mark, message, hint),
@@ -119,9 +117,10 @@ fn parse(text: &str) -> Result<Url, (&'static str, Option<String>)> {
     }
     let Some((scheme, rest)) = text.split_once("://") else {
         let host = text.split(['/', '?', '#']).next().unwrap_or(text);
-        let hint = match text.starts_with('/') {
-            true => Some("write scheme and host, too, as in https://shop.example/new".to_owned()),
-            false => is_authority(host).then(|| format!("write `https://{}`", cut(text))),
+        let hint = if text.starts_with('/') {
+            Some("write scheme and host, too, as in https://shop.example/new".to_owned())
+        } else {
+            is_authority(host).then(|| format!("write `https://{}`", cut(text)))
         };
         return Err(("must begin with https:// or http://", hint));
     };

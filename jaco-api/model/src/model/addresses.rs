@@ -310,9 +310,10 @@ impl AddressRange {
     /// # Errors
     /// [`InvalidAddresses::Overlap`] if they do.
     pub fn apart_from_range(&self, other: &Self) -> Result<(), InvalidAddresses> {
-        match overlap(self.0, other.0) {
-            true => Err(InvalidAddresses::Overlap(self.0, other.0)),
-            false => Ok(()),
+        if overlap(self.0, other.0) {
+            Err(InvalidAddresses::Overlap(self.0, other.0))
+        } else {
+            Ok(())
         }
     }
 }

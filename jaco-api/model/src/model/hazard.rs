@@ -80,7 +80,9 @@ impl Hazard {
             let Some(hazard) = Self::from_warning(warning) else { continue };
             push_once(&mut hazards, hazard.as_str());
             push_once(&mut messages, &warning.message);
-            warning.hint.iter().for_each(|hint| push_once(&mut hints, hint));
+            if let Some(hint) = &warning.hint {
+                push_once(&mut hints, hint);
+            }
         }
         if hazards.is_empty() {
             return None;

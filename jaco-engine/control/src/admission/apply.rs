@@ -214,10 +214,11 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let CheckedManifest { mut document, mut warnings } = match has_mounts {
-            true => typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
-                .map_err(combine_errors)?,
-            false => self.proposed.clone(),
+        let CheckedManifest { mut document, mut warnings } = if has_mounts {
+            typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
+                .map_err(combine_errors)?
+        } else {
+            self.proposed.clone()
         };
         let schedules = document.services.iter_mut().map(|(name, (schedule, _))| (name, schedule));
         bind_to_volumes(state, deployment, schedules);

@@ -114,8 +114,8 @@ pub fn restart(
         services.iter().map(|s| find_service(state, &deployment, s)).collect::<Result<_, _>>()?;
     let restart = RestartDeployment { deployment, services };
     let is_scheduled = |service| state.runs_at_times(&restart.deployment, service);
-    if let Some(service) =
-        restart.services.first().filter(|_| restart.services.iter().all(is_scheduled))
+    if let Some(service) = restart.services.first()
+        && restart.services.iter().all(is_scheduled)
     {
         let name = format!("{}/{service}", restart.deployment);
         let message = format!("{name} runs on a schedule, and has no container to restart");

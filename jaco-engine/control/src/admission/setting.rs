@@ -79,9 +79,12 @@ pub fn set(
 
 /// Checks that the secret exists when its name is set.
 fn check_credentials(state: &State, key: &str, next: &BackupSettings) -> Result<(), ApiError> {
-    let Some(name) = next.credentials.clone().filter(|_| key == "backup_credentials") else {
+    let Some(name) = next.credentials.clone() else {
         return Ok(());
     };
+    if key != "backup_credentials" {
+        return Ok(());
+    }
     let id = FileId { kind: FileKind::Secret, name };
     if state.file(&id).is_some() {
         return Ok(());

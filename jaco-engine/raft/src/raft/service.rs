@@ -229,9 +229,10 @@ impl PeerService {
         })?;
         // All times in the state come from the leader's clock.
         envelope.at = self.writer.clock.now();
-        let proposed = match relayed {
-            true => self.writer.propose_or_forward(caller, envelope).await,
-            false => self.writer.propose_here(envelope).await,
+        let proposed = if relayed {
+            self.writer.propose_or_forward(caller, envelope).await
+        } else {
+            self.writer.propose_here(envelope).await
         };
         match proposed {
             Ok(applied) => {

@@ -185,13 +185,12 @@ impl GroupView<'_> {
             return Some(Change::HandOver(successor));
         }
         let leaving = self.state.nodes().filter(|n| n.availability == Availability::Leaving);
-        leaving.map(|n| n.id).filter(|id| self.reach.emptied.contains(id)).find_map(|id| match self
-            .group
-            .members
-            .contains_key(&id)
-        {
-            true => (!voters.contains(&id)).then_some(Change::Drop(id)),
-            false => Some(Change::Remove(id)),
+        leaving.map(|n| n.id).filter(|id| self.reach.emptied.contains(id)).find_map(|id| {
+            if self.group.members.contains_key(&id) {
+                (!voters.contains(&id)).then_some(Change::Drop(id))
+            } else {
+                Some(Change::Remove(id))
+            }
         })
     }
 

@@ -44,12 +44,11 @@ pub(crate) async fn sync_contents(
                 images.tidy().await;
             }
         }
-        let retry_at = match is_complete {
-            true => {
-                pauses.reset();
-                next_cleanup
-            }
-            false => next_cleanup.min(Instant::now() + pauses.pause()),
+        let retry_at = if is_complete {
+            pauses.reset();
+            next_cleanup
+        } else {
+            next_cleanup.min(Instant::now() + pauses.pause())
         };
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },

@@ -65,10 +65,7 @@ impl LeftoverRemoval {
         caught_up: watch::Receiver<bool>,
         mark: PathBuf,
     ) -> Self {
-        let status = match mark.exists() {
-            true => LeftoverStatus::Unknown,
-            false => LeftoverStatus::Removed,
-        };
+        let status = if mark.exists() { LeftoverStatus::Unknown } else { LeftoverStatus::Removed };
         Self { membership, runtime, caught_up, mark, status: watch::Sender::new(status) }
     }
 
@@ -154,7 +151,8 @@ impl LeftoverRemoval {
         }
         let report = Command::Report(Report { node, replicas, removed_volumes: Vec::new() });
         let actor = Actor::system(Some(self.membership.name.clone()));
-        self.membership.submitter.submit(actor, None, report).await.map(drop)
+        self.membership.submitter.submit(actor, None, report).await?;
+        Ok(())
     }
 }
 
@@ -183,9 +181,10 @@ async fn end(
     if container.status.is_alive() {
         ignore_missing(runtime.stop(id).await)?;
     }
-    let removed = match container.labels.contains_key(label::SCHEDULED_RUN) {
-        true => runtime.remove(id).await,
-        false => runtime.remove_keeping_volumes(id).await,
+    let removed = if container.labels.contains_key(label::SCHEDULED_RUN) {
+        runtime.remove(id).await
+    } else {
+        runtime.remove_keeping_volumes(id).await
     };
     ignore_missing(removed)?;
     tracing::info!(container = container.name, "removed a container of the former cluster");

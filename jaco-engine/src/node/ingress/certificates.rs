@@ -24,10 +24,7 @@ pub(crate) async fn cache_certificates(membership: Arc<Membership>, cache: Arc<d
             update_cache(&membership, &*cache, &mut cached, &certificates).await
         };
         let retry = async {
-            match is_complete {
-                true => std::future::pending().await,
-                false => sleep(RETRY_DELAY).await,
-            }
+            if is_complete { std::future::pending().await } else { sleep(RETRY_DELAY).await }
         };
         tokio::select! {
             changed = state.changed() => if changed.is_err() { return },
@@ -55,7 +52,9 @@ async fn update_cache(
         cached.keys().filter(|domain| !certificates.contains_key(*domain)).cloned().collect();
     for domain in removed {
         match cache.remove(&domain).await {
-            Ok(()) => drop(cached.remove(&domain)),
+            Ok(()) => {
+                cached.remove(&domain);
+            }
             Err(error) => {
                 tracing::warn!(%domain, %error,
                     "cannot remove a certificate from the cache; trying again");

@@ -165,7 +165,9 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
         listeners.set_ports(ports.unwrap_or_default());
         let silent = silent_nodes.borrow_and_update().clone();
         task.node_ingress.ingress.avoid_nodes(&silent);
-        listeners.ports().for_each(|port| port.avoid_nodes(&silent));
+        for port in listeners.ports() {
+            port.avoid_nodes(&silent);
+        }
         listeners.publish_status(&task.node_ingress);
         task.node_ingress.index.send_replace(Some(newest.index()));
         let is_complete = listeners.is_complete()

@@ -43,9 +43,10 @@ impl MembershipController {
         let member = self.request_admission(peer, token, &files).await?;
         let cluster = member.cluster;
         let id = member.node;
-        match rejoins {
-            true => self.rejoin(member).await?,
-            false => self.become_member(member).await?,
+        if rejoins {
+            self.rejoin(member).await?
+        } else {
+            self.become_member(member).await?
         }
         tracing::info!(%cluster, node = %self.node.name, number = %id, "joined the cluster");
         Ok(Joined { cluster, node: self.node.name.clone(), id })

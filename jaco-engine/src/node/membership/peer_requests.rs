@@ -91,10 +91,7 @@ impl NodePeerRequestHandler {
             return Ok(PeerAnswer::Heartbeat(reply));
         }
         let Some(node) = state.node(caller) else {
-            return Err(match group.is_leader {
-                true => not_a_member(caller),
-                false => no_leader(),
-            });
+            return Err(if group.is_leader { not_a_member(caller) } else { no_leader() });
         };
         let reply = pb::HeartbeatReply { commit, ..Default::default() };
         let refuse = |reply| {
@@ -123,9 +120,10 @@ impl NodePeerRequestHandler {
             return Ok(refuse(reply));
         }
         // The load of a daemon that may not be the node says nothing about the node.
-        let load = match claim == Claim::Confirmed || has_known_address {
-            true => beat.load,
-            false => self.sessions.of(caller).map(|session| session.load),
+        let load = if claim == Claim::Confirmed || has_known_address {
+            beat.load
+        } else {
+            self.sessions.of(caller).map(|session| session.load)
         };
         self.sessions.heard(caller, load.unwrap_or_default());
         let unconfirmed = claim == Claim::Unconfirmed;

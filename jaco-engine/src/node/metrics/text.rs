@@ -113,12 +113,13 @@ impl MetricsEncoder<'_> {
         values: impl Iterator<Item = ([(&'l str, &'l str); N], u64)>,
     ) -> fmt::Result {
         let mut family = self.0.encode_descriptor(name, help, unit, MetricType::Gauge)?;
-        BTreeMap::from_iter(values).into_iter().try_for_each(|(labels, value)| {
+        for (labels, value) in BTreeMap::from_iter(values) {
             let labels = labels.map(|(key, text)| {
                 (key, text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))
             });
-            family.encode_family(&labels)?.encode_gauge(&gauge_value(value))
-        })
+            family.encode_family(&labels)?.encode_gauge(&gauge_value(value))?;
+        }
+        Ok(())
     }
 
     fn volume_backups(&mut self, statuses: &[VolumeBackupStatus]) -> fmt::Result {

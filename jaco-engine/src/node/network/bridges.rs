@@ -47,7 +47,7 @@ pub(crate) async fn sync_bridges(mut task: BridgeTask) {
         let repair = task.resync.start_pass();
         let isolated = matches!(*task.isolation.borrow_and_update(), Isolation::Loaded(_));
         let network_config = task.network_config.borrow_and_update().clone();
-        if let Some(network_config) = network_config.filter(|_| isolated) {
+        if isolated && let Some(network_config) = network_config {
             if let Err(error) = task.configure(&network_config, repair).await {
                 let cause = std::error::Error::source(&error).map(ToString::to_string);
                 tracing::warn!(%error, cause,

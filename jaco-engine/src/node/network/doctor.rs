@@ -96,7 +96,9 @@ impl NodeDoctor {
             tokio::join!(self.check_engine(), self.check_network(CHECK_TIMEOUT));
         let expected =
             self.managed_network.borrow().as_ref().and_then(|managed| managed.expected());
-        if let Some(expected) = expected.filter(|_| !network.iter().any(Finding::is_failed)) {
+        if let Some(expected) = expected
+            && !network.iter().any(Finding::is_failed)
+        {
             network.extend(check_container_traffic(&expected, &network).await);
         }
         network.push(engine);

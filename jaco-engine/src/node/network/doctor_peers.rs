@@ -72,7 +72,7 @@ pub(crate) async fn answer_probes(
     let responder = ProbeResponder::start();
     loop {
         let known = network_config.borrow_and_update().clone();
-        if let Some(network_config) = known.filter(|_| meshed) {
+        if meshed && let Some(network_config) = known {
             responder.set(build_probe_config(&network_config));
         }
         if network_config.changed().await.is_err() {

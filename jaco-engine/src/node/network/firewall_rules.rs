@@ -71,10 +71,12 @@ pub(crate) fn build_port_targets(state: &State, network_config: &NodeNetworkConf
     for (NetworkId { deployment, .. }, network) in &network_config.networks {
         for (name, service) in &network.services {
             let rows = || state.replicas_of_service(deployment, name);
-            let Some(address) = service.address.filter(|_| rows().any(|r| !state.is_current(r)))
-            else {
+            let Some(address) = service.address else {
                 continue;
             };
+            if !rows().any(|r| !state.is_current(r)) {
+                continue;
+            }
             let reachable: BTreeMap<_, _> = reachable_replicas(service).collect();
             let mut ports = PortTargets::new();
             for row in rows() {

@@ -233,7 +233,9 @@ impl NodeSockets {
 impl KeptSockets {
     fn close(&mut self, name: &str) {
         let Some(closed) = self.by_name.remove(name) else { return };
-        if let Some(store) = self.store.as_ref().filter(|_| closed.is_stored) {
+        if closed.is_stored
+            && let Some(store) = self.store.as_ref()
+        {
             store.remove(name);
         }
     }
@@ -249,7 +251,10 @@ impl KeptSockets {
 
     /// Stores the sockets that are not stored yet. Does nothing before the node is ready.
     fn store_new(&mut self) {
-        let Some(store) = self.store.as_ref().filter(|_| self.is_ready) else { return };
+        if !self.is_ready {
+            return;
+        }
+        let Some(store) = self.store.as_ref() else { return };
         for (name, kept) in self.by_name.iter_mut().filter(|(_, kept)| !kept.is_stored) {
             store.store(name, kept.socket.as_fd());
             kept.is_stored = true;

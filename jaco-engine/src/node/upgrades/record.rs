@@ -37,7 +37,10 @@ pub(super) fn read_record(directory: &Path) -> Option<RecordFile> {
 pub(super) fn lock_out_upgrades(directory: &Path) -> Result<Option<File>, TryLockError> {
     match File::open(directory.join("lock")) {
         // An upgrade has an exclusive lock until it ends. It waits for a shared one, instead of taking it for another upgrade.
-        Ok(lock) => lock.try_lock_shared().map(|()| Some(lock)),
+        Ok(lock) => {
+            lock.try_lock_shared()?;
+            Ok(Some(lock))
+        }
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(TryLockError::Error(error)),
     }
@@ -57,12 +60,11 @@ pub(super) fn end_interrupted(
     // It may have ended properly just now.
     let Some(mut record) = read_record(directory).filter(is_running) else { return Ok(()) };
     let upgrade = &mut record.upgrade;
-    let (outcome, runs) = match upgrade.to == own.running() {
-        true => (UpgradeOutcome::Succeeded, "runs now"),
-        false => {
-            record.held = record.held_before;
-            (UpgradeOutcome::Refused, "still runs")
-        }
+    let (outcome, runs) = if upgrade.to == own.running() {
+        (UpgradeOutcome::Succeeded, "runs now")
+    } else {
+        record.held = record.held_before;
+        (UpgradeOutcome::Refused, "still runs")
     };
     upgrade.outcome = outcome;
     upgrade.message = format!("jaco {} {runs}: the upgrade was interrupted", own.describe());

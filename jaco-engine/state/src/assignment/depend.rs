@@ -40,9 +40,12 @@ pub fn list_unmet(state: &State, revision: &StoredRevision, replica: &ReplicaId)
         };
         let may_be_unhealthy = !is_new && *condition == DependencyCondition::Healthy;
         let is_job = *condition == DependencyCondition::Completed;
-        let holds = |r: &Arc<Replica>| match r.container == on.container && r.epoch == on.epoch {
-            true => satisfies(r, *condition) || (may_be_unhealthy && runs_unhealthy(r)),
-            false => may_be_old && !is_job && (r.is_running() || runs_unhealthy(r)),
+        let holds = |r: &Arc<Replica>| {
+            if r.container == on.container && r.epoch == on.epoch {
+                satisfies(r, *condition) || (may_be_unhealthy && runs_unhealthy(r))
+            } else {
+                may_be_old && !is_job && (r.is_running() || runs_unhealthy(r))
+            }
         };
         let mut replicas = state.replicas_of_service(&replica.deployment, name);
         let is_met = replicas.any(|r| r.intent == Intent::Run && holds(r))

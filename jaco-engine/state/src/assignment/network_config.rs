@@ -45,10 +45,8 @@ pub fn node_network_config(
     }
     let here = merge_shared_networks(state, &mut networks);
     for (id, network) in &mut networks {
-        network.services = match here.contains(id) {
-            true => services(state, id, documents),
-            false => names_only(state, id),
-        };
+        network.services =
+            if here.contains(id) { services(state, id, documents) } else { names_only(state, id) };
     }
     let others = state.members().filter(|other| other.id != node);
     Some(NodeNetworkConfig {

@@ -123,9 +123,10 @@ fn audit_event(
 ) -> Option<(AuditKind, BTreeMap<String, String>)> {
     let before = state.issuances().find(domain).map(|issuance| &issuance.row);
     if let Some(certificate) = certificate {
-        let kind = match state.certificates().contains(domain) {
-            true => AuditKind::CertificateRenewed,
-            false => AuditKind::CertificateIssued,
+        let kind = if state.certificates().contains(domain) {
+            AuditKind::CertificateRenewed
+        } else {
+            AuditKind::CertificateIssued
         };
         return Some((kind, facts(certificate)));
     }

@@ -148,9 +148,10 @@ pub(super) fn bind_added_volumes(
 ) {
     for volume in &plan.schedule.volumes {
         let is_bound =
-            match plan.schedule.is_global() || plan.schedule.network_address(volume).is_some() {
-                true => tx.view().has_volume_on(volume, node),
-                false => tx.view().volume(volume).is_some(),
+            if plan.schedule.is_global() || plan.schedule.network_address(volume).is_some() {
+                tx.view().has_volume_on(volume, node)
+            } else {
+                tx.view().volume(volume).is_some()
             };
         if !is_bound {
             bind_volume(tx, name, volume, node);

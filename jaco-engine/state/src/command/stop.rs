@@ -22,9 +22,10 @@ impl SetStopped {
     pub(super) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let deployment = content::find_deployment(tx.view(), &self.deployment)?;
         content::refuse_deleting(&deployment)?;
-        let (phase, kind) = match self.stopped {
-            true => (DeploymentPhase::Stopped, AuditKind::Stop),
-            false => (DeploymentPhase::Running, AuditKind::Start),
+        let (phase, kind) = if self.stopped {
+            (DeploymentPhase::Stopped, AuditKind::Stop)
+        } else {
+            (DeploymentPhase::Running, AuditKind::Start)
         };
         if self.stopped {
             stop_tasks(tx, &self.deployment);

@@ -22,9 +22,12 @@ pub struct Due {
 pub fn due(state: &State, deployment: &Deployment, now: Timestamp) -> Due {
     let mut due = Due::default();
     let revision = state.stored_revision(&deployment.name, deployment.revision);
-    let Some(revision) = revision.filter(|_| deployment.phase == DeploymentPhase::Running) else {
+    let Some(revision) = revision else {
         return due;
     };
+    if deployment.phase != DeploymentPhase::Running {
+        return due;
+    }
     for (name, planned) in revision.services.iter().filter(|(_, s)| s.schedule.replicas > 0) {
         let (Some(cron), Some(history)) = (&planned.schedule.cron, deployment.ticks.get(name))
         else {

@@ -97,7 +97,9 @@ impl State {
             runs.any(|run| run.node == Some(from)).then(|| {
                 let mut row = row.clone();
                 let runs = row.ticks.values_mut().flat_map(|ticks| &mut ticks.runs);
-                runs.filter(|run| run.node == Some(from)).for_each(|run| run.node = Some(to));
+                for run in runs.filter(|run| run.node == Some(from)) {
+                    run.node = Some(to);
+                }
                 (name.clone(), row)
             })
         });

@@ -96,9 +96,10 @@ fn summarize(
         return CertificateSummary { phase: CertificatePhase::Imported, ..row };
     }
     if state.is_unrenewed(domain) {
-        let reason = match row.deployments.is_empty() {
-            true => "unused: no route has this domain",
-            false => "not renewed: no route with `tls: auto` has this domain",
+        let reason = if row.deployments.is_empty() {
+            "unused: no route has this domain"
+        } else {
+            "not renewed: no route with `tls: auto` has this domain"
         };
         let reason = Some(reason.to_owned());
         return CertificateSummary { phase: CertificatePhase::Issued, reason, ..row };

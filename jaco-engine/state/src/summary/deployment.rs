@@ -258,9 +258,10 @@ fn service_state(
         return (DeploymentState::Updating, Some(reason));
     }
     if wanted.iter().any(|r| outdated(&r)) {
-        let why = match may_replace_outdated(row, &planned.schedule) {
-            true => "replicas of an earlier revision are not replaced yet",
-            false => "replicas of an earlier revision are left from a rollout that was given up",
+        let why = if may_replace_outdated(row, &planned.schedule) {
+            "replicas of an earlier revision are not replaced yet"
+        } else {
+            "replicas of an earlier revision are left from a rollout that was given up"
         };
         return (DeploymentState::Degraded, Some(why.to_owned()));
     }

@@ -39,9 +39,10 @@ pub(super) fn why_lost(state: &State, replica: &Replica) -> Option<String> {
 }
 
 fn describe_absence(state: &State, node: &Node) -> String {
-    match state.is_former_member(node.id) {
-        true => format!("{} has not joined since the cluster was restored", node.name),
-        false => describe_loss(node),
+    if state.is_former_member(node.id) {
+        format!("{} has not joined since the cluster was restored", node.name)
+    } else {
+        describe_loss(node)
     }
 }
 

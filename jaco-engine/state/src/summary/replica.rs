@@ -83,14 +83,16 @@ fn wait(message: String) -> Option<Reason> {
 /// Returns the reason why a replica is being stopped.
 fn why_it_goes(state: &State, replica: &Replica) -> String {
     let id = &replica.id;
-    let Some(deployment) = state.deployment(&id.deployment).filter(|_| state.task(id).is_none())
-    else {
+    let Some(deployment) = state.deployment(&id.deployment) else {
         return "being stopped".to_owned();
     };
+    if state.task(id).is_some() {
+        return "being stopped".to_owned();
+    }
     let drained = state.node(replica.node).filter(|n| n.is_being_emptied());
     let service = state.active_service(&id.deployment, &id.service);
-    if let Some(scheduled_at) =
-        replica.tick.filter(|_| state.runs_at_times(&id.deployment, &id.service))
+    if let Some(scheduled_at) = replica.tick
+        && state.runs_at_times(&id.deployment, &id.service)
     {
         return cron::why_it_goes(state, replica, scheduled_at);
     }

@@ -338,9 +338,10 @@ impl HttpServer {
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
         // Boxed, so that an idle connection only takes the memory of its own protocol.
-        match http2 {
-            true => Box::pin(self.serve_http2(stream, peer)).await,
-            false => Box::pin(self.serve_http1(stream, peer)).await,
+        if http2 {
+            Box::pin(self.serve_http2(stream, peer)).await
+        } else {
+            Box::pin(self.serve_http1(stream, peer)).await
         }
     }
 
@@ -355,9 +356,10 @@ impl HttpServer {
         let idle_time = self.idle_time(&peer);
         // A proxy sends the requests of many clients over one connection. So a replica that does not read one of them
         // must not delay the others.
-        let window = match peer.trusted {
-            true => limits.streams.saturating_mul(STREAM_WINDOW_BYTES).min(MAX_WINDOW_BYTES),
-            false => CONNECTION_WINDOW_BYTES,
+        let window = if peer.trusted {
+            limits.streams.saturating_mul(STREAM_WINDOW_BYTES).min(MAX_WINDOW_BYTES)
+        } else {
+            CONNECTION_WINDOW_BYTES
         };
         let counts = Arc::new(StreamCounts::default());
         let service_counts = Arc::clone(&counts);

@@ -144,7 +144,9 @@ impl RequestBody {
 
     /// Leaves the trailers out, because some servers read them as headers.
     pub(crate) fn drop_trailers(&mut self) {
-        self.0.iter_mut().for_each(|body| body.drops_trailers = true);
+        if let Some(body) = &mut self.0 {
+            body.drops_trailers = true;
+        }
     }
 
     /// Counts a stream as open until this body is dropped.

@@ -199,9 +199,10 @@ impl RequestContext<'_> {
         if let Some(to) = &options.redirect {
             let path = head.uri.path_and_query().map_or("/", PathAndQuery::as_str);
             let path = if to.keep_path { path } else { "" };
-            let status = match to.permanent {
-                true => StatusCode::PERMANENT_REDIRECT,
-                false => StatusCode::TEMPORARY_REDIRECT,
+            let status = if to.permanent {
+                StatusCode::PERMANENT_REDIRECT
+            } else {
+                StatusCode::TEMPORARY_REDIRECT
             };
             let response = redirect(status, &format!("{}{path}", to.to));
             return Ok(RequestPlan::Respond(Box::new(response)));

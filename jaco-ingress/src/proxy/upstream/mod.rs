@@ -123,9 +123,10 @@ pub(super) async fn forward(
         let tag = replica.tag.clone().filter(|tag| cookie_tag.as_deref() != Some(tag));
         let can_move = outbound.repeatable && !replica.local;
         let attempt = pin!(send_to_replica(server, route, replica, in_flight, outbound, record));
-        let result = match can_move {
-            true => replica.endpoint.unless_avoided(attempt).await,
-            false => Some(attempt.await),
+        let result = if can_move {
+            replica.endpoint.unless_avoided(attempt).await
+        } else {
+            Some(attempt.await)
         };
         match result
             .unwrap_or(Err(FailedAttempt { retryable: true, refusal: ProxyRefusal::Unreachable }))

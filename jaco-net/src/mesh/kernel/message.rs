@@ -130,7 +130,9 @@ pub(super) fn parse_state(attributes: &[WireguardAttribute], now: Duration) -> W
             WireguardAttribute::PublicKey(key) => held.public_key = Some(PublicKey(*key)),
             WireguardAttribute::ListenPort(port) => held.listen_port = *port,
             WireguardAttribute::Peers(peers) => {
-                peers.iter().for_each(|peer| add_peer(&mut held, peer, now));
+                for peer in peers.iter() {
+                    add_peer(&mut held, peer, now);
+                }
             }
             _ => {}
         }

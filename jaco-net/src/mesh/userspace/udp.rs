@@ -193,7 +193,8 @@ impl UdpSender {
             let fd = socket.as_raw_fd();
             Ok(sendmsg(fd, pieces, control, MsgFlags::MSG_DONTWAIT, Some(&to))?)
         };
-        socket.async_io(Interest::WRITABLE, send).await.map(drop)
+        socket.async_io(Interest::WRITABLE, send).await?;
+        Ok(())
     }
 }
 

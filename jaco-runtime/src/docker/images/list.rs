@@ -46,7 +46,8 @@ impl DockerRuntime {
             }
         }
         let removed = client.remove_image(&image.id, None::<RemoveImageOptions>, None).await;
-        removed.engine(self, "remove image").map(drop)
+        removed.engine(self, "remove image")?;
+        Ok(())
     }
 
     /// Returns the space of the fullest disk with images. `None` if this process does not see their directories.

@@ -222,7 +222,8 @@ impl DockerRuntime {
         let client = self.client().await?;
         let body = bollard::body_full(layer);
         let steps = client.create_image(Some(options), Some(body), None);
-        steps.try_collect::<Vec<_>>().await.engine(self, "import").map(drop)
+        steps.try_collect::<Vec<_>>().await.engine(self, "import")?;
+        Ok(())
     }
 }
 

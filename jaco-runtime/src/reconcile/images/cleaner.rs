@@ -140,10 +140,8 @@ impl ImageCleaner {
         let mut images = Vec::new();
         for (image, image_use) in reviewed {
             let is_unneeded = matches!(image_use, ImageUse::Unneeded { .. });
-            let refusal = match is_unneeded && !dry_run {
-                true => self.remove(needs, &image).await.err(),
-                false => None,
-            };
+            let refusal =
+                if is_unneeded && !dry_run { self.remove(needs, &image).await.err() } else { None };
             let EngineImage { id, tags, digests, size_bytes, .. } = image;
             let names = [tags, digests, vec![id]].into_iter().find(|names| !names.is_empty());
             images.push(PrunedImage {
@@ -187,9 +185,10 @@ impl ImageCleaner {
         let Ok(Some(space)) = self.engine.runtime.image_disk().await else { return 0 };
         let used = space.used_permille();
         let changed = self.disk_full.send_if_modified(|is_full| {
-            let (limit, enough) = match *is_full {
-                true => (ACCEPTING_PERMILLE, SUFFICIENT_BYTES.1),
-                false => (MAX_USED_PERMILLE, SUFFICIENT_BYTES.0),
+            let (limit, enough) = if *is_full {
+                (ACCEPTING_PERMILLE, SUFFICIENT_BYTES.1)
+            } else {
+                (MAX_USED_PERMILLE, SUFFICIENT_BYTES.0)
             };
             replace_if_different(is_full, used > limit && space.available_bytes < enough)
         });
@@ -251,7 +250,10 @@ impl ImageCleaner {
         let images = self.engine.runtime.images().await?;
         // The agent reads the records before it connects to the engine.
         let is_up = matches!(self.engine.link().borrow().status, EngineStatus::Up(_));
-        let Some(needed) = needs.needed_images().filter(|_| is_up) else { return Ok(None) };
+        if !is_up {
+            return Ok(None);
+        }
+        let Some(needed) = needs.needed_images() else { return Ok(None) };
         let needed = needed.in_full();
         let now = self.now();
         let records = &self.engine.fetched_images;

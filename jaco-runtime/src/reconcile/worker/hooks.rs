@@ -97,12 +97,11 @@ impl Worker {
             Err(error) => {
                 let memory = self.memory();
                 memory.hooks.cancel(point);
-                match error.is_unreachable() {
-                    true => self.engine.mark_down(&error.to_string()),
-                    false => {
-                        let pause = memory.pause(&error, at);
-                        tracing::warn!(replica = self.key, %error, ?pause, "retrying hooks");
-                    }
+                if error.is_unreachable() {
+                    self.engine.mark_down(&error.to_string())
+                } else {
+                    let pause = memory.pause(&error, at);
+                    tracing::warn!(replica = self.key, %error, ?pause, "retrying hooks");
                 }
             }
         }

@@ -178,7 +178,7 @@ impl Worker {
             return false;
         };
         let other = std::mem::replace(&mut self.session, session) != session;
-        if let Some(memory) = self.memory.as_mut().filter(|_| other) {
+        if other && let Some(memory) = self.memory.as_mut() {
             memory.engine_was_away();
         }
         true
@@ -223,7 +223,9 @@ impl Worker {
             self.last = Some(replica.clone());
         }
         let last = self.last.clone();
-        if let Some(replica) = replica.as_deref().filter(|_| assigned.caught_up) {
+        if assigned.caught_up
+            && let Some(replica) = replica.as_deref()
+        {
             self.record_volumes(replica, current, main_container.as_ref()).await?;
             self.record_writable_files(replica, current);
             let run = current.filter(|c| c.status.is_alive()).map(run_of);

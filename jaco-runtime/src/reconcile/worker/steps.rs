@@ -206,7 +206,9 @@ impl Worker {
                 memory.made.insert(id);
                 memory.lacked_image = false;
                 // The images are checked again for the next container.
-                ImageRef::all(spec).for_each(|image| drop(memory.images.remove(&image)));
+                for image in ImageRef::all(spec) {
+                    memory.images.remove(&image);
+                }
                 Ok(())
             }
             Err(error @ RuntimeError::Conflict { .. }) if self.owns_container(assigned).await => {
@@ -216,7 +218,9 @@ impl Worker {
             Err(error) if self.has_lost_main(assigned, main_container, &error).await => Ok(()),
             Err(error) if error.is_definitive_for_image() => {
                 let memory = self.memory();
-                ImageRef::all(spec).for_each(|image| drop(memory.images.remove(&image)));
+                for image in ImageRef::all(spec) {
+                    memory.images.remove(&image);
+                }
                 if std::mem::replace(&mut memory.lacked_image, true) {
                     return self.handle_refusal(replica, error, now);
                 }
@@ -266,7 +270,9 @@ impl Worker {
         if readiness.is_some_and(|u| u.names) {
             // The node's DNS server is the only one that knows the health of replicas, so the
             // engine gets no aliases.
-            request.networks.iter_mut().for_each(|join| join.aliases.clear());
+            for join in &mut request.networks {
+                join.aliases.clear();
+            }
             // The engine's own DNS server at 127.0.0.11 forwards queries to the node as well.
             let shares = spec.beside.as_ref().is_some_and(|sharing| sharing.network);
             let resolver = self.engine.resolver_of(replica, &spec);
@@ -482,14 +488,13 @@ impl Worker {
                 let replica = self.key.clone();
                 let known = self.memory().images.entry(image.clone()).or_default();
                 known.failed(&error, now);
-                match known.is_present() {
-                    true => {
-                        tracing::warn!(
-                            replica, %image, %error,
-                            "cannot refresh the image, using the old one"
-                        )
-                    }
-                    false => tracing::info!(replica, %image, %error, "cannot fetch the image"),
+                if known.is_present() {
+                    tracing::warn!(
+                        replica, %image, %error,
+                        "cannot refresh the image, using the old one"
+                    )
+                } else {
+                    tracing::info!(replica, %image, %error, "cannot fetch the image")
                 }
             }
         }

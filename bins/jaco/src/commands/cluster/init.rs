@@ -80,7 +80,9 @@ pub async fn run(args: &InitArgs, client: &Client, out: &mut Output) -> Result<(
             ));
         }
     }
-    made.api_addr.parse().into_iter().for_each(|address| report_exposure(address, out));
+    if let Ok(address) = made.api_addr.parse() {
+        report_exposure(address, out);
+    }
     if !args.no_systemd_enable {
         systemd::enable(out).await;
     }

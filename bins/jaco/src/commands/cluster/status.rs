@@ -29,10 +29,7 @@ struct ShownStatus {
 /// When no node answers. A node without a cluster is not an error.
 pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let cluster = client.cluster_status().await?;
-    let backups = match cluster.initialized {
-        true => client.backup_schedule().await.ok(),
-        false => None,
-    };
+    let backups = if cluster.initialized { client.backup_schedule().await.ok() } else { None };
     let backups = backups.filter(|backups| *backups != BackupScheduleStatus::default());
     let status = ShownStatus { cluster, backups };
     out.result(&status, |out| print(&status, out))

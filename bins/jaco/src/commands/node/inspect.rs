@@ -62,8 +62,12 @@ fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
         &with_load(&bytes(node.facts.memory_bytes), summary.load.map(|l| l.memory_permille)),
     )?;
     pair("Stalled", &summary.load.and_then(|l| l.stalled_permille).map(share).unwrap_or_default())?;
-    mesh_of(detail).iter().try_for_each(|(name, value)| pair(name, value))?;
-    listeners_of(detail).iter().try_for_each(|(name, value)| pair(name, value))?;
+    for (name, value) in mesh_of(detail).iter() {
+        pair(name, value)?;
+    }
+    for (name, value) in listeners_of(detail).iter() {
+        pair(name, value)?;
+    }
     pair("Labels", &pairs(&node.labels))?;
     pair("Joined", &format!("{} ago", age(now, node.joined_at)))?;
     pair("Replicas", &detail.replica_ids.len().to_string())?;
@@ -72,7 +76,9 @@ fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
     }
     if !detail.obstacles.is_empty() {
         out.line("Cannot move:")?;
-        detail.obstacles.iter().try_for_each(|why| out.line(&format!("  {why}")))?;
+        for why in &detail.obstacles {
+            out.line(&format!("  {why}"))?;
+        }
     }
     if let Some(mesh) = &detail.mesh_now {
         out.line("")?;

@@ -22,7 +22,9 @@ pub(crate) async fn wait(
     let mut reported = Vec::new();
     let progress = |verdict: &Verdict| {
         if let Verdict::Waiting(reasons) = verdict {
-            reasons.iter().filter(|r| !reported.contains(*r)).for_each(|r| stderr.say(r));
+            for r in reasons.iter().filter(|r| !reported.contains(*r)) {
+                stderr.say(r);
+            }
             reported.clone_from(reasons);
         }
     };

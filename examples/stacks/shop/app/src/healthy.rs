@@ -18,5 +18,6 @@ pub(crate) async fn check(target: &str) -> io::Result<()> {
         };
     }
     let connected = timeout(Duration::from_secs(2), TcpStream::connect(target)).await;
-    connected.map_err(io::Error::from)?.map(drop)
+    connected.map_err(io::Error::from)??;
+    Ok(())
 }

@@ -111,7 +111,8 @@ pub(in crate::admission) fn review_stored(
     let external_networks = &BTreeSet::new();
     let proposal =
         Proposal { document: &document, active: active.as_ref(), effect, external_networks };
-    review(state, who, &StorageFacts::default(), proposal).map(drop)
+    review(state, who, &StorageFacts::default(), proposal)?;
+    Ok(())
 }
 
 /// Lists the services that get more replicas, with their sidecars.

@@ -79,7 +79,10 @@ impl<'a> Owners<'a> {
 
     pub(super) fn is_shared(&self, resource: &Resource) -> bool {
         let shared = &self.state.access_settings().shared_resources;
-        let Some(name) = resource.to_name().filter(|_| !shared.is_empty()) else { return false };
+        if shared.is_empty() {
+            return false;
+        }
+        let Some(name) = resource.to_name() else { return false };
         let other = match resource {
             Resource::Volume { name, .. } => {
                 Some(ResourceName::new(ResourceKind::Volume, &self.state.describe_volume(name)))

@@ -120,7 +120,9 @@ pub(super) fn list_resources(
     for right in manifest::typed::host_rights(document, &state.settings().bind_allowlist) {
         let privilege =
             Resource::Privilege { rank: right.rank(), name: right.right, is_kept: right.is_kept };
-        right.services.iter().for_each(|service| add(privilege.clone(), service));
+        for service in &right.services {
+            add(privilege.clone(), service);
+        }
     }
     found
 }

@@ -196,7 +196,9 @@ impl TaskRequest {
             ..service.clone()
         };
         spec.environment.extend(environment.into_iter().map(|(name, value)| (name, Some(value))));
-        spec.networks.iter_mut().for_each(|attachment| attachment.aliases.clear());
+        for attachment in &mut spec.networks {
+            attachment.aliases.clear();
+        }
         if let Some(words) = &self.entrypoint {
             spec.entrypoint = Some(words.clone());
             spec.command = None;

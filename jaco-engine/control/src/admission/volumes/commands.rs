@@ -173,7 +173,9 @@ pub(super) fn find_changeable<'a>(
         })
         .collect();
     records.sort_by_key(|record| record.spare);
-    records.iter().try_for_each(|record| permit_change(who, &record.volume.deployment))?;
+    for record in records.iter() {
+        permit_change(who, &record.volume.deployment)?;
+    }
     match (records.is_empty(), node) {
         (true, Some(node)) => Err(ApiError::new(
             ErrorCode::VolumeNotFound,

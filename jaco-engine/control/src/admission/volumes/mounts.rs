@@ -53,7 +53,9 @@ impl StorageChoice<'_> {
             self.bindings.mounts.insert((mount.service.clone(), mount.target.clone()), bound);
         }
 
-        used.into_values().for_each(|store| self.deliver(store, paths));
+        for store in used.into_values() {
+            self.deliver(store, paths);
+        }
         Ok(())
     }
 
@@ -76,9 +78,12 @@ impl StorageChoice<'_> {
         mount: &PathMount,
         paths: &[PathMount],
     ) -> Result<Option<&'s PathStore>, ApiError> {
-        let encloses = |store: &&PathStore| match self.bindings.describe {
-            true => path_below(&mount.path, &store.path).is_some(),
-            false => store.path == mount.path,
+        let encloses = |store: &&PathStore| {
+            if self.bindings.describe {
+                path_below(&mount.path, &store.path).is_some()
+            } else {
+                store.path == mount.path
+            }
         };
         let Some(store) = stores.iter().filter(encloses).max_by_key(|store| depth(&store.path))
         else {
@@ -96,9 +101,10 @@ impl StorageChoice<'_> {
         // A file may have data of its own, and the existing directory may lack it.
         let is_file = is_copy && mount.content.is_none();
         let had_copy = previous.is_some_and(|previous| previous.as_content().is_some());
-        let keeps_copy = match store.is_new {
-            true => self.is_written_file(mount),
-            false => had_copy || (is_file && !self.will_contain(store, &mount.path, paths)),
+        let keeps_copy = if store.is_new {
+            self.is_written_file(mount)
+        } else {
+            had_copy || (is_file && !self.will_contain(store, &mount.path, paths))
         };
 
         let inner = &mount.path;

@@ -140,7 +140,9 @@ impl<'a> StorageChoice<'a> {
         let project = &self.facts.compose_project;
         let unused =
             self.find_compose_volume(key, project).filter(|name| self.state.volume(name).is_none());
-        if let Some(name) = unused.filter(|_| !self.exists(chosen)) {
+        if let Some(name) = unused
+            && !self.exists(chosen)
+        {
             let message = format!(
                 "{}/{key} starts empty: the volume {name} of Docker Compose belongs to the project {project}",
                 self.deployment

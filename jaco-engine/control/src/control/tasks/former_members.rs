@@ -71,7 +71,10 @@ impl Task for FormerMembers {
 
     async fn pass(&mut self, state: Arc<State>) -> Result<Option<Timestamp>, ApiError> {
         let former: Vec<_> = state.nodes().filter(|n| state.is_former_member(n.id)).collect();
-        let Some(leader) = state.node(self.me).filter(|_| !former.is_empty()) else {
+        if former.is_empty() {
+            return Ok(None);
+        }
+        let Some(leader) = state.node(self.me) else {
             return Ok(None);
         };
         // Changes of the state must not cause further calls.

@@ -95,9 +95,10 @@ impl Liveness {
     /// Returns the reason why a node is down.
     fn explain_silence(&self, node: NodeId) -> String {
         // If another node led when this one came back from a restart, its announcement is still known here.
-        match self.sessions.expected_back(node) > self.find_lease_end(node) {
-            true => format!("its daemon has not restarted within {} s", RESTART_TIME.as_secs()),
-            false => format!("no heartbeat for {} s", LEASE.as_secs()),
+        if self.sessions.expected_back(node) > self.find_lease_end(node) {
+            format!("its daemon has not restarted within {} s", RESTART_TIME.as_secs())
+        } else {
+            format!("no heartbeat for {} s", LEASE.as_secs())
         }
     }
 

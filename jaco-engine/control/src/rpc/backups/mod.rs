@@ -89,11 +89,12 @@ pub async fn prepare(
     recipients: Vec<BackupRecipient>,
     stale: bool,
 ) -> Result<BackupSource, ApiError> {
-    let state = match stale {
-        true => membership.raft.state_with_rest_of_log().await?,
-        false => membership.raft.present().await.map_err(|error| {
+    let state = if stale {
+        membership.raft.state_with_rest_of_log().await?
+    } else {
+        membership.raft.present().await.map_err(|error| {
             error.with("hint", "if the cluster has lost its majority, use `jaco backup --stale`")
-        })?,
+        })?
     };
     let term = membership.raft.term_of(state.index()).await?;
     let leader = membership.raft.leader().filter(|_| !stale);
@@ -120,11 +121,10 @@ fn check_restorable(api: &Api, source: &BackupSource) -> Result<(), ApiError> {
     }
     let Some(key) = source.missing_key() else { return Ok(()) };
     let message = format!("node {} does not have data key {key} yet", api.node);
-    let hint = match source.stale {
-        false => "try again, or take the backup from another node",
-        true => {
-            "take the backup from another surviving host, or run `jaco backup --offline` on the disk of a lost host; otherwise, restore an older backup"
-        }
+    let hint = if source.stale {
+        "take the backup from another surviving host, or run `jaco backup --offline` on the disk of a lost host; otherwise, restore an older backup"
+    } else {
+        "try again, or take the backup from another node"
     };
     Err(ApiError::new(ErrorCode::BackupFailed, message).with("hint", hint))
 }
@@ -206,7 +206,8 @@ async fn record(
 ) -> Result<(), ApiError> {
     let payload = payload([("index", index.to_string()), ("bytes", bytes.to_string())]);
     let command = Command::RecordAudit(RecordAudit { kind: AuditKind::BackupTaken, payload });
-    membership.submit(who, "", command).await.map(drop)
+    membership.submit(who, "", command).await?;
+    Ok(())
 }
 
 fn convert(error: &BackupError) -> ApiError {

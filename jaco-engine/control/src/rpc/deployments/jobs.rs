@@ -57,7 +57,10 @@ pub(super) async fn interrupt(
             None => Action::Remove { replica: job.clone() },
         };
         let actions: Vec<_> = list_awaited(&state, deployment).map(stop).collect();
-        let Some(row) = state.deployment(deployment).filter(|_| !actions.is_empty()) else {
+        if actions.is_empty() {
+            return Ok(());
+        }
+        let Some(row) = state.deployment(deployment) else {
             return Ok(());
         };
         let batch = Reconcile { deployment: deployment.clone(), version: row.version, actions };

@@ -87,7 +87,8 @@ pub(in crate::rpc) async fn try_port(
 ) -> Result<(), ApiError> {
     let selector = ReplicaSelector::Service(deployment.clone(), service);
     let target = AuthorizedExec::admit(api, who.clone(), &selector)?.best(api)?;
-    open(api, target, port).await.map(drop)
+    open(api, target, port).await?;
+    Ok(())
 }
 
 /// Connects to a container of this node.

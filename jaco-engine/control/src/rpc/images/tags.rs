@@ -43,9 +43,12 @@ pub(crate) async fn resolve_tags(
 ) -> TagMeanings {
     let state = membership.state.newest();
     let own = api.images();
-    let Some(own) = own.ok().filter(|_| state.supports(Feature::ImageTags)) else {
+    let Some(own) = own.ok() else {
         return TagMeanings::new();
     };
+    if !state.supports(Feature::ImageTags) {
+        return TagMeanings::new();
+    }
     let nodes: Vec<Arc<Node>> = state.nodes().cloned().collect();
     let shows_logins = permit_unlimited(who).is_ok();
     let registries = Registries { own, shows_logins, began: Instant::now() };
@@ -169,9 +172,10 @@ impl Registries {
             Err(_) if is_doubtful => return TagMeaning::OnNodes,
             Err(error) => return TagMeaning::Unknown(Some(self.describe(error))),
         };
-        let known = match is_from_registry && !tag_use.without_digest {
-            true => BTreeSet::new(),
-            false => self.find_known(name, found, &current, deadline).await,
+        let known = if is_from_registry && !tag_use.without_digest {
+            BTreeSet::new()
+        } else {
+            self.find_known(name, found, &current, deadline).await
         };
         held::interpret(found, current, &known, is_from_registry)
     }

@@ -271,7 +271,9 @@ impl LogMerger {
         let Some(reading) = self.readings.get_mut(replica) else { return };
         let present = reading.serial == serial;
         match item {
-            Item::Opened => drop(self.outages.remove(&OutageScope::Node(reading.node))),
+            Item::Opened => {
+                self.outages.remove(&OutageScope::Node(reading.node));
+            }
             Item::Line(line) => {
                 if present {
                     let at = line.at;
@@ -307,9 +309,10 @@ impl LogMerger {
         state: &State,
     ) -> Option<pb::LogGap> {
         let reading = self.readings.get_mut(replica)?;
-        let scope = match failure.whole_node {
-            true => OutageScope::Node(reading.node),
-            false => OutageScope::Container(*reading.outage_id.get_or_insert(reading.serial)),
+        let scope = if failure.whole_node {
+            OutageScope::Node(reading.node)
+        } else {
+            OutageScope::Container(*reading.outage_id.get_or_insert(reading.serial))
         };
         reading.phase = Phase::Lost(scope);
         let node = state.node_name_of(replica, reading.node).to_string();

@@ -35,6 +35,8 @@ impl HeaderView {
 
     /// Decrypts or masks the values of all routes of a deployment.
     pub(in crate::rpc) fn show_status(&self, status: &mut DeploymentStatus) {
-        status.routes.iter_mut().for_each(|route| self.show_route(&status.name, route));
+        for route in &mut status.routes {
+            self.show_route(&status.name, route);
+        }
     }
 }

@@ -164,7 +164,9 @@ impl Changes {
 
     /// Replaces the stored header values of routes with what a caller may see.
     pub(super) fn with_headers(mut self, view: &HeaderView) -> Self {
-        self.deployments.iter_mut().for_each(|status| view.show_status(status));
+        for status in &mut self.deployments {
+            view.show_status(status);
+        }
         self
     }
 

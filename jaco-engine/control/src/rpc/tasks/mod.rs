@@ -120,10 +120,12 @@ fn open_inactive(
     let TaskRequest { deployment, service, .. } = request;
     let state = membership.state.newest();
     let inactive = state.inactive_services(deployment).filter(|row| row.services.contains(service));
-    let Some(inactive) = inactive.filter(|_| state.active_service(deployment, service).is_none())
-    else {
+    let Some(inactive) = inactive else {
         return Ok(None);
     };
+    if state.active_service(deployment, service).is_some() {
+        return Ok(None);
+    }
     let plain = membership.keyring.open(seal::MANIFEST, &inactive.manifest).ok();
     let manifest = plain.and_then(|plain| pb::ApplyRequest::decode(plain.as_slice()).ok());
     manifest.map(Some).ok_or_else(|| {

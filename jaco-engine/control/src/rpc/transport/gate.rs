@@ -135,7 +135,10 @@ fn authorize<B>(api: &Api, request: &http::Request<B>) -> Result<Option<Principa
             )),
         },
         Need::Member => match &membership {
-            Some(m) => admission::member(m.cluster, peer).map(|()| None),
+            Some(m) => {
+                admission::member(m.cluster, peer)?;
+                Ok(None)
+            }
             None => api.membership().map(|_| None),
         },
     }

@@ -23,9 +23,12 @@ pub(in crate::assignment) fn list_local_predecessors(
 ) -> Vec<(ReplicaId, u64)> {
     // A service that has crashed does not wait for the updates of the services with which it shares data.
     let awaits_updates = !has_started(replica) || !state.is_current(replica);
-    let first_kept = |other: &Replica| match is_predecessor(state, other, replica) {
-        true => Some(u64::MAX),
-        false => (awaits_updates && is_being_replaced(state, other)).then_some(other.generation),
+    let first_kept = |other: &Replica| {
+        if is_predecessor(state, other, replica) {
+            Some(u64::MAX)
+        } else {
+            (awaits_updates && is_being_replaced(state, other)).then_some(other.generation)
+        }
     };
     let others = state.replicas_on(replica.node).filter(|other| other.id != replica.id);
     others.filter_map(|other| Some((other.id.clone(), first_kept(other)?))).collect()
@@ -82,7 +85,9 @@ pub(in crate::assignment) fn waits_for_handover(
     let outdated: Vec<_> = outdated.filter_map(|replica| revision_of(state, replica)).collect();
     let mut open = vec![dependency];
     let mut seen = BTreeSet::new();
-    while let Some(next) = open.pop().filter(|_| !outdated.is_empty()) {
+    while let Some(next) = open.pop()
+        && !outdated.is_empty()
+    {
         if outdated.iter().any(|old| are_rivals((old, service), (active, next))) {
             return true;
         }

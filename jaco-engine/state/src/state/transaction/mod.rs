@@ -210,9 +210,10 @@ impl<'a> Transaction<'a> {
 
     /// Replaces the listeners that a node cannot open.
     pub(crate) fn put_closed_listeners(&mut self, node: NodeId, closed: ClosedListeners) {
-        match closed.is_empty() {
-            true => self.state.closed_listeners.remove(&node),
-            false => self.state.closed_listeners.put(node, Arc::new(closed)),
+        if closed.is_empty() {
+            self.state.closed_listeners.remove(&node)
+        } else {
+            self.state.closed_listeners.put(node, Arc::new(closed))
         };
     }
 

@@ -171,7 +171,9 @@ fn read_rest(
     let length = known.length + length;
     let mut lines = HeaderLines::new(cache.take_map(known.lines + new.len()));
     let mut reader = cache.reader(&input[..length]);
-    reader.take_known(known.lines).for_each(|header| lines.put(header));
+    for header in reader.take_known(known.lines) {
+        lines.put(header);
+    }
     lines.put_all(&mut reader, new)?;
     Ok(Some((known.start, lines, length)))
 }

@@ -195,7 +195,7 @@ impl DirectoryHandle {
             other => other.map(|()| true)?,
         };
         let directory = self.open_directory(name.as_ref())?;
-        if let Some(directory) = directory.as_ref().filter(|_| is_new) {
+        if is_new && let Some(directory) = directory.as_ref() {
             directory.0.set_permissions(Permissions::from_mode(0o755))?;
         }
         Ok(directory)
@@ -224,7 +224,10 @@ impl DirectoryHandle {
         };
         match removed {
             Err(Errno::NOTEMPTY | Errno::EXIST) => Ok(()),
-            other => unless_absent(other).map(drop),
+            other => {
+                unless_absent(other)?;
+                Ok(())
+            }
         }
     }
 

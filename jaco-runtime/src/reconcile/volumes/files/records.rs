@@ -45,7 +45,9 @@ impl RecordStore {
 
     pub(super) fn remove(&self, key: &str) -> io::Result<()> {
         match self {
-            Self::Memory(records) => drop(records.lock_anyway().remove(key)),
+            Self::Memory(records) => {
+                records.lock_anyway().remove(key);
+            }
             Self::Directory(directory) => {
                 jaco_durable::remove_file(&directory.join(name_file(key)))?;
             }
