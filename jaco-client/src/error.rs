@@ -70,7 +70,8 @@ pub enum Error {
     },
     /// A remote server was given to a program that is built without TLS.
     #[error(
-        "this binary was built without TLS, which remote servers require: enable the `tls` feature of jaco-client"
+        "this binary was built without TLS, which remote servers require: \
+         enable the `tls` feature of jaco-client"
     )]
     TlsDisabled,
     /// The server does not use TLS.

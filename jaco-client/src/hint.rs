@@ -55,13 +55,15 @@ pub(crate) fn hint(code: ErrorCode) -> Option<&'static str> {
              has it, or `VolumeHandle::forget` to start empty"
         }
         ErrorCode::RegistryUnreachable => {
-            "check the name of the registry; `NewRegistryLogin::unchecked` stores the credentials without verifying them"
+            "check the name of the registry; `NewRegistryLogin::unchecked` stores the credentials \
+             without verifying them"
         }
         ErrorCode::RegistryLoginNotFound => {
             "`Client::registry_logins` lists the stored credentials"
         }
         ErrorCode::DiskFull => {
-            "free space on the disk of the node's container engine, for example with `Client::prune_images`"
+            "free space on the disk of the node's container engine, \
+             for example with `Client::prune_images`"
         }
         other => other.hint(),
     };

@@ -157,7 +157,13 @@ pub struct GlobalArgs {
     #[arg(long, global = true, value_name = "PATH", help_heading = "Connection options")]
     pub socket: Option<PathBuf>,
     /// Context to use (see `jaco context list`) [env: JACO_CONTEXT].
-    #[arg(long, global = true, value_name = "NAME", help_heading = "Connection options", conflicts_with_all = ["server", "socket"])]
+    #[arg(
+        long,
+        global = true,
+        value_name = "NAME",
+        help_heading = "Connection options",
+        conflicts_with_all = ["server", "socket"]
+    )]
     pub context: Option<String>,
     #[command(flatten)]
     #[allow(missing_docs)]

@@ -21,15 +21,18 @@ pub(crate) fn client_hint(error: &Error) -> Option<&str> {
         Error::Answer { .. } => error.hint(),
         Error::Connect { target, source } if target.starts_with('/') => Some(match source.kind() {
             io::ErrorKind::NotFound => {
-                "is jacod running on this host? Check with `systemctl status jaco`, or connect to another node with --server"
+                "is jacod running on this host? Check with `systemctl status jaco`, \
+                 or connect to another node with --server"
             }
             io::ErrorKind::PermissionDenied => {
-                "run the command with sudo, or add your user to the jaco group; see docs/operations/install.md (packages install it under /usr/share/doc/jaco)"
+                "run the command with sudo, or add your user to the jaco group; \
+                 see docs/operations/install.md (packages install it under /usr/share/doc/jaco)"
             }
             _ => "is jacod running on this host? Check with `systemctl status jaco`",
         }),
         Error::Connect { target, .. } if target.starts_with("ssh://") => Some(
-            "check that you can log in with ssh, that sshd allows TCP forwarding, and that jacod is running",
+            "check that you can log in with ssh, that sshd allows TCP forwarding, \
+             and that jacod is running",
         ),
         Error::NoServer { last, .. } => client_hint(last),
         other => other.code().map(ErrorCode::hint).filter(|hint| !hint.is_empty()),

@@ -118,7 +118,8 @@ async fn start_with(manager: &impl ServiceManager, socket: &Path, out: &Output) 
 async fn enable_with(manager: &impl ServiceManager, out: &Output) {
     let Some(unit) = find_unit(manager).await else {
         out.warn(
-            "systemd has no unit for jacod, so nothing starts it at boot; the packages of JACO contain one",
+            "systemd has no unit for jacod, so nothing starts it at boot; \
+             the packages of JACO contain one",
         );
         return;
     };

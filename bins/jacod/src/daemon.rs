@@ -129,7 +129,8 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
     }
     if repair == config::Repair::Off {
         tracing::warn!(
-            "`repair: off` in jacod.yaml: changes of the network by other programs stay until `jaco doctor` repairs them"
+            "`repair: off` in jacod.yaml: changes of the network by other programs stay until \
+             `jaco doctor` repairs them"
         );
         builder = builder.unrepaired();
     }
@@ -256,7 +257,14 @@ fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
         let api = config.listen_addr.port();
         let raft = config.cluster_addr.port();
         let mesh = config.wg_port;
-        tracing::warn!(address = %advertise, api, raft, mesh, "the address is public, so these ports are exposed: the API needs TLS and a token, Raft a node's certificate, the mesh a WireGuard key");
+        tracing::warn!(
+            address = %advertise,
+            api,
+            raft,
+            mesh,
+            "the address is public, so these ports are exposed: the API needs TLS and a token, \
+             Raft a node's certificate, the mesh a WireGuard key"
+        );
     }
     let mut node = NodeConfig::new(config.data_dir);
     node.name = config.node_name;

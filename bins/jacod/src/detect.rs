@@ -26,11 +26,16 @@ impl fmt::Display for HostAddress {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NoAddress {
     /// A member has lost all addresses of its kind, public or private.
-    #[error("this node used {0}, but the host now has only {others}; set `advertise_addr` to the address that other hosts must use", others = join_addresses(.1))]
+    #[error(
+        "this node used {0}, but the host now has only {others}; \
+         set `advertise_addr` to the address that other hosts must use",
+        others = join_addresses(.1)
+    )]
     OtherKind(IpAddr, Vec<HostAddress>),
     /// The host has no usable address.
     #[error(
-        "this host has no address that other hosts could reach; set `advertise_addr` (127.0.0.1 is fine for a cluster that stays on one host)"
+        "this host has no address that other hosts could reach; \
+         set `advertise_addr` (127.0.0.1 is fine for a cluster that stays on one host)"
     )]
     None,
 }

@@ -45,7 +45,8 @@ impl Reload {
             let keys = waiting.join(", ");
             tracing::warn!(
                 keys,
-                "these keys have changed, which needs a restart of jacod; the old values stay in use"
+                "these keys have changed, which needs a restart of jacod; \
+                 the old values stay in use"
             );
         }
     }

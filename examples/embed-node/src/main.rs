@@ -17,7 +17,8 @@ const JACO: &str = "deployment: hello\n";
 
 fn compose(image: &str) -> String {
     format!(
-        "services:\n  web:\n    image: {image}\n    command: [\"web\"]\n    deploy: {{ replicas: 3 }}\n"
+        "services:\n  web:\n    image: {image}\n    command: [\"web\"]\n    deploy: \
+         {{ replicas: 3 }}\n"
     )
 }
 

@@ -44,7 +44,8 @@ static VOLUME: Schema<CopyDraft> = Schema {
     attributes: &[
         accepted(
             "copy",
-            "Keeps a standing copy on another node, and updates it at this interval, such as `5m`; default `off`.",
+            "Keeps a standing copy on another node, and updates it at this interval, such as `5m`; \
+             default `off`.",
             |d, n, r| {
                 if values::text(n, r)
                     .is_some_and(|text| !matches!(&*text.to_lowercase(), "off" | "false"))
@@ -58,7 +59,8 @@ static VOLUME: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "consistency",
-            "Treatment of the volume's writers during the last pass of a copy, backup, export or clone: `pause` (default), `stop` or `live`.",
+            "Treatment of the volume's writers during the last pass of a copy, backup, \
+             export or clone: `pause` (default), `stop` or `live`.",
             |d, n, r| {
                 let words = [CopyConsistency::Pause, CopyConsistency::Stop, CopyConsistency::Live]
                     .map(|mode| (mode.as_str(), mode));
@@ -80,7 +82,8 @@ static VOLUME: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "before",
-            "Command that runs in the volume's writer before the last pass, or `{command, service, user}`.",
+            "Command that runs in the volume's writer before the last pass, \
+             or `{command, service, user}`.",
             |d, n, r| d.hooks.push(decode_hook(Some(CopyHookPoint::Before), n, r)),
         ),
         accepted(
@@ -95,7 +98,8 @@ static VOLUME: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "failover",
-            "Starts the volume's services on the standing copy when their node is lost: `{after, max_loss}`, `on` or `off` (default).",
+            "Starts the volume's services on the standing copy when their node is lost: \
+             `{after, max_loss}`, `on` or `off` (default).",
             protection::decode_failover,
         ),
     ],
@@ -185,7 +189,8 @@ impl CopyDraft {
             if is_copied && (is_remote || schedule.is_global()) {
                 return report.error(
                     self.mark,
-                    "network volumes and volumes of global services cannot have a standing copy or backups",
+                    "network volumes and volumes of global services cannot have a standing \
+                     copy or backups",
                 );
             }
             schedule.copy_policies.insert(name.clone(), self.policy.clone());
@@ -263,9 +268,11 @@ impl CopyDraft {
         }
 
         let hint = match suggest::nearest(key, known.iter().map(|(_, key)| *key)) {
-        Some(near) => format!("did you mean `{near}`?"),
-        None => "use a key of `volumes` in the compose file, or a relative directory such as `./data`".to_owned(),
-    };
+            Some(near) => format!("did you mean `{near}`?"),
+            None => "use a key of `volumes` in the compose file, \
+                     or a relative directory such as `./data`"
+                .to_owned(),
+        };
         report.error_hint(self.mark, format!("no service mounts the volume `{}`", cut(key)), hint);
         None
     }

@@ -38,13 +38,15 @@ static SCHEDULE: Schema<CronDraft> = Schema {
     attributes: &[
         accepted(
             "cron",
-            "Cron expression: five fields (or six, with seconds first), or `@hourly`, `@daily`, … Quote it if it begins with `*`.",
+            "Cron expression: five fields (or six, with seconds first), or `@hourly`, `@daily`, \
+             … Quote it if it begins with `*`.",
             |c, n, r| c.expression = expression(n, r),
         ),
         accepted("timezone", "Time zone, for example `Europe/Berlin`; default UTC.", timezone),
         accepted(
             "concurrency",
-            "Policy if the previous run is still active: `forbid` (default) skips the new run, `replace` stops the old run, `allow` runs both.",
+            "Policy if the previous run is still active: `forbid` (default) skips the new run, \
+             `replace` stops the old run, `allow` runs both.",
             |c, n, r| {
                 let words = [
                     ("forbid", Concurrency::Forbid),

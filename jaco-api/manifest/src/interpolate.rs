@@ -204,7 +204,8 @@ impl Scan<'_, '_> {
                 let mut problem = self.problem::<String>(start, message);
                 if let Err(p) = &mut problem {
                     p.hint = Some(format!(
-                        "a default is written `${{{name}:-default}}`; the operators are :- - :? ? :+ +"
+                        "a default is written `${{{name}:-default}}`; \
+                         the operators are :- - :? ? :+ +"
                     ));
                 }
                 return problem;

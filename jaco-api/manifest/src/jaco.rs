@@ -85,7 +85,8 @@ static JACO: Schema<JacoDraft> = Schema {
     attributes: &[
         accepted(
             "deployment",
-            "Name of the deployment, unique in the cluster: a DNS label of at most 40 characters. Required.",
+            "Name of the deployment, unique in the cluster: a DNS label of at most 40 characters. \
+             Required.",
             |j, n, r| {
                 let Some(text) = values::text(n, r) else { return };
                 match DeploymentName::new(text) {
@@ -96,7 +97,8 @@ static JACO: Schema<JacoDraft> = Schema {
         ),
         accepted(
             "environment",
-            "File of variables for the compose file, relative to jaco.yaml. It takes precedence over the shell. Default: the shell, then `.env` next to the compose file.",
+            "File of variables for the compose file, relative to jaco.yaml. It takes precedence \
+             over the shell. Default: the shell, then `.env` next to the compose file.",
             |j, n, r| {
                 j.environment = values::some_text(n, r).map(|p| (p, n.mark));
             },
@@ -116,17 +118,20 @@ static JACO: Schema<JacoDraft> = Schema {
         }),
         accepted(
             "routes_from_labels",
-            "`traefik` turns Traefik's labels into routes, for the services that have none under `routes`.",
+            "`traefik` turns Traefik's labels into routes, \
+             for the services that have none under `routes`.",
             |j, n, r| j.routes_from_labels = values::one_of(n, &[("traefik", n.mark)], r),
         ),
         accepted(
             "maintenance_page",
-            "HTML file that clients get during `jaco maintenance`, relative to jaco.yaml; at most 64 KiB.",
+            "HTML file that clients get during `jaco maintenance`, relative to jaco.yaml; \
+             at most 64 KiB.",
             |j, n, r| pages::decode_path(j, jaco_model::model::MAINTENANCE_PAGE, n, r),
         ),
         accepted(
             "error_pages",
-            "HTML files for the errors that the ingress reports, by status or as `default`; at most 64 KiB each.",
+            "HTML files for the errors that the ingress reports, by status or as `default`; \
+             at most 64 KiB each.",
             pages::decode_errors,
         ),
         accepted("previews", "Options for `jaco apply --preview`.", |j, n, r| {
@@ -141,7 +146,8 @@ static JACO: Schema<JacoDraft> = Schema {
         ),
         accepted(
             "acme",
-            "`on` (default) obtains certificates for routes without `tls`; `off` serves these routes over plain HTTP.",
+            "`on` (default) obtains certificates for routes without `tls`; \
+             `off` serves these routes over plain HTTP.",
             |j, n, r| {
                 let words = [("on", false), ("off", true), ("true", false), ("false", true)];
                 j.acme_off = values::one_of(n, &words, r).unwrap_or_default();
@@ -149,7 +155,8 @@ static JACO: Schema<JacoDraft> = Schema {
         ),
         accepted(
             "acme_email",
-            "Contact address that the CA receives for this deployment's certificates; default: the cluster's address.",
+            "Contact address that the CA receives for this deployment's certificates; \
+             default: the cluster's address.",
             |j, n, r| j.acme_email = email(n, r),
         ),
     ],
@@ -162,17 +169,20 @@ static SERVICE: Schema<OverrideDraft> = Schema {
     attributes: &[
         accepted(
             "name",
-            "Name of the service in the compose file. Listing a service here also activates its profile. Required.",
+            "Name of the service in the compose file. \
+             Listing a service here also activates its profile. Required.",
             |s, n, r| s.name = values::some_text(n, r).map(|t| (t, n.mark)),
         ),
         accepted(
             "replicas",
-            "Number of replicas; overrides `deploy.replicas`. With 0, nothing runs and all data is kept.",
+            "Number of replicas; overrides `deploy.replicas`. \
+             With 0, nothing runs and all data is kept.",
             |s, n, r| s.replicas = compose::replicas(n, r),
         ),
         accepted(
             "placement",
-            "Placement strategy: `spread` (evenly), `pack` (on few nodes), `hosts` (only on the listed nodes) or `global` (one replica on each eligible node).",
+            "Placement strategy: `spread` (evenly), `pack` (on few nodes), \
+             `hosts` (only on the listed nodes) or `global` (one replica on each eligible node).",
             |s, n, r| {
                 let words = [
                     ("spread", PlacementKind::Spread),
@@ -188,7 +198,8 @@ static SERVICE: Schema<OverrideDraft> = Schema {
         }),
         accepted(
             "constraints",
-            "Placement constraints. They replace `deploy.placement.constraints` in the compose file.",
+            "Placement constraints. They replace `deploy.placement.constraints` in the \
+             compose file.",
             |s, n, r| s.constraints = Some(compose::constraints(n, r)),
         ),
         accepted(
@@ -209,7 +220,8 @@ static SERVICE: Schema<OverrideDraft> = Schema {
         ),
         accepted(
             "schedule",
-            "Runs the service as a job on a schedule: a cron expression such as `0 3 * * *`, or `{cron, timezone, concurrency, history, starting_deadline}`.",
+            "Runs the service as a job on a schedule: a cron expression such as `0 3 * * *`, \
+             or `{cron, timezone, concurrency, history, starting_deadline}`.",
             |s, n, r| s.cron = cron::schedule(n, r).map(|c| (c, n.mark)),
         ),
         planned("autoscale", "Automatic scaling: the range of replicas and the metric."),

@@ -41,7 +41,8 @@ pub(super) fn decode_errors(jaco: &mut JacoDraft, node: &YamlNode, report: &mut 
             report.within(&entry.key, |report| decode_path(jaco, &entry.key, &entry.value, report));
         } else {
             let message = format!(
-                "the ingress does not report `{}`, and it leaves the application's responses unchanged",
+                "the ingress does not report `{}`, \
+                 and it leaves the application's responses unchanged",
                 cut(&entry.key)
             );
             report.error_hint(entry.mark, message, format!("choose from {}", ERRORS.join(", ")));

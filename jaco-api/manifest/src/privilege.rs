@@ -231,7 +231,10 @@ fn rights(spec: &ContainerSpec, allowed: &BindAllowlist) -> Vec<(HostAccess, Str
 
 /// Returns true if a mount is the socket of a container engine.
 pub(super) fn reaches_engine(source: &MountSource) -> bool {
-    matches!(source, MountSource::Bind { path, .. } if ENGINE_SOCKETS.iter().any(|(s, _)| s == path))
+    matches!(
+        source,
+        MountSource::Bind { path, .. } if ENGINE_SOCKETS.iter().any(|(s, _)| s == path)
+    )
 }
 
 fn path_right(path: &str) -> (HostAccess, String) {

@@ -193,12 +193,14 @@ static SERVICE: MappingSchema = MappingSchema {
         SchemaKey("name", "A service of the compose file.", Text(NAME)),
         SchemaKey(
             "replicas",
-            "Number of replicas. Overrides deploy.replicas. 0 stops the service and keeps its data.",
+            "Number of replicas. Overrides deploy.replicas. \
+             0 stops the service and keeps its data.",
             Number(0, 10_000),
         ),
         SchemaKey(
             "placement",
-            "`spread`: evenly; `pack`: on few nodes; `hosts`: only on `hosts`; `global`: one on each eligible node.",
+            "`spread`: evenly; `pack`: on few nodes; `hosts`: only on `hosts`; `global`: \
+             one on each eligible node.",
             Words(&["spread", "pack", "hosts", "global"]),
         ),
         SchemaKey("hosts", "Names of nodes, for `placement: hosts`.", Texts(LABEL)),
@@ -483,7 +485,10 @@ fn written(shape: &Shape) -> Map<String, Value> {
         Words(words) => json!({"type": ["string"], "enum": words}),
         Switch => json!({"type": ["string", "boolean"], "enum": ["on", "off", true, false]}),
         Number(low, high) => json!({
-            "type": ["integer", "string"], "minimum": low, "maximum": high, "pattern": "^\\s*[0-9]+\\s*$"
+            "type": [
+                "integer",
+                "string"
+            ], "minimum": low, "maximum": high, "pattern": "^\\s*[0-9]+\\s*$"
         }),
         Texts(pattern) => json!({
             "type": ["array"], "uniqueItems": true,

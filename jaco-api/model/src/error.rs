@@ -56,17 +56,24 @@ macro_rules! codes {
 
 codes! {
     /// The node does not belong to a cluster yet.
-    ClusterUninitialized = "cluster_uninitialized", FailedPrecondition, "run `jaco cluster init` on this node, or `jaco node join`";
+    ClusterUninitialized = "cluster_uninitialized", FailedPrecondition,
+        "run `jaco cluster init` on this node, or `jaco node join`";
     /// The node already belongs to a cluster.
-    ClusterAlreadyInitialized = "cluster_already_initialized", AlreadyExists, "run `jaco cluster status` to see the cluster";
+    ClusterAlreadyInitialized = "cluster_already_initialized", AlreadyExists,
+        "run `jaco cluster status` to see the cluster";
     /// The cluster already has a node with this name.
-    NodeAlreadyMember = "node_already_member", AlreadyExists, "set another `node_name` in jacod.yaml, or remove the old node first";
+    NodeAlreadyMember = "node_already_member", AlreadyExists,
+        "set another `node_name` in jacod.yaml, or remove the old node first";
     /// The cluster has no node with this name.
     UnknownNode = "unknown_node", NotFound, "run `jaco node list` to see the nodes";
     /// The cluster did not elect a leader in time.
-    NoLeader = "no_leader", Unavailable, "run `jaco cluster status` to see which nodes are reachable";
+    NoLeader = "no_leader", Unavailable,
+        "run `jaco cluster status` to see which nodes are reachable";
     /// The cluster has lost its quorum: too few voters are reachable to accept a write.
-    QuorumLost = "quorum_lost", Unavailable, "restart the missing voters; running containers are not affected. If the voters are lost for good, follow docs/operations/recovery.md (packages install it under /usr/share/doc/jaco)";
+    QuorumLost = "quorum_lost", Unavailable,
+        "restart the missing voters; running containers are not affected. \
+         If the voters are lost for good, follow docs/operations/recovery.md (packages install it \
+         under /usr/share/doc/jaco)";
     /// The token is unknown or missing.
     TokenInvalid = "token_invalid", Unauthenticated, "pass --token or set JACO_TOKEN";
     /// The token was revoked.
@@ -74,19 +81,26 @@ codes! {
     /// The token has expired.
     TokenExpired = "token_expired", Unauthenticated, "ask an administrator for a new token";
     /// The token's role or deployment patterns do not allow this request.
-    PermissionDenied = "permission_denied", PermissionDenied, "run `jaco token list` to see what each token allows";
+    PermissionDenied = "permission_denied", PermissionDenied,
+        "run `jaco token list` to see what each token allows";
     /// The manifest requests privileges that are equivalent to root access on the host.
-    PrivilegeDenied = "privilege_denied", PermissionDenied, "apply it on a node, or use a token that was issued with --allow-privileged";
+    PrivilegeDenied = "privilege_denied", PermissionDenied,
+        "apply it on a node, or use a token that was issued with --allow-privileged";
     /// The join token is unknown.
-    JoinTokenInvalid = "join_token_invalid", Unauthenticated, "run `jaco node issue-join-token` to get a new one";
+    JoinTokenInvalid = "join_token_invalid", Unauthenticated,
+        "run `jaco node issue-join-token` to get a new one";
     /// The join token was already used.
-    JoinTokenConsumed = "join_token_consumed", Unauthenticated, "run `jaco node issue-join-token`; each token admits one node";
+    JoinTokenConsumed = "join_token_consumed", Unauthenticated,
+        "run `jaco node issue-join-token`; each token admits one node";
     /// The join token has expired.
-    JoinTokenExpired = "join_token_expired", Unauthenticated, "run `jaco node issue-join-token` to get a new one";
+    JoinTokenExpired = "join_token_expired", Unauthenticated,
+        "run `jaco node issue-join-token` to get a new one";
     /// The node to join or to connect through is not responding.
-    PeerUnreachable = "peer_unreachable", Unavailable, "check the address, and that a firewall does not block the port";
+    PeerUnreachable = "peer_unreachable", Unavailable,
+        "check the address, and that a firewall does not block the port";
     /// The server's certificate was not issued by the expected CA.
-    CaMismatch = "ca_mismatch", Unauthenticated, "compare --ca-cert or --ca-fingerprint with `jaco cluster status` on a node";
+    CaMismatch = "ca_mismatch", Unauthenticated,
+        "compare --ca-cert or --ca-fingerprint with `jaco cluster status` on a node";
     /// The request or the manifest is invalid.
     ValidationFailed = "validation_failed", InvalidArgument, "";
     /// The document cannot be parsed.
@@ -108,21 +122,27 @@ codes! {
     /// The field belongs to an obsolete version of the Compose file format.
     LegacyComposeField = "legacy_compose_field", InvalidArgument, "";
     /// The document still contains `env_file`, which only the client can read.
-    EnvFileUnresolved = "env_file_unresolved", InvalidArgument, "apply it with `jaco apply`, which reads env files and sends their variables";
+    EnvFileUnresolved = "env_file_unresolved", InvalidArgument,
+        "apply it with `jaco apply`, which reads env files and sends their variables";
     /// The document still contains `extends`, `include` or `label_file`, which only the client can resolve.
-    ManifestUnresolved = "manifest_unresolved", InvalidArgument, "apply it with `jaco apply`, which merges all files into one document";
+    ManifestUnresolved = "manifest_unresolved", InvalidArgument,
+        "apply it with `jaco apply`, which merges all files into one document";
     /// The service has more replicas than pinned hosts.
     ReplicasExceedPinnedHosts = "replicas_exceed_pinned_hosts", InvalidArgument, "";
     /// No node can run the replica.
-    UnsatisfiablePlacement = "unsatisfiable_placement", FailedPrecondition, "run `jaco node list` to see the nodes and their labels";
+    UnsatisfiablePlacement = "unsatisfiable_placement", FailedPrecondition,
+        "run `jaco node list` to see the nodes and their labels";
     /// The deployment does not exist.
-    DeploymentNotFound = "deployment_not_found", NotFound, "run `jaco get deployments` to list the deployments";
+    DeploymentNotFound = "deployment_not_found", NotFound,
+        "run `jaco get deployments` to list the deployments";
     /// The deployment does not have this service.
-    ServiceNotFound = "service_not_found", NotFound, "run `jaco status <deployment>` to list its services";
+    ServiceNotFound = "service_not_found", NotFound,
+        "run `jaco status <deployment>` to list its services";
     /// The replica does not exist.
     ReplicaNotFound = "replica_not_found", NotFound, "run `jaco get replicas` to list the replicas";
     /// The replica has no running container.
-    ReplicaNotRunning = "replica_not_running", FailedPrecondition, "run `jaco status` to see the reason";
+    ReplicaNotRunning = "replica_not_running", FailedPrecondition,
+        "run `jaco status` to see the reason";
     /// The command could not be started in the container.
     ExecFailed = "exec_failed", FailedPrecondition, "";
     /// The path does not exist in the container.
@@ -130,27 +150,32 @@ codes! {
     /// The replica does not accept connections on this port.
     PortUnreachable = "port_unreachable", FailedPrecondition, "";
     /// The node that runs the replica is not responding.
-    NodeUnreachable = "node_unreachable", Unavailable, "run `jaco node list` to see the status of the node";
+    NodeUnreachable = "node_unreachable", Unavailable,
+        "run `jaco node list` to see the status of the node";
     /// The secret or config does not exist.
     SecretNotFound = "secret_not_found", NotFound, "run `jaco secret list` or `jaco config list`";
     /// The route does not exist.
     RouteNotFound = "route_not_found", NotFound, "run `jaco get routes` to list the routes";
     /// The revision does not exist, or there is no earlier one.
-    NoPreviousRevision = "no_previous_revision", FailedPrecondition, "run `jaco history <deployment>` to list the stored revisions";
+    NoPreviousRevision = "no_previous_revision", FailedPrecondition,
+        "run `jaco history <deployment>` to list the stored revisions";
     /// The image cannot be pulled.
     ImagePullFailed = "image_pull_failed", FailedPrecondition, "";
     /// The container engine rejected a request.
     EngineError = "engine_error", Internal, "";
     /// The container engine is not responding.
-    EngineUnreachable = "engine_unreachable", Unavailable, "start the container engine; JACO reconnects automatically";
+    EngineUnreachable = "engine_unreachable", Unavailable,
+        "start the container engine; JACO reconnects automatically";
     /// The container exited although it is expected to keep running.
-    ContainerExited = "container_exited", FailedPrecondition, "run `jaco logs` or `jaco get replica` to see its last output";
+    ContainerExited = "container_exited", FailedPrecondition,
+        "run `jaco logs` or `jaco get replica` to see its last output";
     /// The container's health check is failing.
     HealthcheckFailed = "healthcheck_failed", FailedPrecondition, "";
     /// A `post_start` or `pre_stop` command of the container failed.
     HookFailed = "hook_failed", FailedPrecondition, "";
     /// The container failed too many times in a row.
-    RestartExhausted = "restart_exhausted", FailedPrecondition, "apply a fixed version, or run `jaco restart`";
+    RestartExhausted = "restart_exhausted", FailedPrecondition,
+        "apply a fixed version, or run `jaco restart`";
     /// The rollout failed and was stopped.
     RolloutFailed = "rollout_failed", Aborted, "";
     /// The node cannot isolate deployments from each other.
@@ -160,7 +185,8 @@ codes! {
     /// An address pool has too few free addresses.
     SubnetPoolExhausted = "subnet_pool_exhausted", ResourceExhausted, "";
     /// The certificate does not exist.
-    CertificateNotFound = "certificate_not_found", NotFound, "run `jaco cert list` to list the certificates";
+    CertificateNotFound = "certificate_not_found", NotFound,
+        "run `jaco cert list` to list the certificates";
     /// A certificate could not be obtained.
     CertFailed = "cert_failed", FailedPrecondition, "";
     /// Some replicas on the node cannot move to another node.
@@ -184,39 +210,55 @@ codes! {
     /// JACO encountered a bug or an unexpected state.
     Internal = "internal", Internal, "";
     /// The cluster has no recovery key, so a backup could never be restored.
-    RecoveryKeyMissing = "recovery_key_missing", FailedPrecondition, "run `jaco cluster set recovery-key` to create one, or use --passphrase-stdin";
+    RecoveryKeyMissing = "recovery_key_missing", FailedPrecondition,
+        "run `jaco cluster set recovery-key` to create one, or use --passphrase-stdin";
     /// The backup is corrupt or was modified after it was written.
-    BackupDamaged = "backup_damaged", InvalidArgument, "use another copy of the file, or an older backup";
+    BackupDamaged = "backup_damaged", InvalidArgument,
+        "use another copy of the file, or an older backup";
     /// The backup file is truncated.
-    BackupTruncated = "backup_truncated", InvalidArgument, "copy the file again, or use an older backup";
+    BackupTruncated = "backup_truncated", InvalidArgument,
+        "copy the file again, or use an older backup";
     /// The recovery key or passphrase cannot decrypt the backup.
     RecoveryKeyWrong = "recovery_key_wrong", PermissionDenied, "";
     /// The daemon is using the data directory and must be stopped first.
     DaemonRunning = "daemon_running", FailedPrecondition, "run `systemctl stop jaco`";
     /// A cluster can only be restored into an empty data directory.
-    DataDirectoryNotEmpty = "data_directory_not_empty", FailedPrecondition, "move the data directory elsewhere; containers and volumes are not affected";
+    DataDirectoryNotEmpty = "data_directory_not_empty", FailedPrecondition,
+        "move the data directory elsewhere; containers and volumes are not affected";
     /// The cluster was restored from a backup, and this node still belongs to the previous cluster.
-    ClusterRestored = "cluster_restored", FailedPrecondition, "run `jaco node join` on this node; its containers keep running";
+    ClusterRestored = "cluster_restored", FailedPrecondition,
+        "run `jaco node join` on this node; its containers keep running";
     /// The node cannot upgrade itself, because no service on its host handles upgrade requests.
-    UpgradeUnavailable = "upgrade_unavailable", FailedPrecondition, "run `jaco self-upgrade` on its host";
+    UpgradeUnavailable = "upgrade_unavailable", FailedPrecondition,
+        "run `jaco self-upgrade` on its host";
     /// The cluster does not have a file or directory that the manifest refers to.
-    ContentMissing = "content_missing", NotFound, "apply the manifest again from the directory that contains its files";
+    ContentMissing = "content_missing", NotFound,
+        "apply the manifest again from the directory that contains its files";
     /// The volume does not exist.
     VolumeNotFound = "volume_not_found", NotFound, "run `jaco get volumes` to list the volumes";
     /// The change would put data at risk. The error lists the hazards, a safe alternative, and the option that accepts them.
-    ConfirmationRequired = "confirmation_required", FailedPrecondition, "`jaco diff` shows the hazards; `jaco apply --allow <hazard>` accepts one";
+    ConfirmationRequired = "confirmation_required", FailedPrecondition,
+        "`jaco diff` shows the hazards; `jaco apply --allow <hazard>` accepts one";
     /// A volume that contained data no longer exists on its node. The replica waits instead of starting with an empty volume.
-    VolumeMissing = "volume_missing", FailedPrecondition, "put the volume back or `jaco volume restore` it, run `jaco volume adopt` if another node has it, or `jaco volume forget` to start empty";
+    VolumeMissing = "volume_missing", FailedPrecondition,
+        "put the volume back or `jaco volume restore` it, run `jaco volume adopt` if another node \
+         has it, or `jaco volume forget` to start empty";
     /// A move, copy, export, clone or import of a volume cannot be done. The volume keeps its data and its node.
     TransferFailed = "transfer_failed", FailedPrecondition, "";
     /// The registry rejected the credentials.
-    RegistryLoginRefused = "registry_login_refused", FailedPrecondition, "check the username and password; many registries require an access token as the password";
+    RegistryLoginRefused = "registry_login_refused", FailedPrecondition,
+        "check the username and password; many registries require an access token as the password";
     /// The registry could not be reached to verify the credentials.
-    RegistryUnreachable = "registry_unreachable", Unavailable, "check the name of the registry; --skip-check stores the credentials without verifying them";
+    RegistryUnreachable = "registry_unreachable", Unavailable,
+        "check the name of the registry; \
+         --skip-check stores the credentials without verifying them";
     /// The cluster has no credentials for this registry.
-    RegistryLoginNotFound = "registry_login_not_found", NotFound, "run `jaco registry list` to list the stored credentials";
+    RegistryLoginNotFound = "registry_login_not_found", NotFound,
+        "run `jaco registry list` to list the stored credentials";
     /// The node does not have enough free disk space for an image, or for the Raft log in its data directory.
-    DiskFull = "disk_full", ResourceExhausted, "remove unneeded images with `jaco image prune`, or free space on the disk of the node's container engine";
+    DiskFull = "disk_full", ResourceExhausted,
+        "remove unneeded images with `jaco image prune`, or free space on the disk of the node's \
+         container engine";
     // New codes go here, so that the others keep their order.
 }
 

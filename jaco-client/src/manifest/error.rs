@@ -22,7 +22,11 @@ pub enum ManifestError {
         source: FileError,
     },
     /// There is no compose file next to `jaco.yaml`.
-    #[error("no compose file in {}: expected one of {}", dir.display(), COMPOSE_FILE_NAMES.join(", "))]
+    #[error(
+        "no compose file in {}: expected one of {}",
+        dir.display(),
+        COMPOSE_FILE_NAMES.join(", ")
+    )]
     NoCompose {
         /// The directory that was searched.
         dir: PathBuf,

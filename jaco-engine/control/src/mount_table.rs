@@ -20,8 +20,8 @@ const PRIVATE_TMP_PREFIX: &str = "/systemd-private-";
 pub enum PathRestriction {
     /// The path is below `/tmp` or `/var/tmp` of a service with `PrivateTmp=yes`.
     #[error(
-        "is in a private temporary directory of the daemon (PrivateTmp), which other processes cannot see and systemd \
-         deletes when the daemon stops"
+        "is in a private temporary directory of the daemon (PrivateTmp), \
+         which other processes cannot see and systemd deletes when the daemon stops"
     )]
     PrivateTmp,
     /// The path is in a memory file system below `/run` or `/dev`.

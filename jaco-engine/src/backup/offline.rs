@@ -45,8 +45,8 @@ pub enum OfflineError {
     Keys(#[from] SealError),
     /// The node does not have the data key in force.
     #[error(
-        "the data directory lacks data key {key}, which encrypts the secrets of the cluster: use the \
-         one of another host, or an older backup"
+        "the data directory lacks data key {key}, which encrypts the secrets of the cluster: \
+         use the one of another host, or an older backup"
     )]
     MissingKey {
         /// The id of the key.

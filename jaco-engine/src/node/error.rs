@@ -34,7 +34,8 @@ pub enum NodeError {
     HostName(#[source] InvalidName),
     /// The node has another name in its cluster.
     #[error(
-        "this node is {member} in its cluster and cannot become {configured}; set `node_name: {member}` in jacod.yaml"
+        "this node is {member} in its cluster and cannot become {configured}; \
+         set `node_name: {member}` in jacod.yaml"
     )]
     Renamed {
         /// The name in the cluster.

@@ -61,7 +61,11 @@ pub(super) async fn create_cluster(
     data_dir.mark_returned()?;
     data_dir.save_member(&member)?;
     staged.remove().map_err(RestoreError::from)?;
-    tracing::info!(cluster = %member.cluster, node = %member.name, "restored the cluster from a backup");
+    tracing::info!(
+        cluster = %member.cluster,
+        node = %member.name,
+        "restored the cluster from a backup"
+    );
     Ok(())
 }
 

@@ -83,7 +83,11 @@ pub enum DnsError {
     },
 
     /// A name server did not get the record in time.
-    #[error("the name server {server} did not have the record {name} after {} s; raise `acme_dns.propagation_timeout`", waited.as_secs())]
+    #[error(
+        "the name server {server} did not have the record {name} after {} s; \
+         raise `acme_dns.propagation_timeout`",
+        waited.as_secs()
+    )]
     NotPropagated {
         /// The full name of the record.
         name: String,

@@ -117,7 +117,11 @@ impl PropagatedDns {
         let mut response = match ask(server, name, RecordType::TXT).await {
             Some(response) if response.authoritative => response,
             _ => {
-                tracing::debug!(%server, %name, "skipping a name server that gives no authoritative answer");
+                tracing::debug!(
+                    %server,
+                    %name,
+                    "skipping a name server that gives no authoritative answer"
+                );
                 return true;
             }
         };
@@ -156,7 +160,11 @@ impl DnsProvider for PropagatedDns {
             return match self.timeout {
                 Some(waited) => Err(DnsError::NotPropagated { name: target, server, waited }),
                 None => {
-                    tracing::warn!(%server, %name, "a name server still lacks the challenge; asking the CA anyway");
+                    tracing::warn!(
+                        %server,
+                        %name,
+                        "a name server still lacks the challenge; asking the CA anyway"
+                    );
                     Ok(())
                 }
             };

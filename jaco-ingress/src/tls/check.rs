@@ -80,14 +80,16 @@ impl CertificateProblem {
     pub fn hint(&self) -> &'static str {
         match self {
             Self::NoCertificate => {
-                "provide the PEM file that begins with -----BEGIN CERTIFICATE-----, often called fullchain.pem"
+                "provide the PEM file that begins with -----BEGIN CERTIFICATE-----, \
+                 often called fullchain.pem"
             }
             Self::Unreadable { .. } => "the file is damaged or not PEM: export it again",
             Self::OutOfOrder { .. } | Self::LeafIsCa { .. } => {
                 "put the domain's certificate first, then the one that issued it, and so on"
             }
             Self::BadKey { .. } => {
-                "provide the unencrypted private key as PEM: PKCS#8, PKCS#1 or SEC1; RSA, ECDSA P-256 or P-384, or Ed25519"
+                "provide the unencrypted private key as PEM: PKCS#8, PKCS#1 or SEC1; \
+                 RSA, ECDSA P-256 or P-384, or Ed25519"
             }
             Self::WrongKey => "provide the key with which this certificate was requested",
             Self::WrongName { .. } => {

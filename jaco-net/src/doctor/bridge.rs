@@ -13,8 +13,9 @@ pub(super) fn judge(name: &InterfaceName, desired: &Bridge, seen: Option<&LinkSt
     let Some(seen) = seen else {
         let deployment = &desired.scope.deployment;
         let fix = format!(
-            "if the repair does not help, recreate the networks with `jaco stop {deployment}` and `jaco start \
-             {deployment}`; if {name} is deleted again, find the program with `ip monitor link`"
+            "if the repair does not help, recreate the networks with `jaco stop {deployment}` and \
+             `jaco start {deployment}`; if {name} is deleted again, \
+             find the program with `ip monitor link`"
         );
         return failed(format!("there is no interface {name}"), fix);
     };

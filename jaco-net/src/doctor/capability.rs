@@ -37,7 +37,8 @@ fn judge(effective: CapabilitySet) -> Finding {
         return Finding::ok(Check::Capability, "");
     }
     let cause = format!("jacod runs without {}", missing.join(" and "));
-    let fix = "run it as root, or with the capabilities of the shipped systemd unit (`systemctl cat jaco`)";
+    let fix = "run it as root, or with the capabilities of the shipped systemd unit \
+               (`systemctl cat jaco`)";
     Finding::failed(Check::Capability, "", cause, fix)
 }
 

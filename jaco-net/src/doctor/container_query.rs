@@ -73,11 +73,13 @@ pub(super) fn ipv4_block(bridge: &Bridge) -> Option<(Ipv4Net, Ipv4Addr)> {
 /// Returns the cause and the fix of a query without an answer. `chains` are those that may have dropped it.
 fn explain(gateway: Ipv4Addr, pool: IpNet, chains: &[InputChain]) -> (String, String) {
     let cause = format!(
-        "a firewall of this host drops the queries of containers to {gateway}:{DNS_PORT}, so they resolve no names"
+        "a firewall of this host drops the queries of containers to {gateway}:{DNS_PORT}, \
+         so they resolve no names"
     );
     let Some(InputChain { path, drops }) = chains.first() else {
         let fix = format!(
-            "allow UDP and TCP port {DNS_PORT} from {pool} there; `nft list ruleset` and `iptables -S` show all rules"
+            "allow UDP and TCP port {DNS_PORT} from {pool} there; \
+             `nft list ruleset` and `iptables -S` show all rules"
         );
         return (cause, fix);
     };
@@ -89,8 +91,8 @@ fn explain(gateway: Ipv4Addr, pool: IpNet, chains: &[InputChain]) -> (String, St
     }
     let rule = format!("ip saddr {pool} meta l4proto {{ tcp, udp }} th dport {DNS_PORT} accept");
     let fix = format!(
-        "run `nft insert rule {path} {rule}`, and add this rule to the file from which that firewall is loaded, such as \
-         /etc/nftables.conf"
+        "run `nft insert rule {path} {rule}`, and add this rule to the file from which that \
+         firewall is loaded, such as /etc/nftables.conf"
     );
     (cause, fix)
 }
@@ -103,7 +105,15 @@ async fn is_answered(
 ) -> Result<Option<bool>, NetError> {
     let number = rand::random::<u16>();
     let server = SocketAddrV4::new(gateway, DNS_PORT);
-    let is_answer = |frame: ReceivedFrame<'_>| matches!(frame, ReceivedFrame::Datagram { source, content } if source == server && content.starts_with(&number.to_be_bytes()));
+    let is_answer = |frame: ReceivedFrame<'_>| {
+        matches!(
+            frame,
+            ReceivedFrame::Datagram {
+                source,
+                content,
+            } if source == server && content.starts_with(&number.to_be_bytes())
+        )
+    };
     send_as_container(
         bridge,
         (block, gateway),

@@ -85,8 +85,9 @@ async fn check_peer(
         format!("the hosts reach each other, but containers of this node do not reach {example}");
     let interface = &mesh.interface;
     let fix = format!(
-        "unless that container has its own firewall, allow forwarding on both hosts: with nftables, add `iifname {interface} accept` and \
-         `oifname {interface} accept` to your forward chain; {}",
+        "unless that container has its own firewall, allow forwarding on both hosts: \
+         with nftables, add `iifname {interface} accept` and `oifname {interface} accept` to your \
+         forward chain; {}",
         advise_firewalld(mesh)
     );
     Some(Finding::failed(Check::Probe, subject, cause, fix))

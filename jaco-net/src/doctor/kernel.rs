@@ -42,8 +42,8 @@ fn judge(seen: &KernelFacts) -> Finding {
     match &seen.forwards {
         Ok(true) => {}
         Ok(false) => {
-            let fix = "the repair sets it; if it is reset again, look for net.ipv4.ip_forward in /etc/sysctl.conf and \
-                       /etc/sysctl.d";
+            let fix = "the repair sets it; if it is reset again, look for net.ipv4.ip_forward in \
+                       /etc/sysctl.conf and /etc/sysctl.d";
             let cause = "net.ipv4.ip_forward is 0: containers reach nothing beyond their bridge";
             return failed(cause.to_owned(), fix);
         }

@@ -108,7 +108,8 @@ fn judge_peer(
 ) -> Finding {
     let name = &peer.name;
     let failed = |cause: String, fix: String| Finding::failed(Check::Mesh, name, cause, fix);
-    let fix = "the repair configures the peer again; if it disappears again, check the interface with `wg show`";
+    let fix = "the repair configures the peer again; if it disappears again, \
+               check the interface with `wg show`";
     let (Some(entry), Some(status)) = (held.peers.get(key), status) else {
         return failed(
             format!("{} does not know the key of {name}", desired.interface),
@@ -130,14 +131,15 @@ fn judge_peer(
     };
     let Some(endpoint) = status.endpoint else {
         let fix = format!(
-            "set an `advertise_addr` on {name} that other nodes can reach, and open UDP port {port} there"
+            "set an `advertise_addr` on {name} that other nodes can reach, \
+             and open UDP port {port} there"
         );
         return failed(format!("{when}: its address is unknown"), fix);
     };
     let fix = format!(
-        "open UDP port {port} in both directions between this node and {endpoint} (firewalls of the hosts, \
-         security groups of the provider); check that jacod runs on {name}, and that `jaco node inspect {name}` shows \
-         the same mesh key on both nodes"
+        "open UDP port {port} in both directions between this node and {endpoint} (firewalls of \
+         the hosts, security groups of the provider); check that jacod runs on {name}, \
+         and that `jaco node inspect {name}` shows the same mesh key on both nodes"
     );
     failed(format!("{when}: no valid packet arrives from {endpoint}"), fix)
 }

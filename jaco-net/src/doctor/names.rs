@@ -66,9 +66,10 @@ pub(super) async fn check(bridge: &Bridge, port: u16) -> Finding {
         return Finding::ok(Check::Names, &bridge.scope);
     }
     let fix = format!(
-        "the repair starts the DNS responder again; if that does not help, find the program that uses the port with \
-         `ss -lnptu 'sport = :{port}'`. A DNS server of the host that listens on all addresses, such as dnsmasq or \
-         named, must exclude the bridges (`bind-interfaces`, `listen-on`)"
+        "the repair starts the DNS responder again; if that does not help, \
+         find the program that uses the port with `ss -lnptu 'sport = :{port}'`. \
+         A DNS server of the host that listens on all addresses, such as dnsmasq or named, \
+         must exclude the bridges (`bind-interfaces`, `listen-on`)"
     );
     Finding::failed(Check::Names, &bridge.scope, join_first(wrong), fix)
 }

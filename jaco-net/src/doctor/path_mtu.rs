@@ -156,9 +156,9 @@ fn judge(
     // The overhead of WireGuard, see `mesh_mtu`.
     let around = if endpoint.is_some_and(|endpoint| endpoint.is_ipv6()) { 80 } else { 60 };
     let fix = format!(
-        "something between the hosts drops large packets and does not say so: allow ICMP \"fragmentation needed\" and \
-         \"packet too big\" there, or set the real MTU on the interface towards {name}, about {} (`ip link set dev … \
-         mtu`): the mesh adapts to it",
+        "something between the hosts drops large packets and does not say so: \
+         allow ICMP \"fragmentation needed\" and \"packet too big\" there, or set the real MTU on \
+         the interface towards {name}, about {} (`ip link set dev … mtu`): the mesh adapts to it",
         back + around
     );
     Finding::failed(Check::PathMtu, name, cause, fix)

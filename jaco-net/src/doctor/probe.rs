@@ -124,8 +124,8 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
     };
     let there = |result: &ProbeResult| matches!(result, ProbeResult::Answer { .. });
     let tables = format!(
-        "check the firewalls of both hosts besides the table inet jaco (`nft list ruleset`): they must allow packets \
-         between mesh addresses over {interface}"
+        "check the firewalls of both hosts besides the table inet jaco (`nft list ruleset`): \
+         they must allow packets between mesh addresses over {interface}"
     );
     match (udp, tcp) {
         (ProbeResult::Answer { back: true }, ProbeResult::Answer { back: true }) => {
@@ -144,7 +144,8 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
         }
         (udp, tcp) if refused(udp) || refused(tcp) => {
             let fix = format!(
-                "check that jacod runs on {name} and has the same version as here (`jaco node list`)"
+                "check that jacod runs on {name} and has the same version as here \
+                 (`jaco node list`)"
             );
             failed(format!("{name} is reachable, but nothing listens on {to}"), fix)
         }
@@ -162,8 +163,9 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
         }
         _ => {
             let fix = format!(
-                "see the check mesh for {name} first; then check that jacod runs there (`jaco doctor {name}`) and that UDP \
-                 port {} is open in both directions between the hosts",
+                "see the check mesh for {name} first; \
+                 then check that jacod runs there (`jaco doctor {name}`) and that UDP port {} is \
+                 open in both directions between the hosts",
                 mesh.config.listen_port
             );
             failed(format!("no answer from {to}"), fix)
@@ -173,7 +175,8 @@ fn judge(mesh: &DesiredMesh, peer: &DesiredPeer, udp: &ProbeResult, tcp: &ProbeR
 
 pub(super) fn advise_firewalld(mesh: &DesiredMesh) -> String {
     format!(
-        "with firewalld, run `firewall-cmd --permanent --zone=trusted --change-interface={} && firewall-cmd --reload`",
+        "with firewalld, run `firewall-cmd --permanent --zone=trusted --change-interface={} && \
+         firewall-cmd --reload`",
         mesh.interface
     )
 }

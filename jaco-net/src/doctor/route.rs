@@ -83,13 +83,13 @@ fn judge(
     });
     let fix = match &first.through {
         None => format!(
-            "the repair adds it again; if it disappears again, find the program with `ip monitor route`. By hand: \
-             `ip route add {} dev {interface}`",
+            "the repair adds it again; if it disappears again, \
+             find the program with `ip monitor route`. By hand: `ip route add {} dev {interface}`",
             first.prefix
         ),
         Some(other) => format!(
-            "remove the conflicting route through {other} (`ip route get {}`), or use other `address_pools` for the \
-             cluster",
+            "remove the conflicting route through {other} (`ip route get {}`), \
+             or use other `address_pools` for the cluster",
             sample(first.prefix, None)
         ),
     };

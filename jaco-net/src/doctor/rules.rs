@@ -18,8 +18,8 @@ pub(super) fn judge(desired: &Ruleset, read: Result<Option<Loaded>, NetError>) -
             return Finding::failed(Check::Rules, "", cause, FIX);
         }
         Err(error) => {
-            let fix = "install nftables, and run jacod with CAP_NET_ADMIN; `nft list table inet jaco` shows the loaded \
-                       rules";
+            let fix = "install nftables, and run jacod with CAP_NET_ADMIN; \
+                       `nft list table inet jaco` shows the loaded rules";
             return Finding::failed(Check::Rules, "", error_chain(&error), fix);
         }
     };

@@ -152,8 +152,9 @@ impl NftFirewall {
         };
         let reference = async || match load(true).await {
             Err(NetError::Refused { source, .. }) => {
-                tracing::warn!(error = %source, "the kernel cannot filter packets that enter a bridge: services see \
-                    the address of their gateway instead of that of clients on the same host");
+                tracing::warn!(error = %source, "the kernel cannot filter packets that enter a \
+                    bridge: services see the address of their gateway instead of that of clients \
+                    on the same host");
                 load(false).await
             }
             loaded => loaded,

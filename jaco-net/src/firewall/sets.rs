@@ -120,18 +120,26 @@ sets! {
     Inet "services6" [V6 => Pick] false "a virtual address and the chain that picks a replica"
     Inet "replicas4" [V4 Slot => V4] false "a virtual address, a number, and a replica"
     Inet "replicas6" [V6 Slot => V6] false "a virtual address, a number, and a replica"
-    Inet "homed4" [Interface V4] false "a bridge and another address of a container behind it, with its own"
-    Inet "homed6" [Interface V6] false "a bridge and another address of a container behind it, with its own"
-    Inet "across4" [V4 V4] true "a container and a prefix that shares the scope of another address of it"
-    Inet "across6" [V6 V6] true "a container and a prefix that shares the scope of another address of it"
+    Inet "homed4" [Interface V4] false "a bridge and another address of a container behind it, \
+        with its own"
+    Inet "homed6" [Interface V6] false "a bridge and another address of a container behind it, \
+        with its own"
+    Inet "across4" [V4 V4] true "a container and a prefix that shares the scope of another \
+        address of it"
+    Inet "across6" [V6 V6] true "a container and a prefix that shares the scope of another \
+        address of it"
     Inet "homes4" [V4 V4 => V4] true "such a pair, and the source address that the other end sees"
     Inet "homes6" [V6 V6 => V6] true "such a pair, and the source address that the other end sees"
     Inet "selves4" [V4 V4] false "two addresses of one container of this node, or one twice"
     Inet "selves6" [V6 V6] false "two addresses of one container of this node, or one twice"
-    Inet "outward4" [V4] false "an address behind an internal bridge, of a container that has another bridge"
-    Inet "outward6" [V6] false "an address behind an internal bridge, of a container that has another bridge"
-    Inet "unrouted4" [Interface V4] true "a bridge whose containers answer each other past this host, and its block"
-    Inet "unrouted6" [Interface V6] true "a bridge whose containers answer each other past this host, and its block"
+    Inet "outward4" [V4] false "an address behind an internal bridge, \
+        of a container that has another bridge"
+    Inet "outward6" [V6] false "an address behind an internal bridge, \
+        of a container that has another bridge"
+    Inet "unrouted4" [Interface V4] true "a bridge whose containers answer each other past this \
+        host, and its block"
+    Inet "unrouted6" [Interface V6] true "a bridge whose containers answer each other past this \
+        host, and its block"
     Bridge "neighbours4" [V4 V4] true "a block behind a bridge of this node, twice"
     Bridge "neighbours6" [V6 V6] true "a block behind a bridge of this node, twice"
 }

@@ -75,7 +75,8 @@ pub enum Missing {
     NetAdmin,
     /// The kernel does not support WireGuard.
     #[error(
-        "the kernel does not support WireGuard ({0}): run `modprobe wireguard`, or set `mesh: userspace`"
+        "the kernel does not support WireGuard ({0}): run `modprobe wireguard`, \
+         or set `mesh: userspace`"
     )]
     WireGuard(String),
     /// There is no TUN device.

@@ -34,10 +34,16 @@ pub enum KeyFileError {
         source: io::Error,
     },
     /// The file does not contain a key. It is not replaced, because a new key would cut this node off from the mesh.
-    #[error("{} does not contain a mesh key: restore it, or remove it and rotate the key of this node", .0.display())]
+    #[error(
+        "{} does not contain a mesh key: restore it, or remove it and rotate the key of this node",
+        .0.display()
+    )]
     NoKey(PathBuf),
     /// Other users than the owner can read the file.
-    #[error("{} can be read by other users (mode {mode:04o}): run `chmod 0600`, and rotate the key", path.display())]
+    #[error(
+        "{} can be read by other users (mode {mode:04o}): run `chmod 0600`, and rotate the key",
+        path.display()
+    )]
     Exposed {
         /// The file.
         path: PathBuf,

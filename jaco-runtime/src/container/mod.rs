@@ -55,7 +55,8 @@ pub use volumes::{ContainerMounts, EngineVolume};
 #[async_trait]
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a container engine",
-    note = "implement `ContainerRuntime`, or `Delegate` if it differs from another engine in a few methods"
+    note = "implement `ContainerRuntime`, or `Delegate` if it differs from another engine in \
+            a few methods"
 )]
 pub trait ContainerRuntime: Send + Sync + 'static {
     /// Returns the optional features of the engine. The conformance suite tests these, and checks that the engine refuses

@@ -44,11 +44,13 @@ impl EngineConfig {
             Some("the engine is rootless: this node cannot reach the networks of its containers")
         } else if info.docker_root_dir.as_ref().is_some_and(|root| root.starts_with("/var/snap/")) {
             Some(
-                "the engine is a snap, which cannot read the files that JACO mounts: install Docker from a package",
+                "the engine is a snap, which cannot read the files that JACO mounts: \
+                 install Docker from a package",
             )
         } else if has("userns") {
             Some(
-                "the engine uses `userns-remap`: containers cannot read secrets that belong to one user",
+                "the engine uses `userns-remap`: \
+                 containers cannot read secrets that belong to one user",
             )
         } else {
             None

@@ -148,8 +148,8 @@ fn suggest_remedy(replica: &AssignedReplica, lines: &[String]) -> Option<String>
     };
     match &mount.source {
         MountSource::Volume { .. } => Some(format!(
-            "{who} may not write to the volume at {target}: run `chown {owner} {target}` in it once as root, or \
-             create {target} with that owner in the image"
+            "{who} may not write to the volume at {target}: run `chown {owner} {target}` in it \
+             once as root, or create {target} with that owner in the image"
         )),
         MountSource::Bind { path, .. } => {
             Some(format!("{who} may not write to {target}: run `chown {owner} {path}` on the host"))

@@ -26,7 +26,14 @@ const REMINDER_INTERVAL: Duration = Duration::from_secs(10);
 pub struct WaitFlag {
     /// Wait for the change to complete (5m unless DURATION is given); on failure or timeout, print
     /// the reasons and exit with status 1.
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "5m", value_parser = duration)]
+    #[arg(
+        long,
+        value_name = "DURATION",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = "5m",
+        value_parser = duration
+    )]
     pub wait: Option<Duration>,
 }
 

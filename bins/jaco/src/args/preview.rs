@@ -57,7 +57,11 @@ impl PreviewArgs {
             all => out.say(&format!("Cloned {}, one after another.", all.join(", "))),
         }
         if !volumes.skipped.is_empty() {
-            out.warn(&format!("not cloned: {}; only the named volumes and relative directories that {name} mounts are", volumes.skipped.join(", ")));
+            out.warn(&format!(
+                "not cloned: {}; only the named volumes and relative directories that \
+                 {name} mounts are",
+                volumes.skipped.join(", ")
+            ));
         }
         Ok(())
     }

@@ -111,7 +111,8 @@ pub enum InvalidContainer {
     Name(#[from] InvalidName),
     /// A single name, outside a project.
     #[error(
-        "{0:?} is incomplete: write <deployment>/{0} for a service, or {0}/<service> for a deployment"
+        "{0:?} is incomplete: write <deployment>/{0} for a service, \
+         or {0}/<service> for a deployment"
     )]
     Deployment(String),
 }

@@ -50,7 +50,13 @@ pub struct ApplyOptions {
     pub images: ImageArgs,
     /// Accept a hazard that puts data at risk (repeatable or comma-separated). Without this option,
     /// jaco asks for confirmation when run in a terminal.
-    #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
+    #[arg(
+        long,
+        value_name = "HAZARD",
+        value_delimiter = ',',
+        ignore_case = true,
+        value_parser = hazards::parser()
+    )]
     pub allow: Vec<Hazard>,
     /// Show the changes without applying them.
     #[arg(long)]

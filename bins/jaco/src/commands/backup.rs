@@ -189,7 +189,8 @@ fn warn_of_missing_files(path: &Path, out: &Output) -> Result<(), Error> {
     let missing = BackupArchive::open(archive)?.meta().missing_contents.len();
     if missing > 0 {
         out.warn(&format!(
-            "the backup is missing {missing} of the files that manifests mount; apply those manifests again after restoring it"
+            "the backup is missing {missing} of the files that manifests mount; \
+             apply those manifests again after restoring it"
         ));
     }
     Ok(())

@@ -99,8 +99,8 @@ fn report_remaining_volumes(volumes: &[VolumeDetails], out: &Output) {
     };
     if let Some(ids) = list(VolumeOrigin::Adopted) {
         out.say(&format!(
-            "Adopted volumes are kept, because JACO did not create them: {ids}; to delete one with its data, \
-             run `jaco volume remove <volume>`"
+            "Adopted volumes are kept, because JACO did not create them: {ids}; \
+             to delete one with its data, run `jaco volume remove <volume>`"
         ));
     }
     if let Some(ids) = list(VolumeOrigin::External) {

@@ -9,9 +9,9 @@ use crate::{args::complete, error::Error, output::Output};
 
 /// The arguments of `jaco maintenance`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "The routes respond with status 503 and the `maintenance_page` of jaco.yaml. Services keep running, and published ports stay open. Applies do not end the maintenance."
-)]
+#[command(after_help = "The routes respond with status 503 and the `maintenance_page` of \
+                        jaco.yaml. Services keep running, and published ports stay open. \
+                        Applies do not end the maintenance.")]
 pub struct MaintenanceArgs {
     /// Deployment name.
     #[arg(add = complete::deployments())]

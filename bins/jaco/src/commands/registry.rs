@@ -144,7 +144,10 @@ async fn store(
     .any(|name| username.starts_with(name))
         || (username == IDENTITY_TOKEN_USER && registry.host().ends_with(".azurecr.io"))
     {
-        out.warn(&format!("the token for {registry} expires within hours, and then all pulls from there fail; renew it regularly, or use a long-lived key"));
+        out.warn(&format!(
+            "the token for {registry} expires within hours, and then all pulls from there fail; \
+             renew it regularly, or use a long-lived key"
+        ));
     }
     let mut login = NewRegistryLogin::new(registry, username, (*password).clone());
     login.unchecked = skip_check;

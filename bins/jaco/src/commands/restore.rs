@@ -98,7 +98,10 @@ fn check(
     summary.key_opens = opened.as_ref().map(Result::is_ok);
     out.result(&summary, |out| summary.print(out))?;
     if opened.is_none() && backup.is_locked() {
-        out.say("The backup is intact and encrypted. To see its content, set JACO_RECOVERY_KEY or use --passphrase-stdin.");
+        out.say(
+            "The backup is intact and encrypted. To see its content, \
+             set JACO_RECOVERY_KEY or use --passphrase-stdin.",
+        );
     }
     Ok(opened.unwrap_or(Ok(()))?)
 }

@@ -25,7 +25,13 @@ pub struct RollbackArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub to: Option<u64>,
     /// Accept a hazard that puts data at risk (see `jaco apply --help`).
-    #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
+    #[arg(
+        long,
+        value_name = "HAZARD",
+        value_delimiter = ',',
+        ignore_case = true,
+        value_parser = hazards::parser()
+    )]
     pub allow: Vec<Hazard>,
     #[command(flatten)]
     #[allow(missing_docs)]

@@ -50,11 +50,23 @@ pub struct RunArgs {
     #[arg(long)]
     pub build: bool,
     /// Accept a hazard that puts data at risk (repeatable or comma-separated).
-    #[arg(long, value_name = "HAZARD", value_delimiter = ',', ignore_case = true, value_parser = hazards::parser())]
+    #[arg(
+        long,
+        value_name = "HAZARD",
+        value_delimiter = ',',
+        ignore_case = true,
+        value_parser = hazards::parser()
+    )]
     pub allow: Vec<Hazard>,
     /// Accepted out of Compose habit: a task always gets input, starts no dependencies, and is
     /// removed.
-    #[arg(short = 'i', long = "rm", aliases = ["interactive", "no-deps"], hide = true, overrides_with = "habit")]
+    #[arg(
+        short = 'i',
+        long = "rm",
+        aliases = ["interactive", "no-deps"],
+        hide = true,
+        overrides_with = "habit"
+    )]
     pub habit: bool,
     /// Command to run, followed by its arguments (default: the service's command).
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]

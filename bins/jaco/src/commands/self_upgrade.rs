@@ -31,7 +31,12 @@ const READY_TIMEOUTS: RangeInclusive<Duration> = Duration::from_secs(1)..=Durati
 pub struct SelfUpgradeArgs {
     /// URL or path of the release archive. SHA256SUMS and its signature must be in the same
     /// directory.
-    #[arg(long, value_name = "URL", value_hint = ValueHint::Url, required_unless_present_any = ["back", "requested"])]
+    #[arg(
+        long,
+        value_name = "URL",
+        value_hint = ValueHint::Url,
+        required_unless_present_any = ["back", "requested"]
+    )]
     pub url: Option<String>,
     /// Roll back to the previous version.
     #[arg(long, conflicts_with = "url")]
@@ -64,7 +69,11 @@ pub struct SelfUpgradeArgs {
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub prefix: Option<PathBuf>,
     /// Perform the upgrade that the daemon requested.
-    #[arg(long, hide = true, conflicts_with_all = ["url", "back", "check", "allow_downgrade", "hold"])]
+    #[arg(
+        long,
+        hide = true,
+        conflicts_with_all = ["url", "back", "check", "allow_downgrade", "hold"]
+    )]
     pub requested: bool,
 }
 

@@ -37,7 +37,11 @@ pub struct ValidateArgs {
     #[arg(long)]
     pub schema: bool,
     /// Explain a manifest key and how JACO handles it, and exit.
-    #[arg(long, value_name = "FIELD", conflicts_with_all = ["manifest", "jaco", "compose", "schema"])]
+    #[arg(
+        long,
+        value_name = "FIELD",
+        conflicts_with_all = ["manifest", "jaco", "compose", "schema"]
+    )]
     pub explain: Option<String>,
 }
 

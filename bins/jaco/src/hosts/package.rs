@@ -24,7 +24,8 @@ const ARCHITECTURES: [ArchitectureNames; 2] = [
     ArchitectureNames { uname: "x86_64", debian: "amd64" },
     ArchitectureNames { uname: "aarch64", debian: "arm64" },
 ];
-const HINT: &str = "pass --package with a file of the release, such as jaco_<version>_amd64.deb, or with its directory";
+const HINT: &str = "pass --package with a file of the release, such as jaco_<version>_amd64.deb, \
+                    or with its directory";
 
 /// A file of a release.
 #[derive(Debug, Clone, PartialEq, Eq)]

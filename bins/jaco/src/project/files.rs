@@ -97,7 +97,8 @@ impl ProjectArgs {
         {
             return Err(Error::refused(
                 format!(
-                    "the compose files name the project {project}, but jaco.yaml names the deployment {deployment}"
+                    "the compose files name the project {project}, \
+                     but jaco.yaml names the deployment {deployment}"
                 ),
                 format!("choose with `-p {project}` or `-p {deployment}`"),
             ));
@@ -108,7 +109,8 @@ impl ProjectArgs {
                 .variable("COMPOSE_PROFILES")
                 .is_some_and(|active| active != self.profile.join(","))
         {
-            let message = "--profile has no effect, because the `environment` file of jaco.yaml sets COMPOSE_PROFILES";
+            let message = "--profile has no effect, because the `environment` file of jaco.yaml \
+                           sets COMPOSE_PROFILES";
             return Err(Error::refused(
                 message,
                 "remove the variable from that file, or replace the file with --env-file",
@@ -130,10 +132,12 @@ impl ProjectArgs {
             let directory = directory.display();
             return Err(Error::usage(
                 format!(
-                    "{file} is not in the same directory as ./jaco.yaml, so it may be another project"
+                    "{file} is not in the same directory as ./jaco.yaml, \
+                     so it may be another project"
                 ),
                 format!(
-                    "to use both files, run `jaco apply . -f {file}` or set COMPOSE_FILE; otherwise run the command in {directory}"
+                    "to use both files, run `jaco apply . -f {file}` or set COMPOSE_FILE; \
+                     otherwise run the command in {directory}"
                 ),
             ));
         }

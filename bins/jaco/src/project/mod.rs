@@ -15,7 +15,13 @@ pub(crate) use self::names::{check_services, find_deployment};
 #[derive(Debug, Clone, Default, Args)]
 pub struct ProjectArgs {
     /// Compose file, whose directory is the project directory. Repeat to merge several files.
-    #[arg(short, long, value_name = "PATH", value_hint = ValueHint::FilePath, help_heading = HEADING)]
+    #[arg(
+        short,
+        long,
+        value_name = "PATH",
+        value_hint = ValueHint::FilePath,
+        help_heading = HEADING
+    )]
     pub file: Vec<PathBuf>,
     /// Name of the deployment, overriding jaco.yaml and COMPOSE_PROJECT_NAME.
     #[arg(short, long, value_name = "NAME", value_parser = parse_name, help_heading = HEADING)]

@@ -83,7 +83,11 @@ pub(crate) async fn warn_of_gaps(
         }
     }
     if !bare.is_empty() {
-        out.say(&format!("No backup or copy: {}. Set `backup` in jaco.yaml, or the setting `volume_backup_schedule`.", VolumeRef::join(&bare)));
+        out.say(&format!(
+            "No backup or copy: {}. Set `backup` in jaco.yaml, \
+             or the setting `volume_backup_schedule`.",
+            VolumeRef::join(&bare)
+        ));
     }
     Ok(())
 }

@@ -229,13 +229,13 @@ fn print_hints(volumes: &[VolumeDetails], out: &Output) {
     use VolumeState::{Kept, Missing, Spare, Unused};
     let hint = |volume: &VolumeDetails| match (volume.state, volume.origin) {
         (Missing, _) => Some(
-            "A missing volume is no longer on its node, and its services wait. Put it back, or run\n\
-             `jaco volume adopt <volume> --node <node>` if another node has it, or\n\
-             `jaco volume forget <volume> --node <node>` to start with an empty volume.",
+            "A missing volume is no longer on its node, and its services wait. \
+             Put it back, or run\n`jaco volume adopt <volume> --node <node>` if another node has \
+             it, or\n`jaco volume forget <volume> --node <node>` to start with an empty volume.",
         ),
         (Spare, _) => Some(
-            "A spare volume is a copy that no service uses. `jaco volume adopt <volume> --node <node>` switches\n\
-             to it, and `jaco volume remove <volume> --node <node>` deletes it.",
+            "A spare volume is a copy that no service uses. `jaco volume adopt <volume> --node \
+             <node>` switches\nto it, and `jaco volume remove <volume> --node <node>` deletes it.",
         ),
         (_, External) => None,
         (Unused, _) | (Kept, Adopted) => {

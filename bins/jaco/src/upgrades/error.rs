@@ -28,7 +28,12 @@ pub(crate) enum UpgradeError {
     Checksum { file: String },
     #[error("the release cannot be unpacked: {0}")]
     Unpack(String),
-    #[error("{} MiB are needed in {}, and {} MiB are free", needed >> 20, path.display(), free >> 20)]
+    #[error(
+        "{} MiB are needed in {}, and {} MiB are free",
+        needed >> 20,
+        path.display(),
+        free >> 20
+    )]
     NoSpace { path: PathBuf, needed: u64, free: u64 },
     #[error("{program} {problem}")]
     Program { program: String, problem: String },
@@ -42,7 +47,11 @@ pub(crate) enum UpgradeError {
     NoDaemon(String),
     #[error("the node must be ready first: {0}")]
     NotReady(String),
-    #[error("jacod runs from {}, and not from a directory `bin` below {}", program.display(), prefix.display())]
+    #[error(
+        "jacod runs from {}, and not from a directory `bin` below {}",
+        program.display(),
+        prefix.display()
+    )]
     OtherPrefix { program: PathBuf, prefix: PathBuf },
     #[error("jacod runs from {}, which is not in a directory `bin`", .0.display())]
     NoPrefix(PathBuf),
@@ -94,7 +103,8 @@ impl UpgradeError {
             Self::OtherPrefix { .. } => "leave out --prefix",
             Self::Older { .. } => "--allow-downgrade permits it",
             Self::Unchecked { .. } => {
-                "you can only roll back to such a version while the upgrade is on hold; see docs/operations/upgrade.md (packages install it under /usr/share/doc/jaco)"
+                "you can only roll back to such a version while the upgrade is on hold; \
+                 see docs/operations/upgrade.md (packages install it under /usr/share/doc/jaco)"
             }
             Self::NoDaemon(_) | Self::NoPrefix(_) => {
                 "start it, or install the release with its install.sh"
@@ -102,7 +112,8 @@ impl UpgradeError {
             Self::NotReady(_) => "`jaco doctor` and `jaco cluster status` show more",
             Self::NoService => "use --restart-command to specify the command that restarts it",
             Self::NeverReady(_) => {
-                "run `journalctl -u jaco` to see why; if the host is just slow, allow more time with --ready-timeout"
+                "run `journalctl -u jaco` to see why; if the host is just slow, \
+                 allow more time with --ready-timeout"
             }
             _ => return None,
         };

@@ -144,7 +144,8 @@ pub(super) fn own_loopback(text: &str) -> Result<SocketAddr, String> {
     let at: Result<SocketAddr, _> = text.parse();
     let at = at.or_else(|_| text.parse().map(|ip| SocketAddr::new(ip, 53)));
     at.ok().filter(|at: &SocketAddr| at.ip().is_loopback() && at.port() != 0).ok_or_else(|| {
-        "must be a loopback address, like 127.0.0.54, with a port unless it is 53: it serves processes on this host, while containers query their gateway"
+        "must be a loopback address, like 127.0.0.54, with a port unless it is 53: \
+         it serves processes on this host, while containers query their gateway"
             .to_owned()
     })
 }

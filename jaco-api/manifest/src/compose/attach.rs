@@ -44,19 +44,22 @@ pub(super) static ATTACHMENT: Schema<AttachmentDraft> = Schema {
         }),
         accepted(
             "priority",
-            "Order in which networks are attached, highest first. With Docker 28 or newer, the first network provides the default gateway.",
+            "Order in which networks are attached, highest first. With Docker 28 or newer, \
+             the first network provides the default gateway.",
             |a, n, r| {
                 a.priority = priority(n, r);
             },
         ),
         accepted(
             "gw_priority",
-            "The network with the highest value provides the default gateway; overrides `priority`. Needs Docker 28.",
+            "The network with the highest value provides the default gateway; \
+             overrides `priority`. Needs Docker 28.",
             |a, n, r| a.gw_priority = priority(n, r),
         ),
         accepted(
             "interface_name",
-            "Name of the network interface in the container, at most 15 characters. Needs Docker 28.1.",
+            "Name of the network interface in the container, at most 15 characters. \
+             Needs Docker 28.1.",
             |a, n, r| a.interface_name = interface_name(n, r),
         ),
         accepted(
@@ -66,12 +69,14 @@ pub(super) static ATTACHMENT: Schema<AttachmentDraft> = Schema {
         ),
         accepted(
             "ipv4_address",
-            "Fixed IP address. Has no effect, and is an error if another value in the file contains this address.",
+            "Fixed IP address. Has no effect, and is an error if another value in the file \
+             contains this address.",
             |a, n, r| fixed_address(a, n, "ipv4_address", r),
         ),
         accepted(
             "ipv6_address",
-            "Fixed IP address. Has no effect, and is an error if another value in the file contains this address.",
+            "Fixed IP address. Has no effect, and is an error if another value in the file \
+             contains this address.",
             |a, n, r| fixed_address(a, n, "ipv6_address", r),
         ),
         ignored("link_local_ips", "Link-local addresses.", ASSIGNED),

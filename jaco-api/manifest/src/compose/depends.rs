@@ -34,7 +34,8 @@ pub(super) static LONG: Schema<DependencyDraft> = Schema {
     attributes: &[
         accepted(
             "condition",
-            "Condition: `service_started` (default), `service_healthy` or `service_completed_successfully`.",
+            "Condition: `service_started` (default), \
+             `service_healthy` or `service_completed_successfully`.",
             |d, n, r| {
                 let words = [
                     ("service_started", DependencyCondition::Started),
@@ -120,11 +121,16 @@ pub(super) fn find_external_links(
     for (name, draft) in services {
         for link in &mut draft.external_links {
             match known.get(&link.service) {
-Some(service) => link.service.clone_from(service),
-None => report.within(&format!("services.{name}.external_links"), |report| {
-report.notice(link.mark, "external_links", "on a shared network, the services of other deployments have their own names and `aliases`");
-}),
-}
+                Some(service) => link.service.clone_from(service),
+                None => report.within(&format!("services.{name}.external_links"), |report| {
+                    report.notice(
+                        link.mark,
+                        "external_links",
+                        "on a shared network, the services of other deployments have their own \
+                         names and `aliases`",
+                    );
+                }),
+            }
         }
     }
 }

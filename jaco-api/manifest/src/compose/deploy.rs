@@ -63,17 +63,20 @@ static DEPLOY: Schema<DeployDraft> = Schema {
     attributes: &[
         accepted(
             "mode",
-            "`replicated` (default), `global` (one replica on every eligible node), or a job that runs to completion: `replicated-job` or `global-job`.",
+            "`replicated` (default), `global` (one replica on every eligible node), \
+             or a job that runs to completion: `replicated-job` or `global-job`.",
             mode,
         ),
         accepted(
             "replicas",
-            "Number of replicas; `replicas` in jaco.yaml overrides it. With 0, nothing runs and data is kept.",
+            "Number of replicas; `replicas` in jaco.yaml overrides it. \
+             With 0, nothing runs and data is kept.",
             |d, n, r| d.replicas = replicas(n, r),
         ),
         accepted(
             "labels",
-            "Labels of the service, not of its containers. Some labels that begin with `jaco.io/` configure JACO.",
+            "Labels of the service, not of its containers. \
+             Some labels that begin with `jaco.io/` configure JACO.",
             |d, n, r| {
                 d.labels = texts(n, r);
                 d.scheduler_labels.read(n, LabelPlace::Service, r);
@@ -95,7 +98,9 @@ static DEPLOY: Schema<DeployDraft> = Schema {
         accepted("placement", "Rules for choosing nodes.", |d, n, r| PLACEMENT.decode(n, d, r)),
         accepted(
             "endpoint_mode",
-            "Service discovery mode: with `vip` (default), the service name resolves to one virtual address; with `dnsrr`, to the replicas' addresses. Jobs have no virtual address.",
+            "Service discovery mode: with `vip` (default), \
+             the service name resolves to one virtual address; with `dnsrr`, \
+             to the replicas' addresses. Jobs have no virtual address.",
             |d, n, r| {
                 let words = [("vip", EndpointMode::Vip), ("dnsrr", EndpointMode::Dnsrr)];
                 d.endpoint = values::one_of(n, &words, r).map(|mode| (mode, n.mark));
@@ -121,7 +126,8 @@ static RESOURCES: Schema<DeployDraft> = Schema {
         }),
         accepted(
             "reservations",
-            "Resources reserved for each replica. A replica is placed only on a node that has them available.",
+            "Resources reserved for each replica. \
+             A replica is placed only on a node that has them available.",
             |d, n, r| RESERVATIONS.decode(n, &mut d.reservations, r),
         ),
     ],
@@ -159,7 +165,8 @@ static RESERVATIONS: Schema<Amounts> = Schema {
         }),
         accepted(
             "devices",
-            "Devices from a driver of the engine, such as GPUs. Does not affect placement: label the nodes that have them and set a constraint.",
+            "Devices from a driver of the engine, such as GPUs. Does not affect placement: \
+             label the nodes that have them and set a constraint.",
             |a, n, r| a.devices = devices::reserved(n, r),
         ),
         rejected("generic_resources", "Custom resources of nodes.", NO_GENERIC, LABEL_NODES),
@@ -198,7 +205,9 @@ static PLACEMENT: Schema<DeployDraft> = Schema {
     attributes: &[
         accepted(
             "constraints",
-            "Conditions that a node must meet: `node.labels.<name>`, `node.id`, `node.hostname`, `node.platform.os` or `node.platform.arch`, with `==` or `!=`. `node.role` has no effect.",
+            "Conditions that a node must meet: `node.labels.<name>`, `node.id`, `node.hostname`, \
+             `node.platform.os` or `node.platform.arch`, with `==` or `!=`. \
+             `node.role` has no effect.",
             |d, n, r| d.constraints = constraints(n, r),
         ),
         accepted(

@@ -57,7 +57,8 @@ static FILE: Schema<FileDraft> = Schema {
         ),
         accepted(
             "external",
-            "`true` uses a value that is stored in the cluster; create it with `jaco secret set` or `jaco config set`.",
+            "`true` uses a value that is stored in the cluster; \
+             create it with `jaco secret set` or `jaco config set`.",
             external,
         ),
         accepted("name", "Name in the cluster; default: the key.", |f, n, r| {

@@ -49,7 +49,8 @@ fn refuse(node: &YamlNode, fixed: &BTreeMap<&str, &str>, report: &mut ProblemLis
             };
             report.once(format!("fixed address {address}"), node.mark, |report| {
                 let message = format!(
-                    "`{service}` does not get the fixed address {address}: addresses are assigned by the cluster"
+                    "`{service}` does not get the fixed address {address}: \
+                     addresses are assigned by the cluster"
                 );
                 let hint = format!("write its name, `{service}`; it resolves without `dns`");
                 report.error_hint(node.mark, message, hint);

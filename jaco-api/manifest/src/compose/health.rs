@@ -26,7 +26,8 @@ pub(super) static HEALTHCHECK: Schema<HealthcheckDraft> = Schema {
     attributes: &[
         accepted(
             "test",
-            "Command: `[CMD, …]`, `[CMD-SHELL, …]`, a string for the shell, or `NONE`; default: the image's test.",
+            "Command: `[CMD, …]`, `[CMD-SHELL, …]`, a string for the shell, or `NONE`; \
+             default: the image's test.",
             test,
         ),
         accepted("disable", "`true` disables health checks, including the image's.", |d, n, r| {
@@ -89,7 +90,8 @@ fn test(draft: &mut HealthcheckDraft, node: &YamlNode, report: &mut ProblemList<
         Some("CMD") if words.len() > 1 => draft.test = words,
         Some("CMD-SHELL") if words.len() == 2 => draft.test = words,
         Some("CMD-SHELL") if words.len() > 2 => {
-            let message = "`CMD-SHELL` runs only the first word after it; the others become `$0`, `$1` and so on";
+            let message = "`CMD-SHELL` runs only the first word after it; the others become `$0`, \
+                           `$1` and so on";
             report.warn(node.mark, message, Some("write `CMD`, or join the words".to_owned()));
             draft.test = words;
         }

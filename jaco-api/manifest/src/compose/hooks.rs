@@ -26,7 +26,8 @@ pub(super) static HOOK: Schema<HookDraft> = Schema {
     attributes: &[
         accepted(
             "command",
-            "Command to run in the container: a list, or a string that is split as in a shell. Required.",
+            "Command to run in the container: a list, or a string that is split as in a shell. \
+             Required.",
             |d, n, r| d.hook.command = command(n, r),
         ),
         accepted(
@@ -36,7 +37,8 @@ pub(super) static HOOK: Schema<HookDraft> = Schema {
         ),
         accepted(
             "privileged",
-            "`true` runs the command with full root privileges on the host. Requires `allow-privileged`.",
+            "`true` runs the command with full root privileges on the host. \
+             Requires `allow-privileged`.",
             |d, n, r| {
                 d.hook.privileged = values::boolean(n, r).unwrap_or_default();
                 d.privileged_at = Some(n.mark).filter(|_| d.hook.privileged);
@@ -49,7 +51,8 @@ pub(super) static HOOK: Schema<HookDraft> = Schema {
         ),
         accepted(
             "environment",
-            "Additional variables: a mapping or a list of `KEY=value`. A key without a value takes the value of `${KEY}`, or else the container's value.",
+            "Additional variables: a mapping or a list of `KEY=value`. \
+             A key without a value takes the value of `${KEY}`, or else the container's value.",
             environment,
         ),
     ],

@@ -100,7 +100,8 @@ static LONG: Schema<LongMount> = Schema {
         }),
         accepted(
             "source",
-            "Name of a top-level volume, a host path, or an image. A volume without a source is anonymous.",
+            "Name of a top-level volume, a host path, or an image. \
+             A volume without a source is anonymous.",
             |l, n, r| l.source = values::some_text(n, r).map(|s| (s, n.mark)),
         ),
         accepted("target", "Absolute path in the container.", |l, n, r| l.target = target(n, r)),
@@ -120,7 +121,8 @@ static LONG: Schema<LongMount> = Schema {
         }),
         accepted(
             "x-jaco-node",
-            "Set by the client: the node that holds the bind mount's path. The service runs only there.",
+            "Set by the client: the node that holds the bind mount's path. \
+             The service runs only there.",
             |l, n, r| {
                 let name = values::some_text(n, r).map(|name| NodeName::new(&name));
                 l.node =
@@ -154,7 +156,8 @@ static BIND: Schema<LongMount> = Schema {
     attributes: &[
         accepted(
             "propagation",
-            "Mount propagation: `private`, `rprivate` (default), `shared`, `rshared`, `slave` or `rslave`.",
+            "Mount propagation: `private`, `rprivate` (default), `shared`, `rshared`, \
+             `slave` or `rslave`.",
             |l, n, r| {
                 let words = PROPAGATIONS.map(|p| (p, p));
                 l.propagation = values::one_of(n, &words, r).map(str::to_owned);
@@ -175,7 +178,8 @@ static BIND: Schema<LongMount> = Schema {
         ),
         accepted(
             "recursive",
-            "Handling of submounts: `enabled` (default), `disabled`, `writable` or `readonly`. The last two need Docker 25.",
+            "Handling of submounts: `enabled` (default), `disabled`, `writable` or `readonly`. \
+             The last two need Docker 25.",
             |l, n, r| {
                 let words = [
                     ("enabled", None),

@@ -32,7 +32,8 @@ pub(super) static LONG: Schema<PortDraft> = Schema {
         }),
         accepted(
             "published",
-            "Port that every node opens, or a range. Without it, or with 0, the port is not published.",
+            "Port that every node opens, or a range. Without it, or with 0, \
+             the port is not published.",
             |e, n, r| {
                 if n.as_text() != Some("0") {
                     e.published = range(e, n, r).map(|p| (p, n.mark));
@@ -46,7 +47,8 @@ pub(super) static LONG: Schema<PortDraft> = Schema {
         }),
         accepted(
             "host_ip",
-            "Address on which the port is open, on the nodes that have it; default: all addresses of every node.",
+            "Address on which the port is open, on the nodes that have it; \
+             default: all addresses of every node.",
             |e, n, r| {
                 e.host_ip = values::text(n, r).map(|ip| (ip.to_owned(), n.mark));
             },
@@ -68,7 +70,8 @@ pub(super) static LONG: Schema<PortDraft> = Schema {
         ),
         accepted(
             "x-jaco-proxy-protocol",
-            "`v1` or `v2`: begins each connection to a replica with a PROXY protocol header, which contains the client's address. TCP only.",
+            "`v1` or `v2`: begins each connection to a replica with a PROXY protocol header, \
+             which contains the client's address. TCP only.",
             |e, n, r| {
                 let words = [("v1", ProxyProtocol::V1), ("v2", ProxyProtocol::V2)];
                 let version = values::one_of(n, &words, r);
@@ -206,7 +209,12 @@ fn expand(
         proxy_protocol: entry.proxy_protocol.map(|(version, _)| version),
     };
     let Some((published, at)) = entry.published else {
-        report.notice(mark, "ports", "without a number for the hosts, a port is not published; `jaco port-forward` reaches it");
+        report.notice(
+            mark,
+            "ports",
+            "without a number for the hosts, a port is not published; \
+             `jaco port-forward` reaches it",
+        );
         out.extend((target.first..=target.last).map(|target| (port(None, target), mark)));
         return;
     };

@@ -41,7 +41,8 @@ pub(super) static UPDATE: Schema<UpdateDraft> = Schema {
         }),
         accepted(
             "monitor",
-            "How long a new replica must stay healthy, such as `30s`; default 0. Without a health check, only the first new replica is watched, by default for 10s.",
+            "How long a new replica must stay healthy, such as `30s`; default 0. \
+             Without a health check, only the first new replica is watched, by default for 10s.",
             |u, n, r| u.monitor = values::duration(n, r),
         ),
         accepted(
@@ -51,7 +52,8 @@ pub(super) static UPDATE: Schema<UpdateDraft> = Schema {
         ),
         accepted(
             "order",
-            "`start-first` (default) or `stop-first`. Services that write to a volume or host path, singletons and services that are never restarted default to `stop-first`.",
+            "`start-first` (default) or `stop-first`. Services that write to a volume or host \
+             path, singletons and services that are never restarted default to `stop-first`.",
             order,
         ),
         accepted(
@@ -95,7 +97,8 @@ pub(super) static ROLLBACK: Schema<UpdateDraft> = Schema {
         accepted("order", "Must be the same as `order` in `update_config`.", order),
         accepted(
             "failure_action",
-            "Action if too many replicas fail: `pause` (default) or `continue` the rollback. Here, `rollback` means `pause`.",
+            "Action if too many replicas fail: `pause` (default) or `continue` the rollback. \
+             Here, `rollback` means `pause`.",
             |u, n, r| {
                 // Files often share one mapping between `update_config` and `rollback_config`.
                 let words = [
@@ -116,7 +119,8 @@ pub(super) static RESTART: Schema<RestartDraft> = Schema {
     attributes: &[
         accepted(
             "condition",
-            "`any` (default; also `always`, `unless-stopped`), `on-failure` or `none` (also `no`). With the last two, a successful exit means `completed`.",
+            "`any` (default; also `always`, `unless-stopped`), `on-failure` or `none` (also `no`). \
+             With the last two, a successful exit means `completed`.",
             |p, n, r| {
                 let words = [
                     ("any", RestartCondition::Any),
@@ -131,7 +135,8 @@ pub(super) static RESTART: Schema<RestartDraft> = Schema {
         ),
         accepted(
             "delay",
-            "Delay before the first restart, such as `5s`; doubles with every failure, up to a minute. Default 1s.",
+            "Delay before the first restart, such as `5s`; doubles with every failure, \
+             up to a minute. Default 1s.",
             |p, n, r| p.delay = values::duration(n, r),
         ),
         accepted(

@@ -132,7 +132,8 @@ static ATTRIBUTES: [Attribute<ServiceDraft>; count(GROUPS)] = joined(GROUPS);
 const REST: &[Attribute<ServiceDraft>] = &[
     accepted(
         "logging",
-        "Log driver of the engine and its options. `jaco logs` needs a driver that supports reading, such as `json-file` or `local`.",
+        "Log driver of the engine and its options. \
+         `jaco logs` needs a driver that supports reading, such as `json-file` or `local`.",
         |s, n, r| s.spec.logging = host::logging(n, r),
     ),
     accepted("deploy", "Number of replicas, placement, rollouts and resources.", |s, n, r| {
@@ -143,7 +144,8 @@ const REST: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "volumes_from",
-        "Mounts all volumes of another service: `service` or `service:ro`. This service becomes its sidecar.",
+        "Mounts all volumes of another service: `service` or `service:ro`. \
+         This service becomes its sidecar.",
         join::volumes_from,
     ),
     // Attributes of old formats.
@@ -162,7 +164,8 @@ const REST: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "external_links",
-        "Aliases for containers: `container:alias`. They work for the services of this file; others have only their own names on shared networks.",
+        "Aliases for containers: `container:alias`. They work for the services of this file; \
+         others have only their own names on shared networks.",
         |s, n, r| s.external_links = super::depends::links(n, r),
     ),
     // Attributes that JACO does not support.
@@ -191,7 +194,8 @@ const REST: &[Attribute<ServiceDraft>] = &[
         "pre_start",
         "Commands that run before the container starts.",
         "is not supported yet",
-        "run them in a separate service and wait for it: `depends_on: {init: {condition: service_completed_successfully}}`",
+        "run them in a separate service and wait for it: \
+         `depends_on: {init: {condition: service_completed_successfully}}`",
     ),
 ];
 

@@ -48,7 +48,8 @@ pub(super) static COMPOSE: Schema<ComposeDraft> = Schema {
         ),
         accepted(
             "include",
-            "Compose files to include: paths, or mappings with `path`, `project_directory` and `env_file`. Read by the client.",
+            "Compose files to include: paths, or mappings with `path`, \
+             `project_directory` and `env_file`. Read by the client.",
             |_, n, r| unresolved(n, r),
         ),
         rejected("models", "Machine learning models by name.", MODELS, NO_MODELS),
@@ -123,7 +124,8 @@ static NETWORK: Schema<NetworkDraft> = Schema {
         ignored("ipam", "Subnets and addresses of the network.", ASSIGNED),
         accepted(
             "external",
-            "`true` makes it a shared network, which is created with the first deployment that uses it and removed with the last.",
+            "`true` makes it a shared network, which is created with the first deployment that \
+             uses it and removed with the last.",
             |n, v, r| {
                 let Value::Map(_) = v.value else {
                     n.external = values::boolean(v, r).unwrap_or_default();
@@ -193,7 +195,8 @@ static VOLUME: Schema<VolumeDraft> = Schema {
         }),
         accepted(
             "external",
-            "`true` uses a volume that already exists in the engine. JACO never creates or removes it.",
+            "`true` uses a volume that already exists in the engine. \
+             JACO never creates or removes it.",
             external_volume,
         ),
         accepted("driver", "Volume driver of the engine; default `local`.", |v, n, r| {
@@ -206,7 +209,8 @@ static VOLUME: Schema<VolumeDraft> = Schema {
         ),
         accepted(
             "driver_opts",
-            "Driver options, up to 4 KiB. A `device` on the host requires `allow-privileged`, except for the types nfs, cifs and tmpfs.",
+            "Driver options, up to 4 KiB. A `device` on the host requires `allow-privileged`, \
+             except for the types nfs, cifs and tmpfs.",
             |v, n, r| v.driver_opts = driver_opts(n, r),
         ),
         accepted(

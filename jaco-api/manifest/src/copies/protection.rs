@@ -32,7 +32,8 @@ static BACKUP: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "dump",
-            "Command whose standard output is backed up instead of the files, or `{command, service, user}`.",
+            "Command whose standard output is backed up instead of the files, \
+             or `{command, service, user}`.",
             |d, n, r| {
                 d.backup().is_dump = true;
                 d.hooks.push(decode_hook(None, n, r));
@@ -84,7 +85,8 @@ static FAILOVER: Schema<FailoverPolicy> = Schema {
         ),
         accepted(
             "max_loss",
-            "Longest period of writes that may be lost; default `15m`. An older copy waits for `jaco volume promote`.",
+            "Longest period of writes that may be lost; default `15m`. \
+             An older copy waits for `jaco volume promote`.",
             |d, n, r| d.max_loss = values::duration(n, r).unwrap_or(d.max_loss),
         ),
     ],

@@ -39,7 +39,8 @@ pub(super) static LONG: Schema<Include> = Schema {
         ),
         accepted(
             "project_directory",
-            "Base directory for relative paths in the included file; default: the file's directory.",
+            "Base directory for relative paths in the included file; \
+             default: the file's directory.",
             |i, n, r| i.directory = values::some_text(n, r).map(|d| (d, n.mark)),
         ),
         accepted(

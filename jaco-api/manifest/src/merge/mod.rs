@@ -171,7 +171,8 @@ impl<'a> Merge<'a, '_, '_> {
             document.services.insert(name.clone(), (schedule, spec));
         }
         if self.copied_bytes > MAX_COPIED_BYTES {
-            let message = "the secrets, configs and volume options of all services are larger than 64 MiB in total";
+            let message = "the secrets, configs and volume options of all services are larger than \
+                           64 MiB in total";
             let hint = "each use counts; `jaco config set` stores a config once for all services";
             self.report.error_hint(Mark::default(), message, hint);
         }

@@ -50,15 +50,18 @@ impl Merge<'_, '_, '_> {
                 });
 
                 format!(
-                    "TLS connections for domains without a route are passed through to `{name}`, port {target}"
+                    "TLS connections for domains without a route are passed through to `{name}`, \
+                     port {target}"
                 )
             } else if present.is_none() {
                 format!(
-                    "the ingress answers on port 80 of every node: requests for any domain go to `{name}`, port {target}"
+                    "the ingress answers on port 80 of every node: \
+                     requests for any domain go to `{name}`, port {target}"
                 )
             } else {
                 format!(
-                    "port {} belongs to the ingress, and another route already matches every domain",
+                    "port {} belongs to the ingress, \
+                     and another route already matches every domain",
                     port.published.unwrap_or_default()
                 )
             };
@@ -71,7 +74,8 @@ impl Merge<'_, '_, '_> {
                     .to_owned()
             } else {
                 format!(
-                    "name the domain in jaco.yaml: `routes: [{{domain: shop.example, service: {name}, port: {target}}}]`"
+                    "name the domain in jaco.yaml: \
+                     `routes: [{{domain: shop.example, service: {name}, port: {target}}}]`"
                 )
             };
             if compose.preview.is_none() {
@@ -107,7 +111,8 @@ impl Merge<'_, '_, '_> {
         });
 
         let message = format!(
-            "`{name}` sees only its own node's engine, where containers and networks have other names: starting a container on `{usual}` fails"
+            "`{name}` sees only its own node's engine, where containers and networks have other \
+             names: starting a container on `{usual}` fails"
         );
         let hint = format!(
             "there, that network is `{}`",

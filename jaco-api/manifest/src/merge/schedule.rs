@@ -136,8 +136,9 @@ impl Merge<'_, '_, '_> {
             && order != update.order
         {
             self.report.within(&format!("{path}.deploy.rollback_config.order"), |r| {
-                let message = "`order` of `rollback_config` has no effect: a rollback has the order of an update";
-r.warn(mark, message, Some("set `update_config.order`".to_owned()));
+                let message = "`order` of `rollback_config` has no effect: \
+                               a rollback has the order of an update";
+                r.warn(mark, message, Some("set `update_config.order`".to_owned()));
             });
         }
         let failure_action = given.failure_action.unwrap_or(FailureAction::Pause);
@@ -201,7 +202,8 @@ r.warn(mark, message, Some("set `update_config.order`".to_owned()));
         let Some((UpdateOrder::StartFirst, mark)) = deploy.update.order else { return };
         let Some((written, _)) = &storage.written else { return };
         let message = format!(
-            "during an update two containers of `{name}` write to `{}` at once: the new one starts before the old one stops",
+            "during an update two containers of `{name}` write to `{}` at once: \
+             the new one starts before the old one stops",
             cut(written)
         );
         let hint = "write `order: stop-first`, or mount it read-only (`:ro`)".to_owned();

@@ -31,7 +31,8 @@ impl<'a> Merge<'a, '_, '_> {
                     let path = format!("services.{name}.{}", join.shared.attribute());
                     self.report.within(&path, |report| {
                         let message = format!(
-                            "`{name}` is already a sidecar of `{first}` and cannot also be one of `{main}`"
+                            "`{name}` is already a sidecar of `{first}` and cannot also be \
+                             one of `{main}`"
                         );
                         let hint = format!("write `{first}` here, too, or remove one of them");
                         report.error_hint(join.mark, message, hint);
@@ -235,8 +236,8 @@ impl<'a> Merge<'a, '_, '_> {
             if main_schedule.mode == Mode::Job {
                 self.report.within(&format!("services.{name}"), |report| {
                     let message = format!("`{name}` cannot be a sidecar of `{main}`: it is a job");
-                    let hint =
-                        "the namespaces of a job end with its container: use a long-running service";
+                    let hint = "the namespaces of a job end with its container: \
+                                use a long-running service";
                     report.error_hint(*mark, message, hint);
                 });
             }

@@ -195,7 +195,8 @@ impl Merge<'_, '_, '_> {
         let Some((target, mark)) = written else { return };
         if draft.mounts.iter().filter(is_shared).any(|m| m.mount.target == *target) {
             let message = format!(
-                "the {replicas} replicas of `{name}` write to the same files at `{}`, which corrupts a database",
+                "the {replicas} replicas of `{name}` write to the same files at `{}`, \
+                 which corrupts a database",
                 cut(target)
             );
             let hint =

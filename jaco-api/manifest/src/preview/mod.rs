@@ -57,7 +57,8 @@ pub(super) static PREVIEWS: Schema<PreviewDraft> = Schema {
     attributes: &[
         accepted(
             "domain",
-            "Parent domain of all previews: `shop-pr-42.<domain>`. Default: `pr-42.` before each route's domain.",
+            "Parent domain of all previews: `shop-pr-42.<domain>`. \
+             Default: `pr-42.` before each route's domain.",
             |p, n, r| {
                 p.domain = place::domain(n, r)
                     .map(|domain| domain.trim_start_matches("*.").to_owned())

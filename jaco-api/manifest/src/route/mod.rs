@@ -74,12 +74,14 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "tls",
-            "`auto` (obtains a certificate), `off`, `passthrough` (the service terminates TLS on `port`), or the name of an imported certificate.",
+            "`auto` (obtains a certificate), `off`, `passthrough` (the service terminates TLS on \
+             `port`), or the name of an imported certificate.",
             |o, n, r| o.tls = place::tls(n, r).map(|t| (t, n.mark)),
         ),
         accepted(
             "http_port",
-            "With `tls: passthrough`, the port that gets plain HTTP; default: plain HTTP is redirected to HTTPS.",
+            "With `tls: passthrough`, the port that gets plain HTTP; \
+             default: plain HTTP is redirected to HTTPS.",
             |o, n, r| o.http_port = port(n, r),
         ),
         accepted(
@@ -129,7 +131,8 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "basic_auth",
-            "HTTP basic authentication: `{name: password}`. A password may be a hash of `htpasswd` (bcrypt, MD5 or SHA-1). Passwords are stored encrypted.",
+            "HTTP basic authentication: `{name: password}`. A password may be a hash of `htpasswd` \
+             (bcrypt, MD5 or SHA-1). Passwords are stored encrypted.",
             |o, n, r| o.options.basic_auth = access::users(n, r),
         ),
         accepted(
@@ -149,7 +152,8 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "allow",
-            "Client IP addresses and CIDR ranges to allow, such as 10.0.0.0/8. All other clients are denied.",
+            "Client IP addresses and CIDR ranges to allow, such as 10.0.0.0/8. \
+             All other clients are denied.",
             |o, n, r| o.options.allow = access::blocks(n, r),
         ),
         accepted(

@@ -40,7 +40,8 @@ pub(super) static REDIRECT: Schema<RedirectDraft> = Schema {
         }),
         accepted(
             "permanent",
-            "`true` responds with status 308, which browsers cache; `false` (default) responds with 307.",
+            "`true` responds with status 308, which browsers cache; \
+             `false` (default) responds with 307.",
             |d, n, r| {
                 d.permanent = values::boolean(n, r).unwrap_or_default();
             },

@@ -218,7 +218,8 @@ fn leave_out(compose: &mut ComposeDraft, proxy: &ServiceName, report: &mut Probl
         service.links.retain(|link| link.service != proxy.as_str());
     }
     let message = format!(
-        "`{proxy}` is left out with its own routers and configuration files: the ingress replaces it"
+        "`{proxy}` is left out with its own routers and configuration files: \
+         the ingress replaces it"
     );
     report.within(&format!("services.{proxy}"), |report| report.warn(draft.mark, message, None));
 }

@@ -94,7 +94,8 @@ impl fmt::Display for ResourceName {
 pub struct InvalidResourceName;
 
 impl InvalidResourceName {
-    const EXPECTED: &str = "a comma-separated list of <kind>:<name>, such as network:proxy; the kinds are volume, network, domain, certificate, image and auth";
+    const EXPECTED: &str = "a comma-separated list of <kind>:<name>, such as network:proxy; \
+                            the kinds are volume, network, domain, certificate, image and auth";
 }
 
 impl FromStr for ResourceName {

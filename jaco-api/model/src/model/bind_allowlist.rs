@@ -43,8 +43,8 @@ pub struct InvalidBindAllowlist;
 
 impl InvalidBindAllowlist {
     /// The description of a valid list.
-    pub const EXPECTED: &str = "at most 64 absolute paths without `..`, with commas between them; none is `/` or belongs to \
-         the system (/etc, /usr, /run, /var/run, /proc, /dev, …)";
+    pub const EXPECTED: &str = "at most 64 absolute paths without `..`, with commas between them; \
+        none is `/` or belongs to the system (/etc, /usr, /run, /var/run, /proc, /dev, …)";
 }
 
 impl BindAllowlist {

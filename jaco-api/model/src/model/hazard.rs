@@ -116,7 +116,10 @@ impl fmt::Display for Hazard {
 
 /// The error for a string that is not the name of a [`Hazard`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("unknown hazard {0:?}; the hazards are {names}", names = Hazard::ALL.iter().map(|hazard| hazard.as_str()).collect::<Vec<_>>().join(", "))]
+#[error(
+    "unknown hazard {0:?}; the hazards are {names}",
+    names = Hazard::ALL.iter().map(|hazard| hazard.as_str()).collect::<Vec<_>>().join(", ")
+)]
 pub struct UnknownHazard(String);
 
 impl FromStr for Hazard {

@@ -20,7 +20,8 @@ const MAX_LABELS: usize = 64;
 const MAX_LABEL_BYTES: usize = 128;
 
 /// The way past replicas that cannot move.
-const FORCE_HINT: &str = "--force abandons them; their volumes stay on the node, and once it is removed, their services start empty";
+const FORCE_HINT: &str = "--force abandons them; their volumes stay on the node, \
+    and once it is removed, their services start empty";
 
 /// Lists why replicas of a node cannot move, one line for each replica.
 #[must_use]
@@ -114,8 +115,12 @@ fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
     }
     let last = state.copies().find(|copy| copy.node == node.name && state.is_last_copy(copy));
     last.map_or(Ok(()), |VolumeCopy { id, volumes, .. }| {
-        let message = format!("{} may have the last copy of {}", node.name, VolumeRef::join(volumes));
-        let hint = format!("`jaco volume export VOLUME --copy {id}` saves it, and `jaco volume remove {id}` deletes it");
+        let message =
+            format!("{} may have the last copy of {}", node.name, VolumeRef::join(volumes));
+        let hint = format!(
+            "`jaco volume export VOLUME --copy {id}` saves it, \
+             and `jaco volume remove {id}` deletes it"
+        );
         Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint))
     })
 }

@@ -74,9 +74,14 @@ impl Reach<'_> {
                 spec.set_host_access(true);
             } else {
                 let message = format!(
-                    "through `host-gateway` on the network {name}, {service} reaches only DNS and the ingress"
+                    "through `host-gateway` on the network {name}, \
+                     {service} reaches only DNS and the ingress"
                 );
-                self.warn(message, "for all ports of the host (`jaco.io/host-access`), apply it on a node or with a token that has `--allow-privileged`");
+                self.warn(
+                    message,
+                    "for all ports of the host (`jaco.io/host-access`), \
+                     apply it on a node or with a token that has `--allow-privileged`",
+                );
             }
         }
     }
@@ -112,8 +117,17 @@ impl Reach<'_> {
             revision.networks.iter().any(|(key, spec)| state.name_network(other, key, spec) == text)
         });
         match (present, other) {
-            (Some(_), Some((other, _))) => self.warn(format!("{name} is now the network of deployment {owner}, but {other} still has a separate one"), "apply that deployment again"),
-            (None, None) => self.warn(format!("the network {name} belongs to deployment {owner}, which does not exist"), "its services become reachable when it is applied"),
+            (Some(_), Some((other, _))) => self.warn(
+                format!(
+                    "{name} is now the network of deployment {owner}, \
+                     but {other} still has a separate one"
+                ),
+                "apply that deployment again",
+            ),
+            (None, None) => self.warn(
+                format!("the network {name} belongs to deployment {owner}, which does not exist"),
+                "its services become reachable when it is applied",
+            ),
             _ => {}
         }
     }
@@ -136,7 +150,13 @@ impl Reach<'_> {
             let reserved =
                 Vec::from_iter(schedule.bound_ports.extract_if(.., |port| is_reserved(port)));
             if let Some(port) = reserved.first() {
-                self.warn(format!("{port} is not published: the port is protected, or the address belongs to the cluster"), "choose another one");
+                self.warn(
+                    format!(
+                        "{port} is not published: the port is protected, \
+                         or the address belongs to the cluster"
+                    ),
+                    "choose another one",
+                );
             }
             let contested = schedule.bound_ports.iter().find_map(|port| {
                 let bound = taken.iter().find(|(.., other)| {

@@ -32,10 +32,14 @@ pub(super) fn find_duplicate_names(
             });
             found.extend(duplicates.map(|(name, _)| {
                 let message = format!(
-                    "deployment {} has a service {name} in the network {shared} too: here, `{name}` resolves to the service of this deployment",
+                    "deployment {} has a service {name} in the network {shared} too: \
+                     here, `{name}` resolves to the service of this deployment",
                     other.name
                 );
-                Diagnostic::of_cluster(message, Some(format!("`{name}.{}` resolves to the other", other.name)))
+                Diagnostic::of_cluster(
+                    message,
+                    Some(format!("`{name}.{}` resolves to the other", other.name)),
+                )
             }));
         }
     }

@@ -154,10 +154,13 @@ impl RaftLogWriter {
             return Err(Failed::ForGood(refusal(code, &**error)));
         }
         match self.storage.fault() {
-            Some(fault) if matches!(*fault, StorageError::DiskFull { .. }) => Err(Failed::ForGood(
-                refusal(ErrorCode::DiskFull, &*fault)
-                    .with("hint", "free some space on the disk of the data directory; writes continue automatically"),
-            )),
+            Some(fault) if matches!(*fault, StorageError::DiskFull { .. }) => {
+                Err(Failed::ForGood(refusal(ErrorCode::DiskFull, &*fault).with(
+                    "hint",
+                    "free some space on the disk of the data directory; \
+                     writes continue automatically",
+                )))
+            }
             Some(fault) => Err(Failed::ForGood(refusal(ErrorCode::Internal, &*fault))),
             None => Ok(()),
         }

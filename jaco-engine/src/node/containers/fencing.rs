@@ -77,7 +77,11 @@ impl Fencing {
             // The delay of jobs counts from the end of the lease, even if this call comes later.
             self.jobs_end = if fenced { Some(fence_at.min(now) + JOB_FENCE_DELAY) } else { None };
             if let Err(error) = self.set_mark(fenced) {
-                tracing::warn!(%error, path = %self.mark.display(), "cannot record that fencing has changed");
+                tracing::warn!(
+                    %error,
+                    path = %self.mark.display(),
+                    "cannot record that fencing has changed"
+                );
             }
         }
 

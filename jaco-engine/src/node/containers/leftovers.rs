@@ -102,7 +102,8 @@ impl LeftoverRemoval {
             }
             if attempts == MAX_ATTEMPTS {
                 tracing::error!(%error, cause,
-                    "cannot remove what the former cluster has left on this host; remove it by hand");
+                    "cannot remove what the former cluster has left on this host; \
+                     remove it by hand");
                 break;
             }
             tracing::warn!(%error, cause,
@@ -111,7 +112,8 @@ impl LeftoverRemoval {
         }
         if let Err(error) = fs::remove_file(&self.mark) {
             tracing::warn!(%error, path = %self.mark.display(),
-                "cannot record that nothing is left of the former cluster; the next start looks again");
+                "cannot record that nothing is left of the former cluster; \
+                 the next start looks again");
         }
         self.status.send_replace(LeftoverStatus::Removed);
     }

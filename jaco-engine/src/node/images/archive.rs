@@ -225,7 +225,11 @@ fn blob_path(digest: &Digest) -> String {
 }
 
 fn describe_document(media_type: &str, bytes: &[u8]) -> serde_json::Value {
-    json!({"mediaType": media_type, "digest": format!("sha256:{}", Digest::of(bytes)), "size": bytes.len()})
+    json!({
+        "mediaType": media_type,
+        "digest": format!("sha256:{}", Digest::of(bytes)),
+        "size": bytes.len(),
+    })
 }
 
 /// Passes what is written to the engine. Waits while the engine is slow.

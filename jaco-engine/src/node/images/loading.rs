@@ -292,7 +292,8 @@ impl EngineImages {
         match self.runtime.image_disk().await {
             Ok(Some(disk)) if disk.available_bytes < needed.saturating_add(RESERVED_BYTES) => {
                 let message = format!(
-                    "loading the image needs {} MiB on the container engine's disk, which has {} MiB free; {} MiB are reserved",
+                    "loading the image needs {} MiB on the container engine's disk, \
+                     which has {} MiB free; {} MiB are reserved",
                     needed >> 20,
                     disk.available_bytes >> 20,
                     RESERVED_BYTES >> 20

@@ -225,7 +225,8 @@ impl ReceivedFiles {
         }
         let mib = |bytes: u64| bytes >> 20;
         let message = format!(
-            "a layer of {} MiB does not fit on the disk with {}, which has {} MiB free; {} MiB are reserved",
+            "a layer of {} MiB does not fit on the disk with {}, which has {} MiB free; \
+             {} MiB are reserved",
             mib(bytes),
             self.directory.display(),
             mib(free),
@@ -263,7 +264,11 @@ impl ReceivedFiles {
         if let Err(error) = fs::remove_dir_all(&self.directory)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(path = %self.directory.display(), %error, "cannot delete received layers");
+            tracing::warn!(
+                path = %self.directory.display(),
+                %error,
+                "cannot delete received layers"
+            );
         }
     }
 }

@@ -98,7 +98,10 @@ impl CertificateRenewal {
             match self.renew().await {
                 Ok(()) => tracing::info!("renewed the node's TLS certificate"),
                 Err(error) => {
-                    tracing::error!(%error, "cannot renew the node's TLS certificate; trying again");
+                    tracing::error!(
+                        %error,
+                        "cannot renew the node's TLS certificate; trying again"
+                    );
                 }
             }
             // If this clock differs much from that of the leader, the new certificate is due at once again.

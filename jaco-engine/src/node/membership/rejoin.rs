@@ -47,7 +47,8 @@ impl MembershipController {
         if let Err(error) = &changed {
             tracing::error!(
                 error = error as &dyn std::error::Error,
-                "this node was admitted to the restored cluster, but cannot change to it; restart jacod"
+                "this node was admitted to the restored cluster, but cannot change to it; \
+                 restart jacod"
             );
             self.node.stop.cancel();
         }

@@ -73,10 +73,11 @@ async fn ask_leader(
 /// Returns the error of every request to a host that was refused.
 pub(super) fn refusal(node: &NodeName, here: SocketAddr, other_host: &str) -> ApiError {
     let message = format!(
-        "{node} runs on another host, at {other_host}; this host, at {here}, has a copy of its data directory and was \
-         refused"
+        "{node} runs on another host, at {other_host}; this host, at {here}, \
+         has a copy of its data directory and was refused"
     );
-    let hint = "to add this host to the cluster, stop jacod, empty its data directory, give it another `node_name`, \
-                start jacod and run `jaco node join`; to replace the other host, stop that one and restart jacod here";
+    let hint = "to add this host to the cluster, stop jacod, empty its data directory, \
+                give it another `node_name`, start jacod and run `jaco node join`; \
+                to replace the other host, stop that one and restart jacod here";
     ApiError::new(ErrorCode::NodeAlreadyMember, message).with("hint", hint)
 }

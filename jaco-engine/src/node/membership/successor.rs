@@ -37,7 +37,8 @@ impl SuccessorCluster {
         let node = &call.node;
         let address = &call.api_addr;
         let message = format!(
-            "the cluster was restored from a backup on {node}, at {address}; this node still belongs to the previous cluster"
+            "the cluster was restored from a backup on {node}, at {address}; \
+             this node still belongs to the previous cluster"
         );
         let error = ApiError::new(ErrorCode::ClusterRestored, message);
         let is_known = self.error().is_some();

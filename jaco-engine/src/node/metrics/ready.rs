@@ -27,7 +27,10 @@ pub enum NotReady {
     #[error("the node has no contact with a leader")]
     NoLeader,
     /// The node cannot run containers.
-    #[error("the node is {condition}{}", .reason.as_deref().map(|r| format!(": {r}")).unwrap_or_default())]
+    #[error(
+        "the node is {condition}{}",
+        .reason.as_deref().map(|r| format!(": {r}")).unwrap_or_default()
+    )]
     Condition {
         /// The condition of the node.
         condition: &'static str,

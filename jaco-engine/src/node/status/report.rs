@@ -19,7 +19,8 @@ use crate::{
 };
 
 /// The reason of a ready node with a nearly full disk. It has no number, so that it does not change all the time.
-const DISK_FULL: &str = "it gets only replicas that fit nowhere else: less than 5% of the container engine's disk is free";
+const DISK_FULL: &str = "it gets only replicas that fit nowhere else: \
+                         less than 5% of the container engine's disk is free";
 const DATA_DISK_FULL: &str = "it gets no new replicas: the disk of its data directory is full";
 
 /// The inputs for the node's facts and condition.

@@ -127,7 +127,8 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     }
     if let Some(VolumeRef { id, .. }) = state.find_awaited_volume(replica) {
         return vec![format!(
-            "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
+            "its lost data: run `jaco volume restore {id}`, \
+             or `jaco volume forget {id}` to start empty"
         )];
     }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);

@@ -21,7 +21,8 @@ pub enum DecodeError {
     Malformed(#[from] prost::DecodeError),
     /// A newer version of JACO wrote a command this one does not have.
     #[error(
-        "the log contains command {number}, which this version of JACO does not know: upgrade this node"
+        "the log contains command {number}, which this version of JACO does not know: \
+         upgrade this node"
     )]
     UnknownCommand {
         /// Its field number in `LogEntry`; 0 if the entry contains no command.

@@ -66,7 +66,8 @@ fn refuse_stranded_blocks(view: &State, new: &Settings) -> Result<(), Rejection>
         return Ok(());
     };
     let message = format!(
-        "the new pools exclude {blocks} subnets that are in use or quarantined; they belong to {deployments}"
+        "the new pools exclude {blocks} subnets that are in use or quarantined; \
+         they belong to {deployments}"
     );
     Err(Rejection::new(ErrorCode::ValidationFailed, message)
         .with("deployments", deployments)

@@ -73,12 +73,18 @@ fn exhausted(tx: &Transaction<'_>) -> Rejection {
     let BlockCount { capacity, taken, used, quarantined } = tx.view().blocks();
     let mut rejection = Rejection::new(
         ErrorCode::SubnetPoolExhausted,
-        format!("no address block is free: {taken} of {capacity} are taken, {quarantined} of them in quarantine"),
+        format!(
+            "no address block is free: {taken} of {capacity} are taken, \
+             {quarantined} of them in quarantine"
+        ),
     )
     .with("used", used)
     .with("quarantined", quarantined)
     .with("capacity", capacity)
-    .hint("add a pool: `jaco cluster set address_pools \"<present pools>, <address>/<length>:<block>\"`");
+    .hint(
+        "add a pool: \
+         `jaco cluster set address_pools \"<present pools>, <address>/<length>:<block>\"`",
+    );
     for (pool, count) in tx.view().pools() {
         let BlockCount { capacity, used, quarantined, .. } = count;
         let text = format!("{used} used, {quarantined} quarantined, {capacity} in all");

@@ -102,7 +102,8 @@ impl Refusal {
             Self::Cpu => "short of unreserved cpu".into(),
             Self::Memory => "short of unreserved memory".into(),
             Self::Addresses { capacity, used, quarantined } => format!(
-                "without a free address block: {used} of {capacity} in use, {quarantined} in quarantine"
+                "without a free address block: {used} of {capacity} in use, \
+                 {quarantined} in quarantine"
             ),
         }
     }

@@ -33,7 +33,8 @@ pub enum SnapshotError {
     Malformed(#[from] prost::DecodeError),
     /// Written by a newer version of JACO.
     #[error(
-        "the snapshot has format {found}, this version of JACO reads up to {VERSION}: upgrade this node"
+        "the snapshot has format {found}, this version of JACO reads up to {VERSION}: \
+         upgrade this node"
     )]
     Newer {
         /// Its format.

@@ -135,7 +135,8 @@ fn shorten_digest(leaf: Option<Digest>) -> String {
 /// Returns whether clients of domains find a port closed that must be open. Adds the reasons to `differences`.
 fn closed(served: &ServedDomain, differences: &mut Vec<String>) -> bool {
     if served.listeners.is_empty() {
-        let why = "it does not listen for clients: `http_addr` is empty in its jacod.yaml, or it has just started";
+        let why = "it does not listen for clients: `http_addr` is empty in its jacod.yaml, \
+                   or it has just started";
         differences.push(why.to_owned());
         return true;
     }

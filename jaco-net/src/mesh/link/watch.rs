@@ -178,7 +178,12 @@ impl WatchedInterfaces<'_> {
                 self.indexes.contains(&address.header.index)
             }
             RouteNetlinkMessage::NewRoute(route) | RouteNetlinkMessage::DelRoute(route) => {
-                let over = |a: &RouteAttribute| matches!(a, RouteAttribute::Oif(i) if self.indexes.contains(i));
+                let over = |a: &RouteAttribute| {
+                    matches!(
+                        a,
+                        RouteAttribute::Oif(i) if self.indexes.contains(i)
+                    )
+                };
                 route.attributes.iter().any(over)
             }
             _ => false,
@@ -193,7 +198,12 @@ impl WatchedInterfaces<'_> {
         // A selected interface that was renamed counts, too.
         let known =
             if named && there { !self.indexes.insert(index) } else { self.indexes.remove(&index) };
-        let port = |a: &LinkAttribute| matches!(a, LinkAttribute::Controller(i) if self.indexes.contains(i));
+        let port = |a: &LinkAttribute| {
+            matches!(
+                a,
+                LinkAttribute::Controller(i) if self.indexes.contains(i)
+            )
+        };
         named || known || link.attributes.iter().any(port)
     }
 }

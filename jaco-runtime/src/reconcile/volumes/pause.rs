@@ -70,7 +70,11 @@ fn read_marks(directory: &Path) -> BTreeMap<String, PausedContainer> {
         Err(error) => {
             if error.kind() != io::ErrorKind::NotFound {
                 let path = directory.display();
-                tracing::warn!(%path, %error, "cannot find out whether containers were left paused");
+                tracing::warn!(
+                    %path,
+                    %error,
+                    "cannot find out whether containers were left paused"
+                );
             }
             return BTreeMap::new();
         }
@@ -166,7 +170,10 @@ impl SharedEngine {
         let engine = Arc::clone(self);
         let ids = Vec::from_iter(self.pauses.containers.lock_anyway().keys().cloned());
         if !ids.is_empty() {
-            tracing::info!(containers = ?ids, "resuming containers that an earlier daemon has paused");
+            tracing::info!(
+                containers = ?ids,
+                "resuming containers that an earlier daemon has paused"
+            );
             self.pauses.tasks.spawn(async move { engine.end_pause(&ids).await });
         }
     }

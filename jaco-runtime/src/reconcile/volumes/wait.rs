@@ -46,7 +46,8 @@ pub(crate) fn read_volume_facts(replica: &AssignedReplica) -> Option<AssignedVol
 /// Returns the reason to wait for a recorded volume that does not exist.
 pub(crate) fn describe_missing(name: &str, location: &str) -> Reason {
     let message = format!(
-        "volume {name} ({location}) no longer exists on this node; it waits, so that it does not start empty"
+        "volume {name} ({location}) no longer exists on this node; \
+         it waits, so that it does not start empty"
     );
     Reason { code: Some(ErrorCode::VolumeMissing), message }
 }

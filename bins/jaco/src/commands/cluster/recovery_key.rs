@@ -15,8 +15,8 @@ pub(super) const ADVICE: &str =
     "The recovery key opens backups of this cluster: keep it outside of its hosts.";
 
 /// The warning for a key that the cluster has not confirmed.
-pub(super) const UNCONFIRMED: &str = "the cluster has not confirmed the recovery key, but may use it: keep it, and run \
-     `jaco cluster set recovery-key` again later";
+pub(super) const UNCONFIRMED: &str = "the cluster has not confirmed the recovery key, \
+    but may use it: keep it, and run `jaco cluster set recovery-key` again later";
 
 /// A new recovery key.
 pub(super) struct NewKey {
@@ -70,7 +70,8 @@ pub(super) async fn replace(client: &Client, out: &mut Output) -> Result<(), Err
     }
     out.say(ADVICE);
     out.say(
-        "It is not stored and will not be shown again. Existing backups still need the previous key.",
+        "It is not stored and will not be shown again. \
+         Existing backups still need the previous key.",
     );
     Ok(())
 }

@@ -19,9 +19,8 @@ const TOKEN_TTL: Duration = Duration::from_mins(10);
 
 /// The arguments of `jaco node add`.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "All hosts are checked before any is changed. After an interruption, run the command again."
-)]
+#[command(after_help = "All hosts are checked before any is changed. After an interruption, \
+                        run the command again.")]
 pub struct AddArgs {
     /// Hosts to add. The user must be root, or allowed to use sudo.
     #[arg(value_name = "USER@HOST", required = true)]

@@ -49,8 +49,8 @@ pub async fn run(args: &RemoveArgs, client: &Client, out: &mut Output) -> Result
         move_data(&args.node, client, out).await?;
     }
     let consequence = format!(
-        "If {} is removed, the data stays on its host but leaves the cluster, and the services that use it \
-         start with empty volumes on other nodes.",
+        "If {} is removed, the data stays on its host but leaves the cluster, \
+         and the services that use it start with empty volumes on other nodes.",
         args.node
     );
     warn_about_volumes(&args.node, &consequence, client, out).await;

@@ -111,12 +111,14 @@ impl BackupSummary {
     pub(super) fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.stale {
-            let text = "the backup may be missing the latest changes, because it was taken without a leader's confirmation";
+            let text = "the backup may be missing the latest changes, \
+                        because it was taken without a leader's confirmation";
             warnings.push(text.to_owned());
         }
         if !self.missing_contents.is_empty() {
             warnings.push(format!(
-                "the backup is missing {} of the files that manifests mount: apply these deployments again",
+                "the backup is missing {} of the files that manifests mount: \
+                 apply these deployments again",
                 self.missing_contents.len()
             ));
         }

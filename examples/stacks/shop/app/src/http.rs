@@ -115,7 +115,8 @@ pub(crate) async fn call(method: &str, url: &str, body: &str) -> io::Result<(u16
         let mut stream = TcpStream::connect(host).await?;
         let length = body.len();
         let request = format!(
-            "{method} /{path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+            "{method} /{path} HTTP/1.1\r\nHost: {host}\r\nContent-Length: {length}\r\n\
+             Connection: close\r\n\r\n{body}"
         );
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();

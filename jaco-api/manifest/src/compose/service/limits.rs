@@ -12,7 +12,8 @@ use crate::{
 pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     accepted(
         "sysctls",
-        "Kernel parameters: a mapping or a list. All except the namespaced parameters (`net.*`, `fs.mqueue.*`, `kernel.shm*`, …) require `allow-privileged`.",
+        "Kernel parameters: a mapping or a list. All except the namespaced parameters (`net.*`, \
+         `fs.mqueue.*`, `kernel.shm*`, …) require `allow-privileged`.",
         |s, n, r| {
             s.spec.sysctls = texts(n, r);
             if !s.spec.sysctls.keys().all(|name| is_own_sysctl(name)) {
@@ -27,7 +28,8 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "oom_score_adj",
-        "Adjusts how likely the kernel is to kill the container when memory runs out: from -1000 (least) to 1000 (most). A negative value requires `allow-privileged`.",
+        "Adjusts how likely the kernel is to kill the container when memory runs out: \
+         from -1000 (least) to 1000 (most). A negative value requires `allow-privileged`.",
         |s, n, r| {
             s.spec.oom_score_adj = values::integer(n, -1000..=1000, r)
                 .and_then(|v| i32::try_from(v).ok())
@@ -50,7 +52,8 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "mem_reservation",
-        "Soft memory limit, such as `256m`, which the scheduler reserves. `deploy.resources.reservations.memory` overrides it.",
+        "Soft memory limit, such as `256m`, which the scheduler reserves. \
+         `deploy.resources.reservations.memory` overrides it.",
         |s, n, r| {
             s.old_resources.memory_reservation_bytes = values::bytes(n, r).unwrap_or_default();
         },
@@ -60,7 +63,8 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "pids_limit",
-        "Maximum number of processes; -1 is unlimited. `deploy.resources.limits.pids` overrides it.",
+        "Maximum number of processes; -1 is unlimited. \
+         `deploy.resources.limits.pids` overrides it.",
         |s, n, r| {
             s.old_resources.pids = values::integer(n, -1..=i64::MAX, r).unwrap_or_default();
         },
@@ -73,38 +77,45 @@ pub(super) const LIMITS: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "cpu_period",
-        "Period of `cpu_quota`: microseconds, or a duration such as `50ms`. Cannot be combined with `cpus`.",
+        "Period of `cpu_quota`: microseconds, or a duration such as `50ms`. \
+         Cannot be combined with `cpus`.",
         limits::cpu_period,
     ),
     accepted(
         "cpu_quota",
-        "CPU time per period: microseconds, or a duration such as `25ms`; -1 is unlimited. Cannot be combined with `cpus`.",
+        "CPU time per period: microseconds, or a duration such as `25ms`; -1 is unlimited. \
+         Cannot be combined with `cpus`.",
         limits::cpu_quota,
     ),
     accepted(
         "cpu_rt_period",
-        "Period of `cpu_rt_runtime`: microseconds, or a duration such as `1s`. Requires kernel support.",
+        "Period of `cpu_rt_runtime`: microseconds, or a duration such as `1s`. \
+         Requires kernel support.",
         limits::rt_period,
     ),
     accepted(
         "cpu_rt_runtime",
-        "Real-time CPU time per period: microseconds, or a duration such as `950ms`. Requires `allow-privileged`.",
+        "Real-time CPU time per period: microseconds, or a duration such as `950ms`. \
+         Requires `allow-privileged`.",
         limits::rt_runtime,
     ),
     accepted(
         "mem_swappiness",
-        "How readily the kernel swaps out the container's memory, from 0 to 100. Not available with cgroup v2.",
+        "How readily the kernel swaps out the container's memory, from 0 to 100. \
+         Not available with cgroup v2.",
         limits::swappiness,
     ),
     accepted(
         "oom_kill_disable",
-        "`true` makes a container at its memory limit wait instead of being killed. Without a memory limit, it requires `allow-privileged`. Not available with cgroup v2.",
+        "`true` makes a container at its memory limit wait instead of being killed. \
+         Without a memory limit, it requires `allow-privileged`. Not available with cgroup v2.",
         limits::oom_kill_disable,
     ),
     accepted("blkio_config", "Block I/O weights and limits.", limits::block_io),
     accepted(
         "storage_opt",
-        "Options for the engine's storage driver, such as `size: 10G`. The engine rejects unknown options.",
+        "Options for the engine's storage driver, such as `size: 10G`. \
+         The engine rejects unknown options.",
         |s, n, r| s.spec.storage_opt = texts(n, r),
     ),
 ];

@@ -20,7 +20,8 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "security_opt",
-        "Security options for the engine. All except `no-new-privileges:true` require `allow-privileged`.",
+        "Security options for the engine. \
+         All except `no-new-privileges:true` require `allow-privileged`.",
         |s, n, r| {
             s.spec.security_opt = sorted(n, r);
             if !s.spec.security_opt.iter().all(|option| takes_rights_away(option)) {
@@ -30,7 +31,8 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "cap_add",
-        "Capabilities to add, with or without `CAP_`. A capability that reaches beyond the container requires `allow-privileged`.",
+        "Capabilities to add, with or without `CAP_`. \
+         A capability that reaches beyond the container requires `allow-privileged`.",
         |s, n, r| {
             s.spec.cap_add = host::capabilities(n, r);
             s.privileged_at.push(host::dangerous(n));
@@ -41,7 +43,8 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "devices",
-        "Devices of the host: `/dev/x[:/dev/y[:rwm]]`, the long form, or a CDI name such as `vendor.com/class=name` (Docker 25). Requires `allow-privileged`.",
+        "Devices of the host: `/dev/x[:/dev/y[:rwm]]`, the long form, \
+         or a CDI name such as `vendor.com/class=name` (Docker 25). Requires `allow-privileged`.",
         devices::devices,
     ),
     accepted(
@@ -51,22 +54,26 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "gpus",
-        "GPUs of the node: `all`, or a list of device requests. Does not affect placement: label the nodes with GPUs and set a constraint.",
+        "GPUs of the node: `all`, or a list of device requests. Does not affect placement: \
+         label the nodes with GPUs and set a constraint.",
         devices::gpus,
     ),
     accepted(
         "ipc",
-        "IPC namespace: `private`, `shareable`, `none` (no `/dev/shm`), `service:<name>` (joins another service as its sidecar), or `host`, which requires `allow-privileged`.",
+        "IPC namespace: `private`, `shareable`, `none` (no `/dev/shm`), `service:<name>` (joins \
+         another service as its sidecar), or `host`, which requires `allow-privileged`.",
         namespaces::ipc,
     ),
     accepted(
         "pid",
-        "PID namespace: `service:<name>` (joins another service as its sidecar), or `host`, which requires `allow-privileged`.",
+        "PID namespace: `service:<name>` (joins another service as its sidecar), or `host`, \
+         which requires `allow-privileged`.",
         namespaces::pid,
     ),
     accepted(
         "uts",
-        "UTS namespace: `host` gives the container the node's hostname. Requires `allow-privileged`.",
+        "UTS namespace: `host` gives the container the node's hostname. \
+         Requires `allow-privileged`.",
         namespaces::uts,
     ),
     accepted(
@@ -86,7 +93,8 @@ pub(super) const RIGHTS: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "runtime",
-        "OCI runtime that is configured in the engines, such as `runsc`. Requires `allow-privileged`, because it affects isolation.",
+        "OCI runtime that is configured in the engines, such as `runsc`. \
+         Requires `allow-privileged`, because it affects isolation.",
         namespaces::runtime,
     ),
 ];

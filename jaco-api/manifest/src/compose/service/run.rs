@@ -29,7 +29,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "pull_policy",
-        "When to pull the image: `missing` (default, also `if_not_present`), `always`, `never`, or by age, checked for each new container: `daily`, `weekly`, `every_12h`, `refresh`.",
+        "When to pull the image: `missing` (default, also `if_not_present`), `always`, `never`, \
+         or by age, checked for each new container: `daily`, `weekly`, `every_12h`, `refresh`.",
         image::pull_policy,
     ),
     accepted(
@@ -39,7 +40,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "platform",
-        "Platform of the image, such as `linux/arm64`. The service runs only on nodes of this platform.",
+        "Platform of the image, such as `linux/arm64`. \
+         The service runs only on nodes of this platform.",
         |s, n, r| s.spec.platform = image::platform(n, r),
     ),
     accepted(
@@ -54,12 +56,14 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "environment",
-        "Environment variables: a mapping or a list of `KEY=value`. A key without a value takes the value of `${KEY}`.",
+        "Environment variables: a mapping or a list of `KEY=value`. \
+         A key without a value takes the value of `${KEY}`.",
         environment,
     ),
     accepted(
         "env_file",
-        "Files with variables, which the client adds to `environment`: a path, a list, or `{path, required, format}`.",
+        "Files with variables, which the client adds to `environment`: a path, a list, \
+         or `{path, required, format}`.",
         |_, n, r| {
             let message = "the document still carries `env_file`, which only the client can read";
             r.coded(ErrorCode::EnvFileUnresolved, n.mark, message, None);
@@ -67,7 +71,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "extends",
-        "Inherits the attributes of another service: its name, or `{service, file}`. Read by the client.",
+        "Inherits the attributes of another service: its name, or `{service, file}`. \
+         Read by the client.",
         |_, n, r| unresolved(n, r),
     ),
     accepted(
@@ -77,12 +82,14 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "secrets",
-        "Secrets to mount as in-memory files: names from the top-level `secrets`, or the long form.",
+        "Secrets to mount as in-memory files: names from the top-level `secrets`, \
+         or the long form.",
         |s, n, r| files::uses(&mut s.files, FileKind::Secret, n, r),
     ),
     accepted(
         "configs",
-        "Configs to mount as in-memory files: names from the top-level `configs`, or the long form.",
+        "Configs to mount as in-memory files: names from the top-level `configs`, \
+         or the long form.",
         |s, n, r| files::uses(&mut s.files, FileKind::Config, n, r),
     ),
     accepted(
@@ -98,7 +105,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "labels",
-        "Container labels: a mapping or a list of `key=value`. Some labels that begin with `jaco.io/` configure JACO.",
+        "Container labels: a mapping or a list of `key=value`. \
+         Some labels that begin with `jaco.io/` configure JACO.",
         |s, n, r| {
             s.spec.labels = texts(n, r);
             s.spec.labels.retain(|label, _| !is_scheduler_label(label));
@@ -112,7 +120,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "profiles",
-        "Profiles of the service. It runs only if `COMPOSE_PROFILES` activates one of them, or if `services` or `routes` in jaco.yaml name the service.",
+        "Profiles of the service. It runs only if `COMPOSE_PROFILES` activates one of them, \
+         or if `services` or `routes` in jaco.yaml name the service.",
         |s, n, r| {
             s.profiles = values::string_list(n, r).unwrap_or_default();
         },
@@ -130,7 +139,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     }),
     accepted(
         "stop_signal",
-        "Signal that stops the container, such as `SIGINT`; default: the image's stop signal, or `SIGTERM`.",
+        "Signal that stops the container, such as `SIGINT`; default: the image's stop signal, \
+         or `SIGTERM`.",
         |s, n, r| s.spec.stop_signal = values::some_text(n, r),
     ),
     accepted(
@@ -143,12 +153,15 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "post_start",
-        "Commands that run in the container after each start, in order. The replica is `running` when all have succeeded; a failure stops it and counts as a failed start.",
+        "Commands that run in the container after each start, in order. The replica is `running` \
+         when all have succeeded; a failure stops it and counts as a failed start.",
         hooks::post_start,
     ),
     accepted(
         "pre_stop",
-        "Commands that run in the container before the stop signal, in order, within `stop_grace_period`. A failure is reported and, unlike in Compose, does not cancel the stop.",
+        "Commands that run in the container before the stop signal, in order, \
+         within `stop_grace_period`. A failure is reported and, unlike in Compose, \
+         does not cancel the stop.",
         hooks::pre_stop,
     ),
     accepted(
@@ -163,7 +176,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ),
     accepted(
         "links",
-        "Aliases for other services: `service:alias`. Linked services start first, as with `depends_on`.",
+        "Aliases for other services: `service:alias`. Linked services start first, \
+         as with `depends_on`.",
         |s, n, r| s.links = depends::links(n, r),
     ),
     accepted(
@@ -174,7 +188,8 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     ignored("build", "How the image is built.", BUILD),
     accepted(
         "restart",
-        "Restart policy: `no`, `on-failure[:retries]`, `always` or `unless-stopped`. Default: `always` for a service with a route, port or health check, otherwise `on-failure`.",
+        "Restart policy: `no`, `on-failure[:retries]`, `always` or `unless-stopped`. Default: \
+         `always` for a service with a route, port or health check, otherwise `on-failure`.",
         |s, n, r| s.restart = restart::decode(n, r),
     ),
     ignored("develop", "Actions to take when source files change.", DEVELOP),
@@ -186,12 +201,14 @@ pub(super) const RUN: &[Attribute<ServiceDraft>] = &[
     // Storage.
     accepted(
         "volumes",
-        "Mounts: `[source:]target[:options]`, or the long form. A service with a volume or host path stays on its node.",
+        "Mounts: `[source:]target[:options]`, or the long form. \
+         A service with a volume or host path stays on its node.",
         mounts::decode,
     ),
     accepted(
         "tmpfs",
-        "In-memory file systems: `/path` or `/path:size=64m,mode=1777,uid=1000`, or a list of them.",
+        "In-memory file systems: `/path` or `/path:size=64m,mode=1777,uid=1000`, \
+         or a list of them.",
         tmpfs::decode,
     ),
     accepted("read_only", "`true` makes the root file system read-only.", |s, n, r| {

@@ -53,7 +53,8 @@ pub(crate) fn list_exceptions(
                 None => "a token with `--allow-privileged` could".to_owned(),
             };
             let why = format!(
-                "{name} uses {}, and keeps it while it runs; after a stop, the token {} could not start it; {remedy}",
+                "{name} uses {}, and keeps it while it runs; after a stop, \
+                 the token {} could not start it; {remedy}",
                 refusal::describe(&found),
                 who.identity
             );

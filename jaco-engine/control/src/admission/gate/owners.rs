@@ -152,7 +152,12 @@ impl<'a> Owners<'a> {
     }
 
     fn find_for_claim(&self, name: &ResourceName, document: &DeploymentDefinition) -> Owner {
-        let is_named = |route: &RouteDefinition<_>| matches!(&route.tls, TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name));
+        let is_named = |route: &RouteDefinition<_>| {
+            matches!(
+                &route.tls,
+                TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name)
+            )
+        };
         // A new domain takes requests from the routes of its wildcard.
         let users = self.users.get(name).or_else(|| self.users.get(&wildcard_of(name)?));
         match (users, name.kind) {

@@ -55,37 +55,37 @@ pub(super) fn explain(
         return ApiError::new(ErrorCode::PrivilegeDenied, message).with("hint", hint);
     }
     let owned = select(|owner| !matches!(owner, Owner::Sender | Owner::Unverified));
-    let (code, message) = match (
-        owned.is_empty(),
-        select(|owner| *owner == Owner::Unverified).first(),
-    ) {
-        (false, _) => {
-            let is_host = owned.iter().all(|found| found.owner == Owner::Host);
-            let code =
-                if is_host { ErrorCode::PrivilegeDenied } else { ErrorCode::PermissionDenied };
-            (
-                code,
+    let (code, message) =
+        match (owned.is_empty(), select(|owner| *owner == Owner::Unverified).first()) {
+            (false, _) => {
+                let is_host = owned.iter().all(|found| found.owner == Owner::Host);
+                let code =
+                    if is_host { ErrorCode::PrivilegeDenied } else { ErrorCode::PermissionDenied };
+                (
+                    code,
+                    format!(
+                        "{identity} may not use {}",
+                        join(owned.iter().map(|found| describe(found)))
+                    ),
+                )
+            }
+            (true, Some(Use { resource, .. })) => (
+                ErrorCode::NodeUnreachable,
                 format!(
-                    "{identity} may not use {}",
-                    join(owned.iter().map(|found| describe(found)))
+                    "{identity} may not use {resource} until every node has confirmed that it is \
+                     not the host's; apply the manifest when all nodes are up and upgraded"
                 ),
-            )
-        }
-        (true, Some(Use { resource, .. })) => (
-            ErrorCode::NodeUnreachable,
-            format!(
-                "{identity} may not use {resource} until every node has confirmed that it is not the host's; apply the manifest when all nodes are up and upgraded"
             ),
-        ),
-        // The answer is the same whether or not the cluster has the file.
-        (true, None) => {
-            let files = join(refused.iter().map(|found| found.resource.to_string()));
-            return ApiError::new(ErrorCode::ContentMissing, format!("the {files} is missing"));
-        }
-    };
+            // The answer is the same whether or not the cluster has the file.
+            (true, None) => {
+                let files = join(refused.iter().map(|found| found.resource.to_string()));
+                return ApiError::new(ErrorCode::ContentMissing, format!("the {files} is missing"));
+            }
+        };
     let hint = match build_share_command(state, refused) {
         Some(command) => format!(
-            "choose another name, or ask an administrator to share it with all deployments: `{command}`"
+            "choose another name, or ask an administrator to share it with all deployments: \
+             `{command}`"
         ),
         None => "choose another name".to_owned(),
     };

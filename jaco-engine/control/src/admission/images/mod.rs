@@ -30,7 +30,8 @@ pub(crate) fn permit_push(who: &Principal, name: &ImageName) -> Result<(), ApiEr
         return Ok(());
     }
     let message = format!(
-        "{} may only send images whose names begin with one of its deployments and a dot, and {name} does not",
+        "{} may only send images whose names begin with one of its deployments and a dot, \
+         and {name} does not",
         who.identity
     );
     Err(ApiError::new(ErrorCode::PermissionDenied, message)

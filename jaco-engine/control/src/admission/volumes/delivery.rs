@@ -245,7 +245,8 @@ impl<'a> StorageChoice<'a> {
         let content = if is_data { previous.or(sent) } else { sent.or(previous) };
         let Some(content) = content else {
             let message = format!(
-                "{path} does not exist on this machine or cannot be sent, and {service} has no copy of it"
+                "{path} does not exist on this machine or cannot be sent, \
+                 and {service} has no copy of it"
             );
             return Err(ApiError::new(ErrorCode::PathNotFound, message)
                 .with("hint", "apply the manifest where the file is"));

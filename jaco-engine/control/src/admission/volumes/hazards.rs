@@ -158,7 +158,8 @@ impl StorageChoice<'_> {
             let service = access.service;
             let theirs = other.service;
             let message = format!(
-                "{service} would write to {id}, to which {deployment}/{theirs} may write with the same image until its rollout has succeeded"
+                "{service} would write to {id}, to which {deployment}/{theirs} may write with the \
+                 same image until its rollout has succeeded"
             );
             let hint =
                 format!("wait until `jaco status {deployment}` shows the end of the rollout");
@@ -297,7 +298,8 @@ impl StorageChoice<'_> {
         let old = &in_force.services;
         if !old.is_empty() && old.keys().all(|service| !document.services.contains_key(service)) {
             let message = format!(
-                "the deployment {name}, whose name comes from the directory, has none of this file's services; {} would be removed",
+                "the deployment {name}, whose name comes from the directory, \
+                 has none of this file's services; {} would be removed",
                 list_names(old.keys())
             );
             let hint =

@@ -207,7 +207,8 @@ impl StorageChoice<'_> {
                 let nodes = list_names(with_data.iter().map(|node| self.state.node_name(*node)));
                 let message =
                     format!("{} could be any of the volumes {} on {nodes}", wanted.id, wanted.name);
-                let hint = "bind its service to the node with the right data: `placement: {constraints: [node.hostname == …]}`";
+                let hint = "bind its service to the node with the right data: \
+                            `placement: {constraints: [node.hostname == …]}`";
                 Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint))
             }
         }
@@ -268,7 +269,8 @@ impl StorageChoice<'_> {
             self.warn(format!("{id} is new, unless it is on {silent}, which did not answer"), hint);
         } else if wanted.is_external {
             let hint = format!(
-                "run `docker volume create {name}` on the node that is to store it, or remove `external: true`"
+                "run `docker volume create {name}` on the node that is to store it, \
+                 or remove `external: true`"
             );
             return Err(ApiError::new(
                 ErrorCode::VolumeNotFound,
@@ -292,7 +294,8 @@ impl StorageChoice<'_> {
 
             if !record.spare && is_present == Some(false) {
                 let hint = format!(
-                    "put it back, or run `jaco volume forget {id} --node {there}` to start with an empty one"
+                    "put it back, or run `jaco volume forget {id} --node {there}` to start \
+                     with an empty one"
                 );
                 self.warn(
                     format!("{id} has vanished from {there}, and its services wait for it"),
@@ -304,7 +307,8 @@ impl StorageChoice<'_> {
                 && !is_host_path(name)
             {
                 let hint = format!(
-                    "`jaco volume adopt {id} --node {there}` selects it, and `jaco volume remove {id} --node {there}` deletes it"
+                    "`jaco volume adopt {id} --node {there}` selects it, \
+                     and `jaco volume remove {id} --node {there}` deletes it"
                 );
                 self.warn(format!("{there} has another volume {id}, which no service uses"), hint);
             }
@@ -342,7 +346,8 @@ impl StorageChoice<'_> {
             let message =
                 format!("{service} cannot run, because its data is on several nodes: {places}");
             if by_node.values().any(|name| is_host_path(name) && !self.exists(name)) {
-                let hint = "apply the manifest on the node that has the service's data, or on a machine that is not a node";
+                let hint = "apply the manifest on the node that has the service's data, \
+                            or on a machine that is not a node";
                 return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
             }
             self.warn(message, "`jaco volume move <volume> --to <node>` brings them together");
@@ -382,10 +387,12 @@ impl StorageChoice<'_> {
                 let own = self.state.describe_volume(&row.name);
                 let id = self.describe_volume(document, name);
                 let message = format!(
-                    "{service} cannot run, because its data is on several nodes: {own} on {here}, {id} on {there}"
+                    "{service} cannot run, because its data is on several nodes: {own} on {here}, \
+                     {id} on {there}"
                 );
                 let hint = format!(
-                    "to discard the anonymous volume, run `jaco stop {}` and `jaco volume forget {own}`",
+                    "to discard the anonymous volume, \
+                     run `jaco stop {}` and `jaco volume forget {own}`",
                     self.deployment
                 );
                 return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));

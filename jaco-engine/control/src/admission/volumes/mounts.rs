@@ -16,7 +16,8 @@ use super::{
 };
 
 /// The advice if an engine cannot mount a path inside a volume.
-const SUBPATH_HINT: &str = "upgrade Docker on the node to version 26 or later, or mount the outer directory in both services";
+const SUBPATH_HINT: &str = "upgrade Docker on the node to version 26 or later, \
+    or mount the outer directory in both services";
 
 impl StorageChoice<'_> {
     /// Binds the mounts of relative paths.
@@ -117,7 +118,8 @@ impl StorageChoice<'_> {
         if is_copy || keeps_copy {
             if !is_file {
                 let message = format!(
-                    "{} gets a copy of {inner}, which does not show what containers write to {outer}",
+                    "{} gets a copy of {inner}, which does not show what containers \
+                     write to {outer}",
                     mount.service
                 );
                 let remount = "mount it at another path in the container to see their data";
@@ -132,7 +134,8 @@ impl StorageChoice<'_> {
         }
         let id = self.state.describe_volume(&store.name());
         let message = format!(
-            "{} mounts {inner}, which is inside the volume {id}, and its node can mount only whole volumes",
+            "{} mounts {inner}, which is inside the volume {id}, \
+             and its node can mount only whole volumes",
             mount.service
         );
         Err(ApiError::new(ErrorCode::Conflict, message).with("hint", SUBPATH_HINT))

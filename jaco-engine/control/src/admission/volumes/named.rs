@@ -144,10 +144,17 @@ impl<'a> StorageChoice<'a> {
             && !self.exists(chosen)
         {
             let message = format!(
-                "{}/{key} starts empty: the volume {name} of Docker Compose belongs to the project {project}",
+                "{}/{key} starts empty: the volume {name} of Docker Compose belongs to the \
+                 project {project}",
                 self.deployment
             );
-            self.warn(message, format!("to take it over, name the deployment {project}, or give the volume `name: {name}`"));
+            self.warn(
+                message,
+                format!(
+                    "to take it over, name the deployment {project}, \
+                     or give the volume `name: {name}`"
+                ),
+            );
         }
     }
 
@@ -171,7 +178,11 @@ impl<'a> StorageChoice<'a> {
                 let message = format!(
                     "{id} was created with `driver_opts` that differ from the compose file"
                 );
-                self.warn(message, "the volume keeps its original options; declare a volume with another key to use the new options");
+                self.warn(
+                    message,
+                    "the volume keeps its original options; \
+                     declare a volume with another key to use the new options",
+                );
                 return name;
             }
             (Some(declared), _) if declared != wanted && found != Some(wanted) => {
@@ -202,7 +213,8 @@ impl<'a> StorageChoice<'a> {
         if self.exists(&name) && present.leaves_data(wanted) {
             let successor = if self.exists(&next) { "another" } else { "a new" };
             let message = format!(
-                "the changed `driver_opts` of {id} need {successor} volume, and the data stays behind in {name}"
+                "the changed `driver_opts` of {id} need {successor} volume, \
+                 and the data stays behind in {name}"
             );
             let hint = "keep the options, or declare a second volume and copy the data".to_owned();
             self.report(Hazard::VolumeRecreated.to_warning(message, hint));

@@ -73,7 +73,8 @@ fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) ->
             ),
             None => (
                 format!(
-                    "{service} returns to its previous version, but {} keeps what the newer one wrote",
+                    "{service} returns to its previous version, \
+                     but {} keeps what the newer one wrote",
                     describe_volumes(state, written.into_iter().chain(anonymous))?
                 ),
                 "if the newer version has converted the data, restore a dump too",

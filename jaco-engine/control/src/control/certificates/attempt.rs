@@ -45,7 +45,11 @@ pub(in crate::control) async fn run_attempt(context: IssuerContext, domain: Doma
     };
     match &ended {
         Ok(obtained) => {
-            tracing::info!(%domain, until = %obtained.validity.not_after, "a certificate was obtained");
+            tracing::info!(
+                %domain,
+                until = %obtained.validity.not_after,
+                "a certificate was obtained"
+            );
         }
         Err(failure) => {
             tracing::warn!(%domain, reason = failure.reason, "cannot obtain a certificate");

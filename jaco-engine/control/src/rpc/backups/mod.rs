@@ -122,7 +122,8 @@ fn check_restorable(api: &Api, source: &BackupSource) -> Result<(), ApiError> {
     let Some(key) = source.missing_key() else { return Ok(()) };
     let message = format!("node {} does not have data key {key} yet", api.node);
     let hint = if source.stale {
-        "take the backup from another surviving host, or run `jaco backup --offline` on the disk of a lost host; otherwise, restore an older backup"
+        "take the backup from another surviving host, or run `jaco backup --offline` on the disk \
+         of a lost host; otherwise, restore an older backup"
     } else {
         "try again, or take the backup from another node"
     };

@@ -135,8 +135,8 @@ async fn check_backup_target(key: &str, value: &str) -> Result<(), ApiError> {
     let find = move || MountTable::from_process().find_restriction(&directory);
     let Ok(Some(restriction)) = tokio::task::spawn_blocking(find).await else { return Ok(()) };
     let hint = if restriction == PathRestriction::ReadOnly {
-        "choose a directory such as /var/backups/jaco; or, on every node, create this directory, add it to \
-         `ReadWritePaths` with `sudo systemctl edit jaco`, and restart the daemon"
+        "choose a directory such as /var/backups/jaco; or, on every node, create this directory, \
+         add it to `ReadWritePaths` with `sudo systemctl edit jaco`, and restart the daemon"
     } else {
         "choose a directory such as /var/backups/jaco"
     };

@@ -149,7 +149,10 @@ impl AuthorizedExec {
 
     /// Writes a call to the audit log when the state changes next, because the cluster has a leader then.
     fn note_later(&self, api: &Api, id: String, mut record: RecordAudit) {
-        tracing::warn!(payload = ?record.payload, "executing a call that is not in the audit log yet");
+        tracing::warn!(
+            payload = ?record.payload,
+            "executing a call that is not in the audit log yet"
+        );
         record.payload.insert("called_at".to_owned(), api.clock.now().to_string());
         let membership = Arc::clone(&self.membership);
         let who = self.who.clone();

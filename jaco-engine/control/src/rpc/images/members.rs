@@ -164,7 +164,12 @@ pub async fn fetch(
                 // It does not fit here, no matter which node sends it.
                 Err(error) if error.code == ErrorCode::DiskFull => return Err(error),
                 Err(error) => {
-                    tracing::warn!(node = %node.name, image = name, %error, "cannot fetch an image");
+                    tracing::warn!(
+                        node = %node.name,
+                        image = name,
+                        %error,
+                        "cannot fetch an image"
+                    );
                     last = Some(error);
                 }
             }
@@ -289,7 +294,12 @@ async fn offer(
     let taken = with_time_limit(FETCH_TIMEOUT, node, asked).await;
     taken
         .inspect_err(|error| {
-            tracing::warn!(node = %node.name, image = name, %error, "cannot give an image to a node");
+            tracing::warn!(
+                node = %node.name,
+                image = name,
+                %error,
+                "cannot give an image to a node"
+            );
         })
         .is_ok()
 }

@@ -63,7 +63,8 @@ impl Outputs {
             failed(
                 false,
                 format!(
-                    "{identity} already follows {MAX_FOLLOWED} containers of this node; end some of its `jaco logs -f`"
+                    "{identity} already follows {MAX_FOLLOWED} containers of this node; \
+                     end some of its `jaco logs -f`"
                 ),
             )
         } else if replica.node == self.here {

@@ -55,7 +55,8 @@ fn closed_port(listener: Listener) -> Option<Finding> {
     let Listener { name, closed } = listener;
     let subject = if name.contains('/') { format!("port {name}") } else { name };
     let cause = format!("the node cannot listen for clients: {}", closed?);
-    let fix = "find the process that uses the port with `ss -tulpn` on the node, then stop it or use another port; the node tries again every second";
+    let fix = "find the process that uses the port with `ss -tulpn` on the node, \
+               then stop it or use another port; the node tries again every second";
     Some(Finding::failed(Check::Node, subject, cause, fix))
 }
 
@@ -82,7 +83,8 @@ fn wrong_clock(here: &NodeName, now: Timestamp, there: Timestamp) -> Option<Find
     let direction = if ahead > behind { "ahead of" } else { "behind" };
     let difference = Span::secs(difference.as_secs());
     let cause = format!("its clock is {difference} {direction} that of {here}");
-    let fix = "let both hosts set their clocks from the network, for example with `timedatectl set-ntp true`";
+    let fix = "let both hosts set their clocks from the network, \
+               for example with `timedatectl set-ntp true`";
     Some(Finding::failed(Check::Node, "clock", cause, fix))
 }
 

@@ -415,7 +415,11 @@ impl relay_server::Relay for RelayService {
         let by = Actor::try_from(actor.unwrap_or_default()).map_err(ApiError::from)?;
         let change = change.and_then(|request| request.change);
         if change.is_some() {
-            tracing::info!(identity = %by.identity, uid = by.uid, "upgrade change for another node");
+            tracing::info!(
+                identity = %by.identity,
+                uid = by.uid,
+                "upgrade change for another node"
+            );
         }
         Ok(Response::new(upgrades::of_this_node(&self.0, change).await?))
     }

@@ -12,7 +12,10 @@ use tokio::net::{UnixListener, UnixStream};
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
     /// Another daemon listens on it.
-    #[error("another daemon listens on {}; `unix_socket` in jacod.yaml chooses another place", .0.display())]
+    #[error(
+        "another daemon listens on {}; `unix_socket` in jacod.yaml chooses another place",
+        .0.display()
+    )]
     InUse(PathBuf),
     /// Its path exists and is not a socket.
     #[error("{} is not a socket; `unix_socket` in jacod.yaml chooses another place", .0.display())]

@@ -181,7 +181,12 @@ impl SharedEngine {
                     | RuntimeError::Refused { .. }
                     | RuntimeError::Unsupported { .. }),
                 ) => {
-                    tracing::warn!(replica = %id, target, %error, "cannot read the container's file")
+                    tracing::warn!(
+                        replica = %id,
+                        target,
+                        %error,
+                        "cannot read the container's file"
+                    )
                 }
                 rescued => rescued?,
             }
@@ -212,7 +217,13 @@ impl SharedEngine {
 
         let kept = access_files(OPERATION, || files.keep_copy(spool, version, container))?;
         if let Some(file) = kept {
-            tracing::info!(replica = %id, target, volume, file, "kept a file that a container has changed");
+            tracing::info!(
+                replica = %id,
+                target,
+                volume,
+                file,
+                "kept a file that a container has changed"
+            );
         }
         Ok(())
     }

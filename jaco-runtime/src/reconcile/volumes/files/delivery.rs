@@ -185,7 +185,8 @@ impl SharedEngine {
         if path.is_none() {
             tracing::warn!(
                 volume,
-                "cannot write to the engine's volumes, so changes to a sent file are lost with its container"
+                "cannot write to the engine's volumes, so changes to a sent file are lost with \
+                 its container"
             );
         }
         if path.is_none() && is_new {

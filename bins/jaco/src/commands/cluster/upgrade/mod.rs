@@ -123,7 +123,8 @@ pub async fn run(args: UpgradeArgs, client: &Client, out: &mut Output) -> Result
                 return Err(Error::UpgradeNotPaused);
             }
             out.say(
-                "the upgrade will pause after the current node; run `jaco cluster upgrade resume` to continue",
+                "the upgrade will pause after the current node; \
+                 run `jaco cluster upgrade resume` to continue",
             );
             Ok(())
         }
@@ -152,7 +153,10 @@ async fn upgrade(
     let goal = UpgradeGoal::Release { url, allow_downgrade: options.allow_downgrade };
     ClusterUpgrade::new(client, goal).run(out).await?;
     if options.hold {
-        out.say("run `jaco cluster upgrade finish` to complete the upgrade; until then, `abort` rolls back to the previous version");
+        out.say(
+            "run `jaco cluster upgrade finish` to complete the upgrade; \
+             until then, `abort` rolls back to the previous version",
+        );
         return Ok(());
     }
     finish(client, out).await

@@ -24,7 +24,8 @@ pub(super) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
     let modes = |wanted| nodes.iter().any(|node| node.mode == wanted);
     if modes(UpgradeMode::Aborted) {
         out.say(
-            "the upgrade was aborted; run `jaco cluster upgrade abort` to roll back the remaining nodes",
+            "the upgrade was aborted; run `jaco cluster upgrade abort` to roll back the \
+             remaining nodes",
         );
     } else if modes(UpgradeMode::Paused) {
         out.say("the upgrade is paused; `jaco cluster upgrade resume` continues it");
