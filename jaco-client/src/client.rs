@@ -204,7 +204,8 @@ impl Client {
 
     /// Connects to the first server that answers, without making a call.
     pub(crate) async fn ensure_connected(&self) -> Result<(), Error> {
-        self.inner.channel().await.map(drop)
+        self.inner.channel().await?;
+        Ok(())
     }
 }
 

@@ -36,8 +36,8 @@ impl Client {
         self.call(Idempotent::Yes, &request, |c, r| async move {
             NotificationsClient::new(c).add(r).await
         })
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 
     /// Lists the targets.
@@ -61,8 +61,8 @@ impl Client {
             select(name),
             |c, r| async move { NotificationsClient::new(c).test(r).await },
         )
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 
     /// Removes a target with its undelivered messages.
@@ -73,7 +73,7 @@ impl Client {
         self.call(Idempotent::Yes, &select(name), |c, r| async move {
             NotificationsClient::new(c).remove(r).await
         })
-        .await
-        .map(drop)
+        .await?;
+        Ok(())
     }
 }

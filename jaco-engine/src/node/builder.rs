@@ -255,9 +255,10 @@ impl Builder {
         let runtime = runtime.ok_or(NodeError::NoRuntime)?;
         let sockets = NodeSockets::new(socket_store);
         let needs_ports = transport.as_ref().is_none_or(|t| t.needs_ports());
-        let ports = match needs_ports {
-            true => Some(PortReservation::reserve(&config, &sockets).await?),
-            false => None,
+        let ports = if needs_ports {
+            Some(PortReservation::reserve(&config, &sockets).await?)
+        } else {
+            None
         };
         let held_ports = match &ports {
             Some((api, raft)) => HeldPorts::new([api, raft])?,

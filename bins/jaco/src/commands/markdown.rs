@@ -60,9 +60,10 @@ fn usage(command: &Command, path: &str) -> String {
     for arg in command.get_arguments().filter(|a| a.is_positional() && !a.is_hide_set()) {
         let name = value_name(arg);
         let dots = if matches!(arg.get_action(), clap::ArgAction::Append) { "..." } else { "" };
-        let _ = match arg.is_required_set() {
-            true => write!(usage, " <{name}>{dots}"),
-            false => write!(usage, " [{name}]{dots}"),
+        let _ = if arg.is_required_set() {
+            write!(usage, " <{name}>{dots}")
+        } else {
+            write!(usage, " [{name}]{dots}")
         };
     }
     usage.push_str(" [options]");

@@ -37,12 +37,10 @@ impl Target {
             let linker = (!is_native).then_some(compiler);
             has_standard_library(&triple).then_some(Self { triple, linker })
         };
-        let found = match is_native {
-            true => {
-                find("musl", &["ARCH-linux-musl-gcc", "musl-gcc"]).or_else(|| find("gnu", &["cc"]))
-            }
-            false => find("musl", &["ARCH-linux-musl-gcc"])
-                .or_else(|| find("gnu", &["ARCH-linux-gnu-gcc"])),
+        let found = if is_native {
+            find("musl", &["ARCH-linux-musl-gcc", "musl-gcc"]).or_else(|| find("gnu", &["cc"]))
+        } else {
+            find("musl", &["ARCH-linux-musl-gcc"]).or_else(|| find("gnu", &["ARCH-linux-gnu-gcc"]))
         };
         found.ok_or_else(|| {
             let cross_compiler = format!("{name}-linux-gnu-gcc");

@@ -61,7 +61,9 @@ impl Keys {
             "\nPut these lines into {PUBLIC_KEYS} and commit it, \
              and into /etc/jaco/release-keys.pub on existing hosts:\n"
         ));
-        lines.iter().for_each(|line| say::data(line));
+        for line in lines.iter() {
+            say::data(line);
+        }
         Ok(())
     }
 }

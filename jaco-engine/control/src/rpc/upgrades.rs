@@ -131,5 +131,6 @@ async fn record_finish(
 ) -> Result<(), ApiError> {
     let payload = payload([("node", status.node.clone()), ("version", status.version.clone())]);
     let command = Command::RecordAudit(RecordAudit::new(AuditType::UpgradeFinished, payload));
-    membership.submit(who, "", command).await.map(drop)
+    membership.submit(who, "", command).await?;
+    Ok(())
 }

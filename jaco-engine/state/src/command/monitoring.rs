@@ -86,10 +86,14 @@ impl UpdateMonitoring {
             Self::ReportDisk(node, Some(text)) => {
                 drop(state.filling_disks.insert(*node, (at, text.clone())))
             }
-            Self::ReportDisk(node, None) => drop(state.filling_disks.remove(node)),
+            Self::ReportDisk(node, None) => {
+                state.filling_disks.remove(node);
+            }
         }
         if let Some(message) = news {
-            state.targets.values_mut().for_each(|target| target.queue(message.clone()));
+            for target in state.targets.values_mut() {
+                target.queue(message.clone());
+            }
         }
         Ok(Outcome::Done)
     }
@@ -118,9 +122,9 @@ fn set_target(
                 is_resolved: false,
                 problem: problem.clone(),
             });
-            old.map_or_else(|| open.collect(), |old| old.outbox)
-                .into_iter()
-                .for_each(|message| new.queue(message));
+            for message in old.map_or_else(|| open.collect(), |old| old.outbox) {
+                new.queue(message);
+            }
             state.targets.insert(name.to_owned(), new);
         }
         (Some(_), None) => state.announced.retain(|_, _| !state.targets.is_empty()),

@@ -73,7 +73,9 @@ impl CreateTask {
         let id = ReplicaId { deployment: deployment.clone(), service, slot: Slot::Index(*last) };
         // Scheduled times are whole seconds, so an odd millisecond never identifies one of them.
         let mut tick = Timestamp(tx.at().0 | 1);
-        if let Some(history) = row.ticks.get_mut(&task.service).filter(|_| task.is_manual_run) {
+        if task.is_manual_run
+            && let Some(history) = row.ticks.get_mut(&task.service)
+        {
             while history.run(tick).is_some() {
                 tick.0 += 2;
             }

@@ -115,7 +115,9 @@ impl ConnectionPool {
         let mut idle = self.idle.lock_anyway();
         idle.connections
             .retain(|(connection, since)| is_kept(connection, *since) && connection.is_open());
-        idle.connections.iter_mut().for_each(|(connection, _)| connection.release_memory());
+        for (connection, _) in &mut idle.connections {
+            connection.release_memory();
+        }
         let has_http2 = self.http2.sweep();
         idle.has_sweeper = has_http2 || !idle.connections.is_empty();
         idle.has_sweeper

@@ -235,7 +235,10 @@ impl<'a> TransferPlanner<'a> {
             }
         }
 
-        group.volumes.iter().try_for_each(|volume| self.check_path(volume, from))
+        for volume in &group.volumes {
+            self.check_path(volume, from)?;
+        }
+        Ok(())
     }
 
     /// Returns a move of a volume's group for each node that may take it, the best first. There is

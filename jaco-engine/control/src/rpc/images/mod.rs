@@ -162,7 +162,8 @@ async fn record_push(
     // A push that continues after an interruption is the same one.
     let request_id = format!("push-{}", Digest::of(format!("{name} {id}").as_bytes()).short());
     let command = Command::RecordAudit(RecordAudit::new(AuditType::ImagePush, payload));
-    membership.submit(who, &request_id, command).await.map(drop)
+    membership.submit(who, &request_id, command).await?;
+    Ok(())
 }
 
 fn digests<T: FromIterator<Digest>>(field: &'static str, bytes: &[Vec<u8>]) -> Result<T, ApiError> {

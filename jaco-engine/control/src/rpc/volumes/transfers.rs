@@ -226,8 +226,8 @@ async fn audit_download(
     let payload = facts.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
     membership
         .submit(who, "", Command::RecordAudit(RecordAudit::new(AuditType::VolumeDownload, payload)))
-        .await
-        .map(drop)
+        .await?;
+    Ok(())
 }
 
 /// Returns whether the caller may see all volumes of a transfer and of its backup.

@@ -168,7 +168,9 @@ impl AdoptVolumes {
             select(tx, record);
             audit(tx, record, AuditType::VolumeAdopt);
         }
-        self.volumes.iter().try_for_each(|record| refuse_split_service(tx.view(), record))?;
+        for record in &self.volumes {
+            refuse_split_service(tx.view(), record)?;
+        }
         Ok(Outcome::Done)
     }
 }
@@ -320,11 +322,12 @@ fn refuse_split_service(state: &State, record: &VolumeRecord) -> Result<(), Reje
 /// is known by its location from then on.
 pub(in crate::command) fn name_volumes(tx: &mut Transaction<'_>, deployment: &DeploymentName) {
     let state = tx.view();
-    let Some(revision) =
-        state.active_revision(deployment).filter(|_| state.supports(Feature::VolumeIdentity))
-    else {
+    let Some(revision) = state.active_revision(deployment) else {
         return;
     };
+    if !state.supports(Feature::VolumeIdentity) {
+        return;
+    }
     let used = revision.services.values().flat_map(|service| &service.schedule.volumes);
     let keys: BTreeMap<&String, String> =
         used.filter_map(|name| Some((name, key_in_revision(revision, name)?))).collect();

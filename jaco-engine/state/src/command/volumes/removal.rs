@@ -102,7 +102,10 @@ impl VolumeRemoval {
         }
         let mut users = state.stored_revisions(name).rev();
         let user = users.find(|revision| user_in(revision, volume).is_some());
-        let Some(user) = user.filter(|_| !self.force) else { return Ok(()) };
+        if self.force {
+            return Ok(());
+        }
+        let Some(user) = user else { return Ok(()) };
         let message = format!(
             "revision {} of {name} uses volume {id}, and `jaco rollback` can restore it",
             user.number

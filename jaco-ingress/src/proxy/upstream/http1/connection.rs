@@ -188,12 +188,11 @@ pub(crate) async fn exchange(
             return Err(FailedExchange { unsent: is_unsent, error: write_error.unwrap_or(error) });
         }
     };
-    let upload = match upload.is_done() {
-        true => {
-            connection.write = Some(upload.into_write());
-            None
-        }
-        false => write_error.is_none().then_some(upload),
+    let upload = if upload.is_done() {
+        connection.write = Some(upload.into_write());
+        None
+    } else {
+        write_error.is_none().then_some(upload)
     };
     connection.head_cache.keep_map(std::mem::take(request.headers));
     connection.keep_alive = head.keep_alive;
