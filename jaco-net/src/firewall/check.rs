@@ -290,7 +290,8 @@ fn check_disjoint<T: Copy>(prefixes: impl Iterator<Item = (IpNet, T)>) -> Result
     // earlier one overlaps its neighbour.
     all.sort_by_key(|(prefix, _)| (prefix.network(), prefix.prefix_len()));
     for pair in all.windows(2) {
-        let [(outer, first), (inner, second)] = [pair[0], pair[1]];
+        let (outer, first) = pair[0];
+        let (inner, second) = pair[1];
         if outer.contains(&inner) {
             return Err((inner, second, outer, first));
         }
