@@ -44,7 +44,11 @@ pub enum Error {
         source: FileError,
     },
     /// There is no compose file next to jaco.yaml.
-    #[error("no compose file in {}: expected one of {}", dir.display(), jaco_api::manifest::COMPOSE_FILE_NAMES.join(", "))]
+    #[error(
+        "no compose file in {}: expected one of {}",
+        dir.display(),
+        jaco_api::manifest::COMPOSE_FILE_NAMES.join(", ")
+    )]
     NoCompose {
         /// The directory that was searched.
         dir: PathBuf,
@@ -155,7 +159,8 @@ pub enum Error {
     Terminal(io::Error),
     /// A copy must be between a container and this machine.
     #[error(
-        "one side of a copy must be <service>:<path> or <replica>:<path>, and the other a local path or -"
+        "one side of a copy must be <service>:<path> or <replica>:<path>, \
+         and the other a local path or -"
     )]
     CopySides,
     /// A file cannot be copied as requested.
@@ -233,7 +238,11 @@ pub enum Error {
     #[error("no node has a version that can pause an upgrade")]
     UpgradeNotPaused,
     /// `doctor` found problems, which were already printed.
-    #[error("{failures} {} failed on {}", if *failures == 1 { "check" } else { "checks" }, names(nodes))]
+    #[error(
+        "{failures} {} failed on {}",
+        if *failures == 1 { "check" } else { "checks" },
+        names(nodes)
+    )]
     ChecksFailed {
         /// The number of failed checks.
         failures: usize,
@@ -436,15 +445,20 @@ impl Error {
             Self::DockerLogin { .. } => {
                 Some("run `docker login` on this machine, or leave out --from-docker")
             }
-            Self::UnknownField(e) => {
-                e.hint.as_deref().or(Some("for all keys, see docs/manifests/keys.md (packages install it under /usr/share/doc/jaco)"))
+            Self::UnknownField(e) => e.hint.as_deref().or(Some(
+                "for all keys, see docs/manifests/keys.md (packages install it under \
+                 /usr/share/doc/jaco)",
+            )),
+            Self::Usage { hint, .. } | Self::Refused { hint, .. } | Self::Host { hint, .. } => {
+                Some(hint)
             }
-            Self::Usage { hint, .. } | Self::Refused { hint, .. } | Self::Host { hint, .. } => Some(hint),
             Self::TokenMissing => Some("pass --token or set JACO_TOKEN"),
             Self::CaMissing { .. } => {
                 Some("copy it from a node (/var/lib/jaco/node/ca.crt), or pass --ca-fingerprint")
             }
-            Self::NoCompose { .. } => Some("run the command in the project's directory, or name the file with -f"),
+            Self::NoCompose { .. } => {
+                Some("run the command in the project's directory, or name the file with -f")
+            }
             Self::NoTerminal => Some("leave out -t when the input is a pipe"),
             Self::Context(ContextError::Unknown { .. }) => {
                 Some("`jaco context list` shows the contexts")
@@ -456,15 +470,21 @@ impl Error {
                 Some("draining continues; to cancel it, use `jaco node uncordon`")
             }
             Self::UpgradeIncomplete { .. } => Some(
-                "run `jaco cluster upgrade resume` to continue, or `jaco cluster upgrade abort` to roll back to the previous version",
+                "run `jaco cluster upgrade resume` to continue, or `jaco cluster upgrade abort` to \
+                 roll back to the previous version",
             ),
             Self::UpgradeNotPaused => Some("press Ctrl-C in the command that upgrades the cluster"),
-            Self::ChecksFailed { .. } => Some("each check is explained in docs/operations/doctor.md (packages install it under /usr/share/doc/jaco)"),
+            Self::ChecksFailed { .. } => Some(
+                "each check is explained in docs/operations/doctor.md (packages install it under \
+                 /usr/share/doc/jaco)",
+            ),
             Self::Docker { .. } => {
                 Some("check that `docker image list` works on this machine and lists the image")
             }
             Self::SelfUpgrade { hint, .. } => hint.as_deref(),
-            Self::NotReached { .. } | Self::NotInTime { follows_change: false, .. } => Some("`jaco status` and `jaco events` show more"),
+            Self::NotReached { .. } | Self::NotInTime { follows_change: false, .. } => {
+                Some("`jaco status` and `jaco events` show more")
+            }
             Self::NotInTime { .. } => {
                 Some("the change was applied and continues; `jaco status` shows its progress")
             }
