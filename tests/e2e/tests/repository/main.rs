@@ -8,5 +8,6 @@ mod features;
 mod layers;
 mod ports;
 mod purity;
+mod readability;
 mod source_text;
 mod stacks;
