@@ -3,10 +3,9 @@
 //! The text of a test does not show whether a port is still used after its socket was closed, for example by a stopped
 //! server. So no test leaves the port of a listener to the system.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::fs;
+
+use crate::source_text::{list_sources, workspace};
 
 /// The folders and files that are not checked.
 const UNCHECKED: &[&str] = &[
@@ -17,31 +16,6 @@ const UNCHECKED: &[&str] = &[
     // A published crate cannot depend on one for tests. This fake keeps its listener until the test ends.
     "jaco-backup/s3/src/testing.rs",
 ];
-
-fn workspace() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in `tests`")
-}
-
-/// Collects the Rust files below a folder, without hidden folders and build directories.
-fn collect_sources(folder: &Path, into: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).expect("a readable folder") {
-        let entry = entry.expect("a readable entry");
-        let path = entry.path();
-        let is_skipped = entry.file_name().to_string_lossy().starts_with('.')
-            || entry.file_name() == "target"
-            || path.join("CACHEDIR.TAG").exists()
-            || UNCHECKED.iter().any(|unchecked| path.ends_with(unchecked));
-        if is_skipped {
-            continue;
-        }
-
-        if entry.file_type().expect("a known type").is_dir() {
-            collect_sources(&path, into);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            into.push(path);
-        }
-    }
-}
 
 /// Returns true if a line of code lets the system choose the port of a server.
 fn leaves_port_to_system(line: &str) -> bool {
@@ -54,8 +28,8 @@ fn leaves_port_to_system(line: &str) -> bool {
 
 #[test]
 fn no_test_leaves_the_port_of_a_server_to_the_system() {
-    let mut files = Vec::new();
-    collect_sources(workspace(), &mut files);
+    let mut files = list_sources(workspace());
+    files.retain(|file| !UNCHECKED.iter().any(|folder| file.starts_with(workspace().join(folder))));
 
     let mut found = Vec::new();
     for file in files {

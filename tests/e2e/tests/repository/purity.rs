@@ -1,11 +1,6 @@
 //! Checks that deciding code is synchronous and pure: no runtime, network, clock, randomness or hash-map order.
 
-use crate::source_text;
-
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use crate::source_text::{self, contains_word, shipped_sources, workspace};
 
 /// Modules that decide, relative to the workspace.
 const DECIDING: &[&str] = &[
@@ -125,47 +120,6 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "its wrapper has no iteration, so its order is never visible",
     ),
 ];
-
-/// Collects the sources of a file or folder. A path that does not exist is an error: the module has moved.
-fn collect_sources(path: &Path, into: &mut Vec<PathBuf>) {
-    assert!(path.exists(), "{} does not exist: correct the path in this test", path.display());
-    if path.is_file() && path.extension().is_some_and(|e| e == "rs") {
-        into.push(path.to_owned());
-    } else if path.is_dir() {
-        for entry in fs::read_dir(path).expect("a readable source folder") {
-            collect_sources(&entry.expect("a readable entry").path(), into);
-        }
-    }
-}
-
-/// Returns the sources below `path` that ship. Tests may use everything.
-fn shipped_sources(path: &Path) -> Vec<(PathBuf, String)> {
-    let mut files = Vec::new();
-    collect_sources(path, &mut files);
-    let is_test = |file: &PathBuf| {
-        file.components().any(|part| matches!(part.as_os_str().to_str(), Some("tests" | "testing")))
-            || file.file_stem().is_some_and(|stem| stem.to_string_lossy().ends_with("tests"))
-    };
-    files.retain(|file| {
-        !is_test(&file.strip_prefix(workspace()).expect("a file of ours").to_owned())
-    });
-    let read = |file: PathBuf| {
-        let text = fs::read_to_string(&file).expect("a readable source file");
-        (file, source_text::without_test_module(&text))
-    };
-    files.into_iter().map(read).collect()
-}
-
-fn workspace() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the crate is in `tests`")
-}
-
-/// Returns true if a line contains this word, and not only a longer one that begins with it.
-fn contains_word(line: &str, word: &str) -> bool {
-    let goes_on = |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
-    let open = word.ends_with("::") || word == "std::net::Tcp";
-    line.match_indices(word).any(|(at, _)| open || !goes_on(&line[at + word.len()..]))
-}
 
 #[test]
 fn deciding_code_names_nothing_impure() {

@@ -1,51 +1,18 @@
 //! Checks the layout of product code where rustfmt and clippy do not.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
-
-use crate::source_text::without_test_module;
+use crate::source_text::{shipped_sources, workspace};
 
 /// The `max_width` of rustfmt.toml.
 const MAX_COLUMNS: usize = 100;
 
-/// The names of files and directories that contain no handwritten product code.
-const SKIPPED: [&str; 6] = ["benches", "generated", "protobuf", "target", "testing", "tests"];
-
-/// A file of product code, without its test module.
-struct ProductSource {
-    path: PathBuf,
-    text: String,
-}
-
-fn collect_sources(directory: &Path, sources: &mut Vec<ProductSource>) {
-    for entry in fs::read_dir(directory).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_stem().unwrap().to_string_lossy();
-        if name.starts_with('.') || name.ends_with("_tests") || SKIPPED.contains(&&*name) {
-            continue;
-        }
-
-        if path.is_dir() {
-            collect_sources(&path, sources);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let text = without_test_module(&fs::read_to_string(&path).unwrap());
-            sources.push(ProductSource { path, text });
-        }
-    }
-}
-
 /// Lists the lines of product code that break a rule. The rule gets the text from the start of a
 /// line to the end of its file.
 fn find_violations(is_violation: fn(&str) -> bool) -> Vec<String> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
-    let mut sources = Vec::new();
-    collect_sources(workspace, &mut sources);
+    let sources = shipped_sources(workspace());
     assert!(sources.len() > 500, "found only {} files of product code", sources.len());
 
     let mut violations = Vec::new();
-    for ProductSource { path, text } in &sources {
+    for (path, text) in &sources {
         let mut offset = 0;
         for (index, line) in text.split_inclusive('\n').enumerate() {
             if is_violation(&text[offset..]) {
