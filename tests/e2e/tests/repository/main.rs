@@ -9,5 +9,6 @@ mod layers;
 mod ports;
 mod purity;
 mod readability;
+mod released_shapes;
 mod source_text;
 mod stacks;
