@@ -1,6 +1,6 @@
 //! Operates a cluster of two embedded nodes with the calls and types that 0.1.2 has added, and checks their results.
 //!
-//! It was written and run against the API of 0.1.2.
+//! It was written against the API of 0.1.2.
 
 mod monitoring;
 mod routes;
