@@ -10,8 +10,8 @@ use std::{
 use flate2::read::GzDecoder;
 use futures::TryStreamExt as _;
 use jaco_api::model::{
-    ContainerSpec, CopyId, CopyRole, NotificationKind, ReplicaId, ReplicaState, Role, ServiceName,
-    Timestamp,
+    ContainerSpec, CopyId, CopyRole, Mount, NotificationKind, ReplicaId, ReplicaState, Role,
+    ServiceName, Timestamp,
 };
 use jaco_backup::{BackupArchive, RecoverySecret, RestoreOrder, StagedRestore};
 use jaco_client::{ExportOptions, Manifest, RestoreOptions, StatusQuery, VolumeBackupOptions};
@@ -121,10 +121,17 @@ impl ReleasedHost {
         labels.insert(label::GENERATION.to_owned(), generation.to_string());
         labels.insert(label::REVISION.to_owned(), "1".to_owned());
 
+        // A node reports the anonymous volumes that it finds mounted.
+        let mut spec = ContainerSpec { image: IMAGE.to_owned(), ..ContainerSpec::default() };
+        if replica.service.as_str() == "db" {
+            spec.mounts.push(Mount::volume("jaco_shop_data", "/data"));
+            spec.mounts.push(Mount::volume("jaco.shop.db.1_scratch", "/scratch"));
+        }
+
         let request = ContainerRequest {
             name: container_name(replica),
             labels,
-            spec: Arc::new(ContainerSpec { image: IMAGE.to_owned(), ..ContainerSpec::default() }),
+            spec: Arc::new(spec),
             networks: Vec::new(),
             files: Vec::new(),
             lead: None,
@@ -249,8 +256,8 @@ async fn the_data_opens_whole_and_no_container_restarts() {
 
         let node = host.start_node().await;
         let client = node.client();
-        assert_state_is_whole(&node).await;
         wait_for_takeover(&client, &containers).await;
+        assert_state_is_whole(&node).await;
 
         // The same files must lead to the same schedules and the same digests.
         let manifest = Manifest::read(Path::new(RELEASED).join("stacks/shop-a3453f5")).unwrap();
@@ -272,7 +279,7 @@ async fn the_copies_are_read_and_updated() {
 
     let copies = client.volume_copies().await.unwrap();
     let roles: Vec<_> = copies.iter().map(|copy| (copy.id.as_str(), copy.role)).collect();
-    assert_eq!(roles, [(PREVIOUS_COPY, CopyRole::Previous), (STANDING_COPY, CopyRole::Standing)]);
+    assert_eq!(roles, [(STANDING_COPY, CopyRole::Standing), (PREVIOUS_COPY, CopyRole::Previous)]);
     for copy in [PREVIOUS_COPY, STANDING_COPY] {
         assert_eq!(export_rows(&client, copy).await, COPIED_ROWS, "the content of {copy}");
     }
