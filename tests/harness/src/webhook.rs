@@ -2,7 +2,7 @@
 
 use std::{
     io::{self, BufReader, Write as _},
-    net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpListener, TcpStream},
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -32,13 +32,13 @@ struct Inbox {
 }
 
 impl WebhookReceiver {
-    /// Listens on a free port of an address of this machine.
+    /// Listens on an address of this machine.
     ///
     /// # Errors
     /// The address cannot be used.
-    pub fn start(address: Ipv4Addr) -> io::Result<Self> {
-        let listener = TcpListener::bind((address, 0))?;
-        let receiver = Self { at: listener.local_addr()?, inbox: Arc::default() };
+    pub fn start(at: SocketAddr) -> io::Result<Self> {
+        let listener = TcpListener::bind(at)?;
+        let receiver = Self { at, inbox: Arc::default() };
 
         let inbox = Arc::clone(&receiver.inbox);
         thread::spawn(move || {

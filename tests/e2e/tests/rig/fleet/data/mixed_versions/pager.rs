@@ -11,6 +11,8 @@ use super::super::{
     testbed::Testbed,
 };
 
+/// The port of the switch at which notifications arrive.
+const WEBHOOK_PORT: u16 = 8092;
 /// A problem is announced when it has lasted for a minute, or has been gone for a minute.
 const MESSAGE_TIMEOUT: Timeout = Timeout(Duration::from_secs(180));
 
@@ -23,7 +25,8 @@ pub(super) struct Pager {
 
 impl Pager {
     pub(super) fn add(testbed: &Testbed<'_>, cli: &Cli) -> Outcome<Self> {
-        let receiver = WebhookReceiver::start(testbed.fleet.cluster().rig().gateway())?;
+        let switch = testbed.fleet.cluster().rig().gateway();
+        let receiver = WebhookReceiver::start((switch, WEBHOOK_PORT).into())?;
         cli.run(&["notify", "add", "pager", "--webhook", &receiver.url()])?;
 
         let constraint = "    deploy: {placement: {constraints: [node.labels.gpu == large]}}\n";
