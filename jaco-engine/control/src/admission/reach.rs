@@ -111,7 +111,7 @@ impl Reach<'_> {
                 OUTDATED_NODES_HINT,
             );
         }
-        spec.join(&owner, &network);
+        spec.join(owner, network);
         let mut others = state.live_revisions().filter(|(other, _)| *other != own);
         let other = others.find(|(other, revision)| {
             revision.networks.iter().any(|(key, spec)| state.name_network(other, key, spec) == text)
