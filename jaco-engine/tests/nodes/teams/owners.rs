@@ -70,10 +70,8 @@ async fn a_volume_that_was_given_read_only_does_not_become_writable() {
     teams.b.put_content(digest, file).await.unwrap();
     let label = format!("jaco.io/content-of.jaco_a-app_data={digest}");
     let filler = format!("volumes: ['data:/data:ro'], deploy: {{labels: ['{label}']}}");
-    assert_eq!(
-        code(teams.b.apply(manifest("b-app", &filler, theirs)).await),
-        ErrorCode::PermissionDenied
-    );
+    let applied = teams.b.apply(manifest("b-app", &filler, theirs)).await.unwrap();
+    assert!(!applied.changed, "a label cannot make a node deliver files to the volume");
 
     let volumes = teams.a.volume_details(false).await.unwrap();
     let users: Vec<&str> = volumes[0].users.iter().map(|user| user.deployment.as_str()).collect();
