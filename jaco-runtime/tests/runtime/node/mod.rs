@@ -85,8 +85,8 @@ impl<E: ContainerRuntime + Clone> Node<E> {
     pub(crate) fn advance(&self, id: &str, spec: ContainerSpec) {
         self.change_replica(id, |r| {
             r.retired = r.spec.iter().map(|old| (r.revision, old.clone())).collect();
-            r.generation = r.generation + 1;
-            r.revision = r.revision + 1;
+            r.generation += 1;
+            r.revision += 1;
             r.spec = Some(Arc::new(spec));
             r.prepare = None;
             r.prepared = None;
