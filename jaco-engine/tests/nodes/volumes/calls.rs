@@ -45,27 +45,43 @@ async fn make_every_call(site: &Site) {
     }
 }
 
-fn sends_typed_calls(site: &Site) -> bool {
-    let membership = site.nodes[0].node.membership().unwrap();
+fn sends_typed_calls(host: &TestNode) -> bool {
+    let membership = host.node.membership().unwrap();
     membership.state.newest().supports(Feature::TypedVolumeCalls)
+}
+
+/// Restarts `b` as after an upgrade that is not finished, so that the cluster counts it as 0.1.2.
+async fn hold_b_at_0_1_2(site: &mut Site) {
+    let TestNode { node, runtime, dir } = site.nodes.pop().unwrap();
+    node.shutdown().await.unwrap();
+
+    let data = dir.path().join("data");
+    fs::create_dir_all(data.join("upgrade")).unwrap();
+    fs::write(data.join("upgrade/held-version"), "0.1.2\n").unwrap();
+    let node = start_node(data, "b", &runtime).await;
+    site.nodes.push(TestNode { node, runtime, dir });
+
+    for host in &site.nodes {
+        wait_until_ready(&host.client(), 2).await;
+        eventually(&host.client(), "the held version", |_| async {
+            (!sends_typed_calls(host)).then_some(())
+        })
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_call_works_between_current_nodes() {
     let site = Site::start(&NODES[..2]).await;
-    assert!(sends_typed_calls(&site));
+    assert!(site.nodes.iter().all(sends_typed_calls));
 
     make_every_call(&site).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_works_while_the_nodes_can_return_to_0_1_2() {
-    let site = Site::start_with(&NODES[..2], |data_dir| {
-        fs::create_dir_all(data_dir.join("upgrade")).unwrap();
-        fs::write(data_dir.join("upgrade/held-version"), "0.1.2\n").unwrap();
-    })
-    .await;
-    assert!(!sends_typed_calls(&site));
+async fn every_call_works_while_a_node_can_return_to_0_1_2() {
+    let mut site = Site::start(&NODES[..2]).await;
+    hold_b_at_0_1_2(&mut site).await;
 
     make_every_call(&site).await;
 }

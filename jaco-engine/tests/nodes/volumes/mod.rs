@@ -94,11 +94,6 @@ async fn deploy(client: &Client, manifest: &Manifest) -> Applied {
 
 impl Site {
     async fn start(names: &[&str]) -> Self {
-        Self::start_with(names, |_| {}).await
-    }
-
-    /// Starts the nodes after `prepare` has been called with each data directory.
-    async fn start_with(names: &[&str], prepare: impl Fn(&Path)) -> Self {
         let mut nodes: Vec<TestNode> = Vec::new();
         for name in names {
             let dir = tempfile::tempdir().unwrap();
@@ -107,7 +102,6 @@ impl Site {
             for image in ["pg:15", "pg:16", "app:1", "app:2", "dump:1"] {
                 runtime.add_image(image);
             }
-            prepare(&dir.path().join("data"));
             let node = start_node(dir.path().join("data"), name, &runtime).await;
             nodes.push(TestNode { node, runtime, dir });
         }
