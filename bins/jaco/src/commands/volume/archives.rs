@@ -17,7 +17,7 @@ use jaco_durable::{Draft, directory_of};
 use super::{
     compat::{NodeAsSource, NodeAsTarget},
     follow::show_progress,
-    report::{finish, print_dry_run},
+    report::{finish, print_dry_run, warn_if_created},
     transfers::TransferTimeLimit,
 };
 use crate::{
@@ -223,6 +223,7 @@ pub(super) async fn import(
             open_archive(path).await?;
         }
         let plan = volume.plan_import(&options).await?;
+        warn_if_created(&plan, client, out).await?;
         return print_dry_run(&plan, &describe_import(&plan), out);
     }
 

@@ -66,6 +66,25 @@ pub(super) fn print_dry_run(
     out.result(plan, |out| out.line(&format!("Would {action}")))
 }
 
+/// Warns if a planned import or clone would not replace a volume but create one, because a mistyped
+/// name has the same effect.
+pub(super) async fn warn_if_created(
+    plan: &VolumeTransfer,
+    client: &Client,
+    out: &Output,
+) -> Result<(), Error> {
+    let Some(destination) = &plan.destination else { return Ok(()) };
+
+    let volumes = client.volume_details(false).await?;
+    if volumes.iter().all(|volume| volume.id != destination.id) {
+        let VolumeRef { id, deployment, .. } = destination;
+        out.warn(&format!(
+            "there is no volume {id}; it would be created for the deployment {deployment}"
+        ));
+    }
+    Ok(())
+}
+
 /// Prints that a transfer has started, and follows it if the user waits.
 pub(super) async fn announce(
     transfer: &VolumeTransfer,

@@ -9,7 +9,7 @@ use jaco_client::{Client, CloneOptions, EvacuateOptions, MoveOptions};
 use super::{
     compat::NodeAsSource,
     follow::{follow, wait_for},
-    report::{announce, describe_plan, describe_result, finish, print_dry_run},
+    report::{announce, describe_plan, describe_result, finish, print_dry_run, warn_if_created},
 };
 use crate::{
     args::complete,
@@ -115,6 +115,7 @@ pub(super) async fn run_clone(
 
     if args.dry_run {
         let plan = destination.plan_clone_from(args.source, &options).await?;
+        warn_if_created(&plan, client, out).await?;
         return print_dry_run(&plan, &format!("clone {}", describe_plan(&plan)), out);
     }
 

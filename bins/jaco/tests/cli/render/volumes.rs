@@ -290,7 +290,7 @@ async fn the_deprecated_node_flag_keeps_its_meaning_and_its_output() {
     // The volume is on both nodes, and the fake prefers node-a, so the output shows the selection.
     for (command, flag, expected) in [
         ("move shop/data --dry-run", "--from", "from node-b"),
-        ("clone shop/data staging/data --dry-run", "--from", "from node-b"),
+        ("clone shop/data shop/files --dry-run", "--from", "from node-b"),
         ("export shop/data", "--from", ""),
         ("import shop/data --dry-run", "--to", "on node-b"),
         ("restore shop/data --dry-run", "--to", "on node-b"),
@@ -324,4 +324,16 @@ async fn a_dry_run_of_an_import_changes_nothing() {
     std::fs::write(&file, "rows").unwrap();
     assert_eq!(jaco(&fake, &command).await, "Would import into shop/data on node-b\n");
     assert!(fake.edit_transfers(|t| t.transfers.is_empty() && t.archives.is_empty()));
+}
+
+#[tokio::test]
+async fn a_dry_run_says_that_it_would_create_its_destination() {
+    for (line, is_created) in [
+        ("volume clone shop/data shpo/data --dry-run --from node-b", true),
+        ("volume clone shop/data shop/files --dry-run --from node-b", false),
+    ] {
+        let text = jaco(&shop_with_volumes(), &Vec::from_iter(line.split(' '))).await;
+        assert!(text.contains("Would "), "{text}");
+        assert_eq!(text.contains("there is no volume shpo/data"), is_created, "{text}");
+    }
 }
