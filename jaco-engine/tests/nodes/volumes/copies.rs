@@ -54,6 +54,9 @@ async fn an_import_replaces_everything_or_nothing_and_can_be_undone() {
         ErrorCode::TransferFailed
     );
     assert_eq!(code(import(client, "shop/dtaa", tar.clone()).await), ErrorCode::VolumeNotFound);
+    let elsewhere = ImportOptions::new().with_target_node(node("a"));
+    let refusal = client.volume("shop/data").plan_import(&elsewhere).await.unwrap_err();
+    assert!(format!("{refusal:?}").contains("it is on b"), "{refusal:?}");
     let plan = client.volume("shop/data").plan_import(&ImportOptions::new()).await.unwrap();
     assert_eq!(plan.services, ["shop/db"]);
     assert!(client.transfers().await.unwrap().iter().all(|transfer| transfer.id != plan.id));

@@ -177,13 +177,22 @@ pub(super) fn find_changeable<'a>(
         permit_change(who, &record.volume.deployment)?;
     }
     match (records.is_empty(), node) {
-        (true, Some(node)) => Err(ApiError::new(
-            ErrorCode::VolumeNotFound,
-            format!("{} has no volume {name}", node.name),
-        )),
+        (true, Some(node)) => Err(absent_from(state, who, name, node)),
         (true, None) => Err(unknown(name)),
         (false, _) => Ok(records),
     }
+}
+
+/// Returns the error for a volume that a node does not have. It says where the volume is, if the
+/// caller may know that.
+fn absent_from(state: &State, who: &Principal, name: &str, node: &Node) -> ApiError {
+    let error =
+        ApiError::new(ErrorCode::VolumeNotFound, format!("{} has no volume {name}", node.name));
+    let Ok(records) = find_changeable(state, who, name, None) else { return error };
+
+    let nodes: Vec<String> =
+        records.iter().map(|record| state.node_name(record.volume.node).to_string()).collect();
+    error.with("hint", format!("it is on {}", nodes.join(" and ")))
 }
 
 /// Returns a row for a volume that an active revision declares and that no node has yet.
