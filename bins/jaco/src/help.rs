@@ -1,6 +1,6 @@
 //! Groups the commands by task in `jaco --help`, and answers Compose spellings that JACO lacks.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, iter};
 
 use clap::{
     Command, CommandFactory as _,
@@ -75,8 +75,8 @@ impl HelpPosition {
     }
 }
 
-/// Compose's commands and options, and their replacements.
-const ALTERNATIVES: [(&[&str], &str); 17] = [
+/// Commands and options that people expect, mostly from Compose, and their replacements.
+const ALTERNATIVES: &[(&[&str], &str)] = &[
     (
         &["run --service-ports", "run --publish", "run -P", "run -p"],
         "`jaco port-forward TASK PORT` reaches a task",
@@ -100,6 +100,9 @@ const ALTERNATIVES: [(&[&str], &str); 17] = [
     (&["up --force-recreate"], "`jaco restart` recreates containers"),
     (&["up --scale"], "use `jaco scale SERVICE=N`"),
     (&["up --wait-timeout"], "use `--wait=DURATION`"),
+    (&["volume export --to"], "`--output FILE` names the archive, and `--from NODE` the source"),
+    (&["volume import --from"], "`--input FILE` names the archive, and `--to NODE` the target"),
+    (&["volume restore --from"], "`--at TIME` selects the backup, and `--to NODE` the target"),
 ];
 
 /// Returns the parser of the command line, with grouped help.
@@ -128,7 +131,7 @@ pub(crate) fn build_parser() -> Command {
         .help_template(template + "\n{all-args}{after-help}")
 }
 
-/// Returns a better error if the process was called with a command or option that only Compose has.
+/// Returns a better error if the process was called with a command or option that JACO lacks.
 pub(crate) fn suggest_alternative(error: &clap::Error) -> Option<clap::Error> {
     let unknown = match error.kind() {
         ErrorKind::InvalidSubcommand => error.get(ContextKind::InvalidSubcommand)?,
@@ -137,11 +140,18 @@ pub(crate) fn suggest_alternative(error: &clap::Error) -> Option<clap::Error> {
     };
 
     let matches = Cli::command().ignore_errors(true).try_get_matches().ok()?;
-    let typed = match matches.subcommand_name() {
-        Some(parent) => format!("{parent} {unknown}"),
-        None => unknown.to_string(),
-    };
+    let commands = iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
+    let mut words: Vec<String> = commands.map(|(name, _)| name.to_owned()).collect();
+    let unknown = unknown.to_string();
 
+    // `mv` takes its target as a second argument.
+    if words == ["volume", "move"] && !unknown.starts_with('-') {
+        let message = format!("`jaco volume move` takes one volume\nhint: use `--to {unknown}`\n");
+        return Some(clap::Error::raw(error.kind(), message));
+    }
+
+    words.push(unknown);
+    let typed = words.join(" ");
     let (_, hint) =
         ALTERNATIVES.iter().find(|(spellings, _)| spellings.contains(&typed.as_str()))?;
     Some(clap::Error::raw(error.kind(), format!("there is no `jaco {typed}`\nhint: {hint}\n")))

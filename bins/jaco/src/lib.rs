@@ -95,13 +95,11 @@ fn explain_wait() -> Option<String> {
 
 /// Replaces an error of the parser with a better one, if its cause is a common mistake.
 fn explain_usage_error(mut error: clap::Error) -> clap::Error {
-    if let Some(alternative) = help::suggest_alternative(&error) {
-        return alternative;
-    }
     if let Some(hint) = explain_wait() {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
+        return error;
     }
-    error
+    help::suggest_alternative(&error).unwrap_or(error)
 }
 
 fn usage(error: &clap::Error) -> ExitCode {
