@@ -12,6 +12,7 @@ use jaco_client::{Goal, ManifestError, NodeGoal, context::ContextError, describe
 
 use crate::{
     client_hint::client_hint,
+    commands::audit::suggest_audit_types,
     output::{Printable, style},
 };
 
@@ -88,7 +89,7 @@ pub enum Error {
     #[error("--grep: {0}")]
     Pattern(#[from] regex::Error),
     /// The audit type does not exist.
-    #[error("unknown audit type {name:?}; the types are {}", audit_types())]
+    #[error("unknown audit type {name:?}; {}", suggest_audit_types(name))]
     AuditType {
         /// The type as given.
         name: String,
@@ -357,11 +358,6 @@ fn problems(diagnostics: &[Diagnostic]) -> String {
 
 fn names(nodes: &[NodeName]) -> String {
     nodes.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
-}
-
-fn audit_types() -> String {
-    let all: Vec<_> = jaco_api::model::AuditType::ALL.iter().map(|k| k.as_str()).collect();
-    all.join(", ")
 }
 
 impl Error {

@@ -34,7 +34,7 @@ pub struct AuditArgs {
 /// Prints the entries.
 ///
 /// # Errors
-/// When a type does not exist. The message lists all types.
+/// When a type does not exist.
 pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
     let query = AuditQuery::default()
@@ -69,10 +69,24 @@ pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<
 }
 
 fn parse_types(names: &[String]) -> Result<Vec<AuditType>, Error> {
-    names
-        .iter()
-        .map(|name| name.parse().map_err(|_| Error::AuditType { name: name.clone() }))
-        .collect()
+    let parse = |name: &String| {
+        let usual_spelling = name.trim().to_lowercase().replace('-', "_");
+        usual_spelling.parse().map_err(|_| Error::AuditType { name: name.clone() })
+    };
+    names.iter().map(parse).collect()
+}
+
+/// Names the type that a misspelled name probably means, or else all types.
+pub(crate) fn suggest_audit_types(name: &str) -> String {
+    const MAX_EDITS: usize = 3;
+
+    let name = name.to_lowercase();
+    let known: Vec<&str> = AuditType::ALL.iter().map(AuditType::as_str).collect();
+    let by_edits = known.iter().map(|known| (strsim::osa_distance(&name, known), known));
+    match by_edits.min() {
+        Some((edits, nearest)) if edits <= MAX_EDITS => format!("did you mean `{nearest}`?"),
+        _ => format!("the types are {}", known.join(", ")),
+    }
 }
 
 fn node(event: &AuditRecord) -> &str {
@@ -97,4 +111,17 @@ fn table(events: &[AuditRecord]) -> Table {
         ]);
     }
     table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_type_is_found_in_any_case_and_suggested_if_misspelled() {
+        let typed = ["VOLUME_RESTORE".to_owned(), "Volume-Restore".to_owned()];
+        assert_eq!(parse_types(&typed).unwrap(), vec![AuditType::VolumeRestore; 2]);
+        assert_eq!(suggest_audit_types("volume_restor"), "did you mean `volume_restore`?");
+        assert!(suggest_audit_types("everything").starts_with("the types are cluster_init, "));
+    }
 }
