@@ -1,7 +1,7 @@
 //! Chooses the package for a host by the file names of a release, and installs it.
 
 use std::{
-    env, fs,
+    env, fs, io,
     path::{Path, PathBuf},
 };
 
@@ -101,13 +101,10 @@ impl Packages {
 
         let mut found = Vec::new();
         for path in named {
-            let metadata = fs::metadata(path).map_err(|source| Error::Local {
-                operation: "read",
-                path: path.clone(),
-                source,
-            })?;
-            let listed = if metadata.is_dir() {
-                list(path)
+            let unreadable =
+                |source| Error::Local { operation: "read", path: path.clone(), source };
+            let listed = if fs::metadata(path).map_err(unreadable)?.is_dir() {
+                list(path).map_err(unreadable)?
             } else {
                 Vec::from_iter(Package::from_path(path))
             };
@@ -158,18 +155,18 @@ fn list_beside_binary() -> Vec<Package> {
     let Ok(binary) = env::current_exe() else { return Vec::new() };
     let Some(directory) = binary.parent() else { return Vec::new() };
 
-    let mut found = list(directory);
+    // Nobody has named this directory, so it may be unreadable.
+    let mut found = list(directory).unwrap_or_default();
     found.retain(|package| release_numbers(&package.version) == release_numbers(build::VERSION));
     found
 }
 
-fn list(directory: &Path) -> Vec<Package> {
-    fs::read_dir(directory)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter_map(|entry| Package::from_path(&entry.path()))
-        .collect()
+fn list(directory: &Path) -> io::Result<Vec<Package>> {
+    let mut packages = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        packages.extend(Package::from_path(&entry?.path()));
+    }
+    Ok(packages)
 }
 
 #[cfg(test)]
