@@ -5,11 +5,15 @@
 //! clocks are simulated ([`jaco_engine::testing`]). The [`invariants`] are checked at every step. At the
 //! end, all faults are removed and the cluster must reach its desired state ([`run()`]).
 //!
+//! With `--ledger`, a seed instead determines what an operator does to volumes with real contents
+//! ([`ledger`]).
+//!
 //! The same seed always gives the same run: each process runs one seed, which determines all random values
 //! ([`entropy`]).
 
 pub mod entropy;
 pub mod invariants;
+pub mod ledger;
 pub mod run;
 pub mod runner;
 pub mod sabotage;

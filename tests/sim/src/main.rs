@@ -5,7 +5,7 @@ use std::{io::Write as _, process::ExitCode, time::Duration};
 use clap::Parser;
 use jaco_sim::{
     Options, entropy,
-    runner::{SeedPlan, SeedResult, lower_priority, run_all},
+    runner::{RunKind, SeedPlan, SeedResult, lower_priority, run_all},
     sabotage::Sabotage,
 };
 
@@ -37,9 +37,24 @@ struct Arguments {
     /// Prints the logs of the nodes with this filter, as in RUST_LOG; needs --seed.
     #[arg(long, requires = "seed")]
     log: Option<String>,
+    /// Runs an operator on volumes with contents, and keeps a ledger of them.
+    #[arg(long, conflicts_with = "sabotage")]
+    ledger: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
+}
+
+impl Arguments {
+    fn kind(&self) -> RunKind {
+        if self.ledger { RunKind::Ledger } else { RunKind::Faults(self.sabotage) }
+    }
+
+    /// Returns the command that prints the events of a seed.
+    fn describe_repetition(&self, seed: u64) -> String {
+        let options = self.kind().to_arguments().into_iter().map(|option| format!(" {option}"));
+        format!("cargo run -p jaco-sim -- --seed {seed} --trace{}", String::from_iter(options))
+    }
 }
 
 fn range(text: &str) -> Result<std::ops::Range<u64>, String> {
@@ -66,7 +81,12 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     entropy::use_seed(seed);
     let options = Options { seed, trace: arguments.trace, sabotage: arguments.sabotage };
     let run = std::thread::Builder::new().name("simulation".to_owned()).stack_size(8 << 20);
-    let run = run.spawn(move || jaco_sim::run(options)).map(std::thread::JoinHandle::join);
+    let kind = arguments.kind();
+    let simulate = move || match kind {
+        RunKind::Faults(_) => jaco_sim::run(options),
+        RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
+    };
+    let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
     let report = match run {
         Ok(Ok(Ok(report))) => report,
         Ok(Ok(Err(error))) => {
@@ -97,8 +117,10 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
             }
             say(&format!(
                 "seed {seed}: BROKEN {}: {}\ntrace {hash:016x} of {lines}\n\
-                 again: cargo run -p jaco-sim -- --seed {seed} --trace",
-                violation.invariant, violation.what
+                 again: {}",
+                violation.invariant,
+                violation.what,
+                arguments.describe_repetition(seed)
             ));
             ExitCode::FAILURE
         }
@@ -130,7 +152,7 @@ fn many(arguments: &Arguments) -> ExitCode {
         time: minutes.map(|m| Duration::from_secs_f64(m * 60.0)),
         jobs: arguments.jobs,
         keep_going: arguments.keep_going,
-        sabotage: arguments.sabotage,
+        kind: arguments.kind(),
     };
     let began = std::time::Instant::now();
     let on_result = |ran: &SeedResult| say(ran.output.trim_end());
@@ -141,7 +163,7 @@ fn many(arguments: &Arguments) -> ExitCode {
             let took = began.elapsed().as_secs_f64();
             say(&format!("{ran} seeds in {took:.1} s, {failed} failed"));
             for ran in &summary.failed {
-                say(&format!("failed: cargo run -p jaco-sim -- --seed {} --trace", ran.seed));
+                say(&format!("failed: {}", arguments.describe_repetition(ran.seed)));
             }
             if failed == 0 && ran > 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
         }

@@ -25,6 +25,27 @@ pub fn lower_priority() {
     let _ = rustix::process::nice(NICENESS);
 }
 
+/// What a seed determines.
+#[derive(Debug, Clone, Copy)]
+pub enum RunKind {
+    /// Operations and faults, perhaps with a fault that violates an invariant on purpose.
+    Faults(Option<Sabotage>),
+    /// The commands of an operator for volumes with contents.
+    Ledger,
+}
+
+impl RunKind {
+    /// Returns the options of `jaco-sim` that select this kind.
+    #[must_use]
+    pub fn to_arguments(self) -> Vec<&'static str> {
+        match self {
+            Self::Faults(None) => Vec::new(),
+            Self::Faults(Some(sabotage)) => vec!["--sabotage", sabotage.word()],
+            Self::Ledger => vec!["--ledger"],
+        }
+    }
+}
+
 /// The seeds to run and the options for them.
 #[derive(Debug, Clone)]
 pub struct SeedPlan {
@@ -40,8 +61,8 @@ pub struct SeedPlan {
     pub jobs: usize,
     /// Continues after a failure.
     pub keep_going: bool,
-    /// The fault that violates an invariant on purpose.
-    pub sabotage: Option<Sabotage>,
+    /// The kind of the runs.
+    pub kind: RunKind,
 }
 
 /// The result of one seed.
@@ -84,7 +105,7 @@ pub fn run_all(plan: &SeedPlan, on_result: impl Fn(&SeedResult) + Sync) -> io::R
                     if late || over || stop.load(Ordering::Relaxed) {
                         return;
                     }
-                    match run_one(&plan.program, plan.first.wrapping_add(at), plan.sabotage) {
+                    match run_one(&plan.program, plan.first.wrapping_add(at), plan.kind) {
                         Ok(ran) => {
                             on_result(&ran);
                             let mut all = summary.lock().unwrap_or_else(PoisonError::into_inner);
@@ -114,12 +135,10 @@ pub fn run_all(plan: &SeedPlan, on_result: impl Fn(&SeedResult) + Sync) -> io::R
 /// # Errors
 /// When the process cannot be started.
 #[expect(clippy::disallowed_methods, reason = "a thread of its own looks after a process")]
-pub fn run_one(program: &Path, seed: u64, sabotage: Option<Sabotage>) -> io::Result<SeedResult> {
+pub fn run_one(program: &Path, seed: u64, kind: RunKind) -> io::Result<SeedResult> {
     let mut command = Command::new(program);
     command.args(["--seed", &seed.to_string()]);
-    if let Some(sabotage) = sabotage {
-        command.args(["--sabotage", sabotage.word()]);
-    }
+    command.args(kind.to_arguments());
     let mut child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let id = child.id();

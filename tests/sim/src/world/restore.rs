@@ -2,11 +2,11 @@
 
 use std::{fs::File, path::PathBuf, sync::Arc};
 
-use jaco_api::model::NodeName;
+use jaco_api::model::{NodeName, Timestamp};
 use jaco_backup::{
     BackupArchive, BackupError, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore,
 };
-use jaco_engine::{backup::BackupSource, contents::ContentStore};
+use jaco_engine::{backup::BackupSource, contents::ContentStore, testing::Host};
 
 use super::{World, WorldError};
 
@@ -16,24 +16,24 @@ pub enum Recovery {
     /// There is no backup.
     #[default]
     NoBackup,
-    /// This file contains a backup, which this key opens.
-    BackedUp(PathBuf, RecoveryKey),
+    /// There is a backup.
+    BackedUp(ClusterBackup),
     /// The backup was restored on this host.
     Restored(usize),
 }
 
-impl World {
-    /// Writes a backup of the leader's state. The API would do that on another thread, which makes a run unrepeatable.
-    ///
-    /// # Errors
-    /// [`WorldError::Backup`].
-    pub fn back_up(&mut self) -> Result<(), WorldError> {
-        let leader = self.cluster.leader().map(|at| self.cluster.host(at));
-        let Some((host, membership)) = leader.and_then(|host| Some((host, host.membership()?)))
-        else {
-            self.note(format_args!("no backup without a leader"));
-            return Ok(());
-        };
+/// A file with a backup of the cluster, and the key that opens it.
+pub struct ClusterBackup {
+    path: PathBuf,
+    key: RecoveryKey,
+    index: u64,
+}
+
+impl ClusterBackup {
+    /// Writes a backup of a host's state. The API would do that on another thread, which makes a
+    /// run unrepeatable. Returns `None` if the host is not a member, or lacks files of manifests.
+    pub(crate) fn write(host: &Host, now: Timestamp) -> Result<Option<Self>, BackupError> {
+        let Some(membership) = host.membership() else { return Ok(None) };
         let key = RecoveryKey::generate();
         let source = BackupSource {
             cluster: membership.cluster,
@@ -44,17 +44,46 @@ impl World {
             term: membership.raft.status().borrow().term,
             leader: Some(host.name().clone()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            taken_at: self.true_time(),
+            taken_at: now,
             stale: false,
         };
         if !source.missing_contents().is_empty() {
-            self.note(format_args!("no backup, because the leader lacks files"));
-            return Ok(());
+            return Ok(None);
         }
+
         let path = host.data_dir().with_file_name("backup.tar.gz");
         source.write(File::create(&path).map_err(backup_file_error("create", &path))?)?;
-        self.recovery = Recovery::BackedUp(path, key);
-        self.note(format_args!("backup at {}", source.state.index()));
+        Ok(Some(Self { path, key, index: source.state.index() }))
+    }
+
+    /// Prepares the empty data directory of a host, whose node then starts the restored cluster.
+    pub(crate) fn stage(self, host: &Host, now: Timestamp) -> Result<(), BackupError> {
+        let file = File::open(&self.path).map_err(backup_file_error("open", &self.path))?;
+        let keys = BackupArchive::open(file)?.open_keys(&RecoverySecret::Key(self.key))?;
+        let order = RestoreOrder { name: host.name().clone(), at: now };
+        StagedRestore::create(host.data_dir(), &self.path, &keys, &order)?;
+        Ok(())
+    }
+}
+
+impl World {
+    /// Writes a backup of the leader's state.
+    ///
+    /// # Errors
+    /// [`WorldError::Backup`].
+    pub fn back_up(&mut self) -> Result<(), WorldError> {
+        let Some(leader) = self.cluster.leader() else {
+            self.note(format_args!("no backup without a leader"));
+            return Ok(());
+        };
+        let Some(backup) = ClusterBackup::write(self.cluster.host(leader), self.true_time())?
+        else {
+            self.note(format_args!("no backup, because the leader lacks files"));
+            return Ok(());
+        };
+
+        self.note(format_args!("backup at {}", backup.index));
+        self.recovery = Recovery::BackedUp(backup);
         Ok(())
     }
 
@@ -63,18 +92,14 @@ impl World {
     /// # Errors
     /// [`WorldError::Backup`], [`WorldError::Start`].
     pub async fn restore(&mut self, at: usize) -> Result<(), WorldError> {
-        let Recovery::BackedUp(path, key) = std::mem::take(&mut self.recovery) else {
+        let Recovery::BackedUp(backup) = std::mem::take(&mut self.recovery) else {
             return Ok(());
         };
         self.end_all_faults().await?;
         self.note(format_args!("--- restore on {at}"));
         self.cluster.crash(at).await;
         self.cluster.wipe(at);
-        let file = File::open(&path).map_err(backup_file_error("open", &path))?;
-        let keys = BackupArchive::open(file)?.open_keys(&RecoverySecret::Key(key))?;
-        let host = self.cluster.host(at);
-        let order = RestoreOrder { name: host.name().clone(), at: self.true_time() };
-        StagedRestore::create(host.data_dir(), &path, &keys, &order)?;
+        backup.stage(self.cluster.host(at), self.true_time())?;
         self.recovery = Recovery::Restored(at);
         // Without a replay, the voters are unknown, so no further node loses its disk.
         self.voters.clear();

@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, path::Path};
 
 use jaco_sim::{
-    runner::{SeedPlan, run_all, run_one},
+    runner::{RunKind, SeedPlan, run_all, run_one},
     sabotage::Sabotage,
     scenario::Scenario,
 };
@@ -48,7 +48,7 @@ fn verdict(output: &str) -> Vec<&str> {
 fn caught(sabotage: Sabotage, seeds: RangeInclusive<u64>) -> (u64, String) {
     let is_about_data = matches!(sabotage, Sabotage::IgnoredHazards | Sabotage::EmptiedVolumes);
     for seed in seeds.clone().filter(|seed| Scenario::is_about_data(*seed) == is_about_data) {
-        let ran = run_one(program(), seed, Some(sabotage)).unwrap();
+        let ran = run_one(program(), seed, RunKind::Faults(Some(sabotage))).unwrap();
         if !ran.ok {
             return (seed, ran.output);
         }
@@ -61,10 +61,13 @@ fn caught(sabotage: Sabotage, seeds: RangeInclusive<u64>) -> (u64, String) {
 fn breaks(sabotage: Sabotage, seeds: RangeInclusive<u64>, promise: &str) {
     let (seed, output) = caught(sabotage, seeds);
     assert!(output.contains(&format!("BROKEN {promise}")), "{output}");
-    let again = run_one(program(), seed, Some(sabotage)).unwrap();
+    let again = run_one(program(), seed, RunKind::Faults(Some(sabotage))).unwrap();
     assert_eq!(verdict(&again.output), verdict(&output), "seed {seed} replays");
     if !FIRST_SEEDS.contains(&seed) {
-        assert!(run_one(program(), seed, None).unwrap().ok, "seed {seed} holds without it");
+        assert!(
+            run_one(program(), seed, RunKind::Faults(None)).unwrap().ok,
+            "seed {seed} holds without it"
+        );
     }
 }
 
@@ -77,7 +80,7 @@ fn the_first_seeds_hold() {
         time: None,
         jobs: 1,
         keep_going: true,
-        sabotage: None,
+        kind: RunKind::Faults(None),
     };
     let summary = run_all(&plan, |_| ()).unwrap();
     assert_eq!(summary.ran, FIRST_SEEDS.count() as u64);
@@ -87,7 +90,7 @@ fn the_first_seeds_hold() {
 #[test]
 fn seeds_that_found_something_hold() {
     for seed in FOUND_SOMETHING.into_iter().chain(FOUND_DATA_BUGS) {
-        let ran = run_one(program(), seed, None).unwrap();
+        let ran = run_one(program(), seed, RunKind::Faults(None)).unwrap();
         assert!(ran.ok, "{}", ran.output);
     }
 }

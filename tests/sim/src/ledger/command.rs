@@ -1,0 +1,87 @@
+//! Chooses what the operator does next.
+
+use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
+
+/// Something that an operator does, or that happens to the hosts. The operator picks a fitting
+/// deployment, volume or host for it, and skips it if there is none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Command {
+    Apply,
+    ApplyChanged,
+    Rollback,
+    Stop,
+    Scale,
+    Delete,
+    DeleteWithVolumes,
+    Preview,
+    BackUp,
+    Restore,
+    Import,
+    Clone,
+    Move,
+    Promote,
+    RemoveCopy,
+    FollowHint,
+    Drain,
+    RemoveNode,
+    RemoveNodeByForce,
+    /// Restores a volume of a lost node immediately after its removal.
+    RemoveNodeAndRestore,
+    /// Switches a host on, or joins it again.
+    Repair,
+    SwitchOff,
+    DestroyDisk,
+    /// Deletes a volume with `docker volume rm`, and perhaps creates it again.
+    DeleteVolumeOnHost,
+    BackUpCluster,
+    RestoreCluster,
+    SkipHours,
+    SkipWeek,
+}
+
+/// The commands in groups that need one another, each with its weight.
+const FEATURES: &[&[(Command, u32)]] = &[
+    &[(Command::ApplyChanged, 5), (Command::Rollback, 3)],
+    &[(Command::Stop, 2)],
+    &[(Command::Scale, 1)],
+    &[(Command::Delete, 3)],
+    &[(Command::DeleteWithVolumes, 3)],
+    &[(Command::Preview, 1)],
+    &[(Command::BackUp, 4), (Command::Restore, 4)],
+    &[(Command::Import, 2), (Command::Clone, 2)],
+    &[(Command::Move, 2), (Command::Drain, 1)],
+    &[(Command::RemoveCopy, 1)],
+    &[(Command::RemoveNode, 2), (Command::Repair, 2)],
+    &[(Command::SwitchOff, 5), (Command::Promote, 3), (Command::Repair, 3)],
+    &[
+        (Command::SwitchOff, 5),
+        (Command::RemoveNodeByForce, 5),
+        (Command::RemoveNodeAndRestore, 2),
+        (Command::Repair, 4),
+    ],
+    &[(Command::SwitchOff, 4), (Command::DestroyDisk, 4), (Command::RemoveNodeByForce, 2)],
+    &[(Command::Stop, 2), (Command::DeleteVolumeOnHost, 4)],
+    &[(Command::BackUpCluster, 2), (Command::RestoreCluster, 2)],
+    &[(Command::SkipHours, 3)],
+    &[(Command::SkipWeek, 2)],
+];
+const ALWAYS: [(Command, u32); 2] = [(Command::Apply, 4), (Command::FollowHint, 3)];
+
+/// The commands of one run.
+///
+/// Each run has only some of the features. Its commands then meet more often, and a frequent fault
+/// does not hide the rare ones.
+pub(super) struct CommandMix(Vec<(Command, u32)>);
+
+impl CommandMix {
+    pub(super) fn draw(rng: &mut StdRng) -> Self {
+        let share = rng.random_range(0.2..0.6);
+        let chosen = FEATURES.iter().filter(|_feature| rng.random_bool(share));
+        Self(chosen.flat_map(|feature| feature.iter().copied()).chain(ALWAYS).collect())
+    }
+
+    pub(super) fn choose(&self, rng: &mut StdRng) -> Command {
+        let chosen = self.0.choose_weighted(rng, |(_, weight)| *weight);
+        chosen.expect("some commands are in every mix").0
+    }
+}

@@ -1,0 +1,49 @@
+//! Runs a cluster whose volumes have contents, and keeps a ledger of them outside the cluster.
+//!
+//! An operator mixes all features that touch data, one command after another, while the services
+//! write. The nodes copy, back up, prune and delete real files with their own code.
+//!
+//! | module | task |
+//! |---|---|
+//! | `site` | the hosts, their power and their clocks |
+//! | `files` | what the services write, and where it lies |
+//! | `writes`, `backups` | what must still exist |
+//! | `project` | the manifests |
+//! | `command` | what the operator does next |
+//! | `operator` | carries commands out, and tells the ledger what they have named |
+
+mod backups;
+mod command;
+mod files;
+mod operator;
+mod project;
+mod site;
+mod writes;
+
+use std::time::Duration;
+
+use self::{operator::Operator, site::Site};
+use crate::{
+    run::{Options, Report, scratch},
+    trace::Trace,
+};
+
+const WEEK: Duration = Duration::from_hours(7 * 24);
+
+/// Runs a seed on this thread, with simulated time.
+#[must_use]
+pub fn run(options: Options) -> Report {
+    let directory = scratch();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .start_paused(true)
+        .build()
+        .expect("a runtime without threads needs nothing");
+
+    runtime.block_on(Box::pin(async {
+        let site = Site::start(directory.path(), options.seed).await;
+        let mut operator = Operator::new(site, options.seed, Trace::new(options.trace));
+        let violation = Box::pin(operator.work()).await.err();
+        operator.into_report(violation)
+    }))
+}

@@ -1,0 +1,310 @@
+//! Carries out the commands for volumes, and follows their transfers.
+
+use std::collections::BTreeMap;
+
+use futures::stream;
+use jaco_api::model::{
+    CopyRole, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+};
+use jaco_client::{
+    CloneOptions, Error, ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions,
+    RestoreOptions, StartedTransfer, StatusQuery, VolumeBackupOptions,
+};
+use rand::RngExt as _;
+
+use super::{Attempt, Checked, Operator};
+use crate::{
+    invariants::Violation,
+    ledger::{
+        files::{self, Write},
+        project::VOLUMES,
+    },
+};
+
+/// A transfer that the operator has started.
+pub(super) struct OpenTransfer {
+    id: String,
+    /// The last write that each volume gets, or `None` if the operator cannot know it.
+    installs: BTreeMap<String, Option<Write>>,
+    /// The number of faults at its start, if its source was up.
+    faults_before: Option<u32>,
+}
+
+fn find_service(volume: &str) -> Option<&'static str> {
+    let (_, key) = volume.split_once('/')?;
+    VOLUMES.iter().find(|(own, _)| *own == key).map(|(_, service)| *service)
+}
+
+impl Operator {
+    /// Returns the id of a volume that a project declares. It need not exist.
+    fn choose_declared(&mut self) -> String {
+        let project = self.choose_project();
+        let (key, _) = self.choose(project.list_volumes()).expect("a project has a volume");
+        format!("{}/{key}", project.name)
+    }
+
+    async fn choose_existing(&mut self) -> Option<VolumeDetails> {
+        let mut volumes = self.list_volumes().await;
+        volumes
+            .retain(|volume| !matches!(volume.state, VolumeState::Spare | VolumeState::Removing));
+        self.choose(volumes)
+    }
+
+    /// Follows a transfer, and usually waits for it. Sometimes a host fails meanwhile. Returns the
+    /// transfer if it has failed without any fault.
+    async fn follow(
+        &mut self,
+        started: Result<StartedTransfer, Error>,
+        installs: BTreeMap<String, Option<Write>>,
+    ) -> Checked<Option<VolumeTransfer>> {
+        let Some(started) = self.accept(started) else { return Ok(None) };
+        let VolumeTransfer { id, kind, from, to, .. } = started.accepted().clone();
+        self.note(format_args!("  {kind} {id} from {from} to {to}"));
+
+        let faults = self.faults;
+        let faults_before = self.site.is_up(self.site.find_host(&from)).then_some(faults);
+        self.transfers.push(OpenTransfer { id: id.clone(), installs, faults_before });
+
+        if self.faults > 0 && self.rng.random_bool(0.2) {
+            let milliseconds = self.rng.random_range(0..60);
+            tokio::time::sleep(std::time::Duration::from_millis(milliseconds)).await;
+            self.switch_off().await?;
+        }
+        self.wait_until(|own| own.site.state().transfer(&id).is_none_or(|t| !t.is_undecided()))
+            .await?;
+
+        let ended = self.site.state().transfer(&id).cloned();
+        let failed = ended.filter(|transfer| transfer.phase == TransferPhase::Failed);
+        if let Some(failed) = &failed {
+            self.note(format_args!("  failed: {}", failed.reason.as_deref().unwrap_or_default()));
+        }
+        Ok(if self.faults == faults { failed } else { None })
+    }
+
+    /// Tells the ledger what the open transfers have installed and replaced.
+    pub(super) fn follow_transfers(&mut self) -> Checked<()> {
+        let state = self.site.state();
+        for mut open in std::mem::take(&mut self.transfers) {
+            let Some(transfer) = state.transfer(&open.id) else { continue };
+
+            if transfer.has_succeeded() {
+                for (volume, last) in std::mem::take(&mut open.installs) {
+                    match last {
+                        Some(last) => self.writes.expect(&volume, Some(last)),
+                        None => self.writes.open(|other| other == volume),
+                    }
+                }
+            }
+            match transfer.phase {
+                TransferPhase::Done => self.note_result(transfer, &open),
+                TransferPhase::Failed => {}
+                _ => self.transfers.push(open),
+            }
+        }
+        Ok(())
+    }
+
+    fn note_result(&mut self, transfer: &VolumeTransfer, open: &OpenTransfer) {
+        if let Some(backup) = &transfer.backup
+            && transfer.kind == TransferKind::Backup
+        {
+            self.backups.add(backup, true, &self.writes);
+        }
+
+        // The operator has named the replaced data only if it could be seen.
+        let (node, is_named) = match transfer.kind {
+            TransferKind::Import | TransferKind::Clone => (&transfer.to, true),
+            TransferKind::Restore => (&transfer.from, open.faults_before.is_some()),
+            _ => return,
+        };
+        if is_named {
+            let replaced = files::collect(&self.site.locate_copy(node, &transfer.id));
+            let owner = &transfer.destination.as_ref().unwrap_or(&transfer.volumes[0]).deployment;
+            let is_own = |volume: &str| volume.starts_with(&format!("{owner}/"));
+            self.writes.release(&replaced, is_own, self.in_a_week());
+        }
+    }
+
+    pub(super) async fn back_up(&mut self) -> Checked {
+        let Some(volume) = self.choose_existing().await else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("backup {}", volume.id));
+        let handle = self.site.client().volume(volume.volume_id());
+        let started = handle.start_backup(&VolumeBackupOptions::new()).await;
+        self.follow(started, BTreeMap::new()).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn restore_any(&mut self) -> Checked {
+        let volume = self.choose_declared();
+        self.restore(&volume).await
+    }
+
+    pub(super) async fn restore(&mut self, volume: &str) -> Checked {
+        self.note(format_args!("restore {volume}"));
+        let handle = self.site.client().volume(volume);
+        let options = RestoreOptions::new();
+
+        // The ledger cannot tell to which history an empty backup belongs.
+        let plan = handle.plan_restore(&options).await;
+        let Some(plan) = self.accept(plan) else { return Ok(Attempt::Made) };
+        if plan.backup.iter().flat_map(|backup| &backup.volumes).any(|stored| stored.bytes == 0) {
+            return Ok(Attempt::Made);
+        }
+
+        let started = handle.start_restore(&options).await;
+        let installs = match &started {
+            Ok(started) => self.list_restored(volume, started.accepted())?,
+            Err(_) => BTreeMap::new(),
+        };
+        if let Some(failed) = self.follow(started, installs).await? {
+            return Err(Violation {
+                invariant: "an accepted restore succeeds unless a host fails",
+                what: format!("{volume}: {}", failed.reason.unwrap_or_default()),
+            });
+        }
+        Ok(Attempt::Made)
+    }
+
+    /// Returns what a restore may install: all volumes of the named one's writer, and other volumes
+    /// only if nothing writes to them.
+    fn list_restored(
+        &self,
+        named: &str,
+        restore: &VolumeTransfer,
+    ) -> Checked<BTreeMap<String, Option<Write>>> {
+        let writers = self.list_writers();
+        let written: Vec<&String> =
+            writers.iter().flat_map(|writer| &writer.volumes).map(|(id, _)| id).collect();
+
+        let mut installs = BTreeMap::new();
+        let stored = restore.backup.iter().flat_map(|backup| &backup.volumes);
+        for (volume, stored) in restore.volumes.iter().zip(stored) {
+            if find_service(&volume.id) == find_service(named) || !written.contains(&&volume.id) {
+                installs.insert(volume.id.clone(), Write::from_size(stored.bytes));
+            }
+        }
+
+        for writer in &writers {
+            let ids = || writer.volumes.iter().map(|(id, _)| id);
+            if ids().any(|id| id == named)
+                && let Some(left) = ids().find(|id| !installs.contains_key(*id))
+            {
+                return Err(Violation {
+                    invariant: "the volumes of a writer are of one instant",
+                    what: format!("the restore of {named} leaves out {left} without asking"),
+                });
+            }
+        }
+        Ok(installs)
+    }
+
+    pub(super) async fn import(&mut self) -> Checked {
+        let volume = self.choose_declared();
+        let write = self.writes.create_imported();
+
+        self.note(format_args!("import {write:?} into {volume}"));
+        let archive = stream::iter([Ok(write.to_archive().into())]);
+        let handle = self.site.client().volume(volume.as_str());
+        let started = handle.start_import(archive, &ImportOptions::new()).await;
+        self.follow(started, [(volume, Some(write))].into()).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn clone_volume(&mut self) -> Checked {
+        let Some(source) = self.choose_existing().await else { return Ok(Attempt::Skipped) };
+        let other = self.projects.iter().find(|project| source.summary.deployment != project.name);
+        let (Some(other), Some((_, key))) = (other, source.id.split_once('/')) else {
+            return Ok(Attempt::Skipped);
+        };
+        let destination = format!("{}/{key}", other.name);
+
+        self.note(format_args!("clone {} to {destination}", source.id));
+        let handle = self.site.client().volume(destination.as_str());
+        let started = handle.start_clone_from(source.volume_id(), &CloneOptions::new()).await;
+        self.follow(started, [(destination, None)].into()).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn move_volume(&mut self) -> Checked {
+        let Some(volume) = self.choose_existing().await else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("move {}", volume.id));
+        let handle = self.site.client().volume(volume.volume_id());
+        let started = handle.start_move(&MoveOptions::new()).await;
+        self.follow(started, BTreeMap::new()).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn promote_any(&mut self) -> Checked {
+        let state = self.site.state();
+        let mut volumes = self.list_volumes().await;
+        volumes.retain(|volume| state.is_down(&volume.summary.node));
+        let Some(volume) = self.choose(volumes) else { return Ok(Attempt::Skipped) };
+        self.promote(&volume.id).await
+    }
+
+    async fn promote(&mut self, volume: &str) -> Checked {
+        self.note(format_args!("promote {volume}"));
+        let started =
+            self.site.client().volume(volume).start_promotion(&PromoteOptions::new()).await;
+
+        let volumes = started.iter().flat_map(|started| &started.accepted().volumes);
+        let installs = volumes.map(|volume| (volume.id.clone(), None)).collect();
+        self.follow(started, installs).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn remove_copy(&mut self) -> Checked {
+        let state = self.site.state();
+        let copies = state.copies().filter(|copy| copy.role != CopyRole::Temporary);
+        let Some(copy) = self.choose(copies) else { return Ok(Attempt::Skipped) };
+
+        // What also exists elsewhere is not given up with the copy.
+        let directory = self.site.locate_copy(&copy.node, &copy.id);
+        let mut named = files::collect(&directory);
+        for volume in self.list_volumes().await {
+            let summary = &volume.summary;
+            for write in files::read(&self.site.locate_volume(&summary.node, &summary.name)) {
+                named.remove(&write);
+            }
+        }
+
+        self.note(format_args!("remove the {} copy {} on {}", copy.role, copy.id, copy.node));
+        let result = self.site.client().remove_copy(copy.copy_id()).await;
+        if self.accept(result).is_some() {
+            self.writes.release(&named, |_| true, self.site.now());
+        }
+        Ok(Attempt::Made)
+    }
+
+    /// Runs one of the commands that `jaco status` advises.
+    pub(super) async fn follow_hint(&mut self) -> Checked {
+        let Ok(status) = self.site.client().status(&StatusQuery::default()).await else {
+            return Ok(Attempt::Skipped);
+        };
+        let reasons = status.replicas().filter_map(|replica| replica.reason.as_ref());
+        let quoted = reasons.flat_map(|reason| reason.message.split('`').skip(1).step_by(2));
+        let hints = quoted.filter_map(|hint| hint.strip_prefix("jaco volume "));
+        let Some(hint) = self.choose(hints) else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("status advises `jaco volume {hint}`"));
+        let client = self.site.client();
+        let (volume, result) = match hint.split(' ').collect::<Vec<_>>()[..] {
+            ["restore", volume] => return self.restore(volume).await,
+            ["promote", volume] => return self.promote(volume).await,
+            ["forget", volume, ..] => {
+                (volume, client.volume(volume).forget(&ForgetVolumeOptions::new()).await)
+            }
+            ["adopt", volume, "--node", node] => {
+                let node = node.parse().expect("a hint names a node");
+                (volume, client.adopt_volumes(&[volume], &node).await)
+            }
+            _ => return Ok(Attempt::Skipped),
+        };
+        if self.accept(result).is_some() {
+            self.writes.open(|other| other == volume);
+        }
+        Ok(Attempt::Made)
+    }
+}

@@ -1,0 +1,211 @@
+//! Runs the hosts of a ledger's run: their power, their disks, their clocks and their membership.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use jaco_api::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, VolumeCopy};
+use jaco_client::Client;
+use jaco_engine::{
+    raft::voters::voters_of,
+    state::State,
+    testing::{
+        Cluster, Host,
+        cluster::{EPOCH, host_name},
+    },
+};
+use jaco_runtime::ContainerRuntime as _;
+use tokio::time::Instant;
+
+use crate::world::{restore::ClusterBackup, streams::Streams};
+
+/// The hosts, with real directories for their volumes.
+pub(super) struct Site {
+    pub(super) cluster: Cluster,
+    streams: Streams,
+    volumes: PathBuf,
+    began: Instant,
+    /// The time by which all clocks were set forward.
+    skipped: Duration,
+    /// The hosts that have lost their disks, and can only return as new nodes.
+    blank: BTreeSet<usize>,
+}
+
+impl Site {
+    pub(super) async fn start(root: &Path, seed: u64) -> Self {
+        let began = Instant::now();
+        let hosts = if seed.is_multiple_of(4) { 4 } else { 3 };
+        let streams = Streams::default();
+        let volumes = root.join("volumes");
+
+        let mut cluster = Cluster::new(root, seed);
+        for at in 0..hosts {
+            cluster.add_host();
+            cluster.set_peers(at, streams.peers_of(&host_name(at)));
+            cluster.host(at).engine().keep_volumes_in(&volumes.join(at.to_string()));
+        }
+        let cluster = cluster.with_members(hosts).await;
+
+        let skipped = Duration::ZERO;
+        let site = Self { cluster, streams, volumes, began, skipped, blank: BTreeSet::new() };
+        site.connect();
+        site
+    }
+
+    /// Connects the streams of the current members.
+    pub(super) fn connect(&self) {
+        self.streams.update(self.cluster.hosts(), BTreeSet::new());
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.began.elapsed()
+    }
+
+    /// Returns the time on the clocks of the hosts.
+    pub(super) fn now(&self) -> Timestamp {
+        EPOCH.after(self.elapsed() + self.skipped)
+    }
+
+    pub(super) fn skipped(&self) -> Duration {
+        self.skipped
+    }
+
+    /// Sets all clocks forward, which is much faster than to simulate the time.
+    pub(super) fn skip(&mut self, time: Duration) {
+        self.skipped += time;
+        let milliseconds = i64::try_from(self.skipped.as_millis()).expect("it is some weeks");
+        for host in self.cluster.hosts() {
+            host.set_clock_ahead(milliseconds);
+        }
+    }
+
+    pub(super) fn hosts(&self) -> std::ops::Range<usize> {
+        0..self.cluster.hosts().len()
+    }
+
+    pub(super) fn find_host(&self, node: &NodeName) -> usize {
+        self.hosts().find(|at| host_name(*at) == *node).expect("nodes are named after their hosts")
+    }
+
+    /// Returns the newest state that any node has.
+    pub(super) fn state(&self) -> Arc<State> {
+        let states = self.cluster.hosts().iter().filter_map(Host::state);
+        states.max_by_key(|state| state.index()).unwrap_or_default()
+    }
+
+    /// Returns whether a host runs a node that the cluster has as a member.
+    pub(super) fn is_up(&self, at: usize) -> bool {
+        self.cluster.host(at).member().is_some_and(|id| self.state().node(id).is_some())
+    }
+
+    /// Returns whether the cluster has a node of a host, even if it is down.
+    pub(super) fn is_listed(&self, at: usize) -> bool {
+        self.state().node_named(&host_name(at)).is_some()
+    }
+
+    pub(super) fn is_blank(&self, at: usize) -> bool {
+        self.blank.contains(&at)
+    }
+
+    /// Returns whether all nodes are ready, and the right number of them votes.
+    pub(super) fn is_whole(&self) -> bool {
+        let state = self.state();
+        let leader = self.cluster.leader().and_then(|at| self.cluster.host(at).status());
+        let voters = leader.map(|status| status.voters().count());
+
+        self.hosts().all(|at| self.is_up(at) == self.is_listed(at))
+            && state.nodes().all(|node| node.status == NodeStatus::Ready)
+            && voters == Some(voters_of(state.nodes().count()))
+    }
+
+    /// Returns a client of the leader, or else of any member.
+    pub(super) fn client(&self) -> Client {
+        let leader = self.cluster.leader().filter(|at| self.is_up(*at));
+        let member = leader.or_else(|| self.hosts().find(|at| self.is_up(*at)));
+        self.cluster.client(member.expect("the operator keeps a quorum"))
+    }
+
+    /// Returns the directory with the volumes of all hosts.
+    pub(super) fn locate_all(&self) -> &Path {
+        &self.volumes
+    }
+
+    /// Returns the directory with the volumes of a host.
+    pub(super) fn locate_host(&self, at: usize) -> PathBuf {
+        self.volumes.join(at.to_string())
+    }
+
+    pub(super) fn locate_volume(&self, node: &NodeName, name: &str) -> PathBuf {
+        self.locate_host(self.find_host(node)).join(name)
+    }
+
+    /// Returns the directory with the volumes in a copy.
+    pub(super) fn locate_copy(&self, node: &NodeName, id: &str) -> PathBuf {
+        let state = self.state();
+        let cluster = state.cluster().expect("the operator keeps a quorum").id;
+        self.locate_volume(node, &format!("{COPIES_VOLUME_PREFIX}{cluster}")).join(id).join("data")
+    }
+
+    pub(super) fn locate_in_copy(&self, copy: &VolumeCopy, name: &str) -> PathBuf {
+        self.locate_copy(&copy.node, &copy.id).join(name)
+    }
+
+    /// Cuts the power of a host, which ends its node and its containers.
+    pub(super) async fn switch_off(&mut self, at: usize) {
+        self.cluster.crash(at).await;
+        self.cluster.host(at).engine().stop_engine().reconnect();
+        self.connect();
+    }
+
+    pub(super) async fn switch_on(&mut self, at: usize) {
+        self.cluster.start(at).await.expect("a node starts on its own disk");
+        self.connect();
+    }
+
+    /// Deletes everything on a host that is switched off.
+    pub(super) async fn destroy_disk(&mut self, at: usize) {
+        let host = self.cluster.host(at);
+        let engine = host.engine();
+        for container in engine.containers() {
+            engine.remove_behind(&container.id);
+        }
+        for volume in engine.volume_names() {
+            engine.remove_volume(&volume).await.expect("no container is left");
+        }
+
+        // The host may never have stored a backup.
+        let _ = fs::remove_dir_all(format!("{}-backups", host.data_dir().display()));
+        self.cluster.wipe(at);
+        self.blank.insert(at);
+    }
+
+    /// Joins a host as a new node. It keeps its volumes and its backups.
+    pub(super) async fn join(&mut self, at: usize) -> Result<(), jaco_client::Error> {
+        self.switch_off(at).await;
+        self.cluster.wipe(at);
+        let token = self.client().issue_join_token(None).await?;
+
+        self.switch_on(at).await;
+        self.cluster.client(at).join(&token.peer, &token.token).await?;
+        self.blank.remove(&at);
+        self.connect();
+        Ok(())
+    }
+
+    /// Switches all hosts off, and restores the cluster on one of them.
+    pub(super) async fn restore_cluster(&mut self, at: usize, backup: ClusterBackup) {
+        for host in self.hosts() {
+            self.switch_off(host).await;
+            self.cluster.wipe(host);
+            self.blank.insert(host);
+        }
+
+        backup.stage(self.cluster.host(at), self.now()).expect("a backup can be restored");
+        self.blank.remove(&at);
+        self.switch_on(at).await;
+    }
+}

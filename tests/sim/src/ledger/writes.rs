@@ -1,0 +1,167 @@
+//! Knows which writes must still exist, and what each service must find in its volumes. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jaco_api::model::Timestamp;
+
+use super::files::Write;
+use crate::invariants::Violation;
+
+/// The beginning of the history to which a write belongs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum History {
+    /// The first write to an empty volume.
+    From(Write),
+    /// An archive. It continues whichever history it has replaced.
+    Imported,
+}
+
+/// The newest write of some data.
+#[derive(Debug)]
+struct Claim {
+    volume: String,
+    /// The time from which the write may be gone, if a command has named it.
+    until: Option<Timestamp>,
+}
+
+/// What the next container must find in a volume.
+#[derive(Debug, Default)]
+struct Expectation {
+    last: Option<Write>,
+    /// True if a loss or a command has left open which data that is.
+    is_open: bool,
+}
+
+/// The acknowledged writes.
+#[derive(Debug, Default)]
+pub(super) struct WriteLedger {
+    histories: BTreeMap<Write, History>,
+    claims: BTreeMap<Write, Claim>,
+    expected: BTreeMap<String, Expectation>,
+}
+
+impl WriteLedger {
+    fn next(&mut self, history: Option<History>) -> Write {
+        let write = Write(self.histories.len() as u64 + 1);
+        self.histories.insert(write, history.unwrap_or(History::From(write)));
+        write
+    }
+
+    pub(super) fn history_of(&self, write: Write) -> History {
+        self.histories[&write]
+    }
+
+    /// Returns a write for an archive. The operator keeps the archive, so nothing claims it.
+    pub(super) fn create_imported(&mut self) -> Write {
+        self.next(Some(History::Imported))
+    }
+
+    /// Checks the last write that a container finds in a volume.
+    pub(super) fn check_found(&self, volume: &str, found: Option<Write>) -> Result<(), Violation> {
+        match self.expected.get(volume) {
+            Some(expected) if !expected.is_open && expected.last != found => Err(Violation {
+                invariant: "a service finds the data that it left, or that a command gave it",
+                what: format!("{volume} ends with {found:?} instead of {:?}", expected.last),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Acknowledges a write that follows `previous` in a volume.
+    pub(super) fn acknowledge(&mut self, volume: &str, previous: Option<Write>) -> Write {
+        let write = self.next(previous.map(|previous| self.history_of(previous)));
+
+        // The write of a clone does not stand for the original's.
+        self.claims.retain(|claimed, claim| Some(*claimed) != previous || claim.volume != volume);
+        self.claims.insert(write, Claim { volume: volume.to_owned(), until: None });
+        self.expected.entry(volume.to_owned()).or_default().last = Some(write);
+        write
+    }
+
+    /// Records that a command has given a volume the data that ends with a write.
+    pub(super) fn expect(&mut self, volume: &str, last: Option<Write>) {
+        self.expected.insert(volume.to_owned(), Expectation { last, is_open: false });
+    }
+
+    /// Lets containers find any data in the selected volumes, until [`Self::close`].
+    pub(super) fn open(&mut self, selects: impl Fn(&str) -> bool) {
+        for (volume, expected) in &mut self.expected {
+            expected.is_open |= selects(volume);
+        }
+    }
+
+    /// Expects a volume to keep the data that its running container has.
+    pub(super) fn close(&mut self, volume: &str) {
+        if let Some(expected) = self.expected.get_mut(volume) {
+            expected.is_open = false;
+        }
+    }
+
+    /// Records that a confirmed command has named writes of the selected volumes. They must stay
+    /// until a time.
+    pub(super) fn release(
+        &mut self,
+        named: &BTreeSet<Write>,
+        selects: impl Fn(&str) -> bool,
+        until: Timestamp,
+    ) {
+        for (write, claim) in &mut self.claims {
+            if named.contains(write) && selects(&claim.volume) {
+                claim.until = Some(claim.until.map_or(until, |earlier| earlier.min(until)));
+            }
+        }
+    }
+
+    /// Records that a fault has destroyed writes. Returns the volumes that have lost their newest.
+    pub(super) fn destroy(&mut self, lost: &BTreeSet<Write>) -> BTreeSet<String> {
+        let destroyed = self.claims.extract_if(.., |write, _| lost.contains(write));
+        let unnamed = destroyed.filter(|(_, claim)| claim.until.is_none());
+        unnamed.map(|(_, claim)| claim.volume).collect()
+    }
+
+    /// Claims the newest write that is left of a destroyed volume.
+    pub(super) fn claim(&mut self, volume: &str, write: Write) {
+        self.claims.entry(write).or_insert(Claim { volume: volume.to_owned(), until: None });
+    }
+
+    /// Checks that all claimed writes are among the existing ones.
+    pub(super) fn check_existing(
+        &mut self,
+        existing: &BTreeSet<Write>,
+        now: Timestamp,
+    ) -> Result<(), Violation> {
+        self.claims.retain(|_, claim| claim.until.is_none_or(|until| now < until));
+
+        let Some((write, claim)) = self.claims.iter().find(|(write, _)| !existing.contains(write))
+        else {
+            return Ok(());
+        };
+        let promise = match claim.until {
+            Some(until) => format!("it was to stay until {until}"),
+            None => "no command has named it".to_owned(),
+        };
+        Err(Violation {
+            invariant: "the newest acknowledged write exists",
+            what: format!("{write:?} of {} is on no disk, and {promise}", claim.volume),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replaced_write_is_owed_until_its_time_and_an_abandoned_one_for_good() {
+        let mut ledger = WriteLedger::default();
+        let backed_up = ledger.acknowledge("shop/data", None);
+        let newest = ledger.acknowledge("shop/data", Some(backed_up));
+        let restored = ledger.acknowledge("shop/data", Some(backed_up));
+        let existing = BTreeSet::from([backed_up, restored]);
+        assert!(ledger.check_existing(&existing, Timestamp(u64::MAX)).is_err());
+
+        ledger.release(&BTreeSet::from([newest]), |_| true, Timestamp(10));
+        assert!(ledger.check_existing(&existing, Timestamp(9)).is_err());
+        assert!(ledger.check_existing(&existing, Timestamp(10)).is_ok());
+    }
+}
