@@ -65,7 +65,8 @@ pub fn begin_incarnation(
     for transfer in backup.transfers() {
         tx.remove_transfer(&transfer.id);
     }
-    tx.update_copies(|copy| copy.role != CopyRole::Temporary);
+    tx.forget_copies(|copy| copy.role == CopyRole::Temporary);
+    tx.forget_tombstones(|_| true);
     add_member(&mut tx, id, &host.name, &host.facts);
     tx.audit(
         AuditKind::RestoreCompleted,

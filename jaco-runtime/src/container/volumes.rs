@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fs, io,
     path::PathBuf,
 };
 
@@ -22,6 +23,25 @@ pub struct EngineVolume {
     /// The directory with its files. Present only for the local driver without the options `device` and `type`, and only
     /// if this process sees the directory.
     pub path: Option<PathBuf>,
+    /// A file in which the node may mark whose data the volume has. Containers must not see it, and it must be removed with
+    /// the volume. Without it, the node cannot tell the volume from a later one with the same name.
+    pub lineage_file: Option<PathBuf>,
+}
+
+impl EngineVolume {
+    /// Returns whether the volume is known to have other data than the lineage with this id, which was marked on it.
+    ///
+    /// # Errors
+    /// Fails if the mark cannot be read.
+    #[doc(hidden)]
+    pub fn lacks_lineage(&self, id: &str) -> io::Result<bool> {
+        let Some(file) = &self.lineage_file else { return Ok(false) };
+        match fs::read_to_string(file) {
+            Ok(mark) => Ok(mark.lines().next() != Some(id)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+            Err(error) => Err(error),
+        }
+    }
 }
 
 /// The data that a running container may change.

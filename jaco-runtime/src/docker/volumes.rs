@@ -52,10 +52,15 @@ fn describe_volume(found: Volume) -> EngineVolume {
         driver: found.driver,
         options: found.options.into_iter().collect(),
         path: None,
+        lineage_file: None,
     };
 
     let directory = PathBuf::from(found.mountpoint);
     if volume.is_plain_directory() && directory.is_dir() {
+        // The engine gives each volume a directory with `_data` in it, and removes that as a whole.
+        if directory.ends_with("_data") {
+            volume.lineage_file = Some(directory.with_file_name("jaco-lineage"));
+        }
         volume.path = Some(directory);
     }
     volume

@@ -33,7 +33,7 @@ pub(crate) fn build_table(copies: &[VolumeCopy], now: Timestamp) -> Table {
                 copy.node.as_str(),
                 &age,
                 &expires,
-                copy.error.as_deref().unwrap_or_default(),
+                copy.error.as_deref().or(copy.reason.as_deref()).unwrap_or_default(),
             ]
             .map(Into::into),
         );

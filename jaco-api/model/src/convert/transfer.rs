@@ -1,8 +1,10 @@
 //! Converts transfers and copies of volumes.
 
+use std::collections::BTreeMap;
+
 use super::{InvalidMessage, millis, parse};
 use crate::{
-    model::{Span, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{Lineage, Lineages, Span, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
     pb,
 };
 
@@ -17,6 +19,43 @@ impl TryFrom<pb::VolumeRef> for VolumeRef {
     fn try_from(m: pb::VolumeRef) -> Result<Self, InvalidMessage> {
         Ok(Self { id: m.id, name: m.name, deployment: parse("deployment", &m.deployment)? })
     }
+}
+
+impl From<Lineage> for pb::Lineage {
+    fn from(v: Lineage) -> Self {
+        Self {
+            id: v.id,
+            origin: v.origin,
+            parent: v.parent,
+            began_at: v.began_at.0,
+            creator: v.creator.map(|creator| creator.to_string()),
+        }
+    }
+}
+
+impl TryFrom<pb::Lineage> for Lineage {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::Lineage) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            id: m.id,
+            origin: m.origin,
+            parent: m.parent,
+            began_at: Timestamp(m.began_at),
+            creator: m.creator.map(|creator| parse("creator", &creator)).transpose()?,
+        })
+    }
+}
+
+pub(super) fn write_lineages(lineages: Lineages) -> BTreeMap<String, pb::Lineage> {
+    lineages.0.into_iter().map(|(name, lineage)| (name, lineage.into())).collect()
+}
+
+pub(super) fn read_lineages(m: BTreeMap<String, pb::Lineage>) -> Result<Lineages, InvalidMessage> {
+    let mut lineages = Lineages::default();
+    for (name, lineage) in m {
+        lineages.0.insert(name, lineage.try_into()?);
+    }
+    Ok(lineages)
 }
 
 impl From<VolumeTransfer> for pb::VolumeTransfer {
@@ -43,6 +82,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             pause_ms: v.pause.0,
             backup: v.backup.map(|backup| (*backup).into()),
             partial: v.is_partial,
+            lineages: write_lineages(v.lineages),
+            lost_source: v.has_lost_source,
         }
     }
 }
@@ -72,6 +113,8 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             pause: Span(m.pause_ms),
             backup: m.backup.map(TryInto::try_into).transpose()?.map(Box::new),
             is_partial: m.partial,
+            lineages: read_lineages(m.lineages)?,
+            has_lost_source: m.lost_source,
         })
     }
 }
@@ -89,6 +132,8 @@ impl From<VolumeCopy> for pb::VolumeCopy {
             expires_at: millis(v.expires_at),
             error: v.error,
             fails_over: v.fails_over,
+            reason: v.reason,
+            lineages: write_lineages(v.lineages),
         }
     }
 }
@@ -107,6 +152,8 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
             expires_at: m.expires_at.map(Timestamp),
             error: m.error,
             fails_over: m.fails_over,
+            reason: m.reason,
+            lineages: read_lineages(m.lineages)?,
         })
     }
 }

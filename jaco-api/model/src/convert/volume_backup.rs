@@ -1,6 +1,9 @@
 //! Converts backups of volumes.
 
-use super::{InvalidMessage, millis, parse};
+use super::{
+    InvalidMessage, millis, parse,
+    transfer::{read_lineages, write_lineages},
+};
 use crate::{
     model::{BackedUpVolume, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus},
     pb,
@@ -17,6 +20,7 @@ impl From<VolumeBackup> for pb::VolumeBackup {
             added_bytes: v.added_bytes,
             images: v.images,
             repository: v.repository,
+            lineages: write_lineages(v.lineages),
             node: v.node.map(|node| node.to_string()),
         }
     }
@@ -34,6 +38,7 @@ impl TryFrom<pb::VolumeBackup> for VolumeBackup {
             added_bytes: m.added_bytes,
             images: m.images,
             repository: m.repository,
+            lineages: read_lineages(m.lineages)?,
             node: m.node.map(|node| parse("node", &node)).transpose()?,
         })
     }
@@ -64,6 +69,7 @@ impl From<VolumeBackupStatus> for pb::VolumeBackupStatus {
             error: v.error,
             warning: v.warning,
             awaited_by: v.awaited_by,
+            lineage: v.lineage.map(Into::into),
         }
     }
 }
@@ -81,6 +87,7 @@ impl TryFrom<pb::VolumeBackupStatus> for VolumeBackupStatus {
             error: m.error,
             warning: m.warning,
             awaited_by: m.awaited_by,
+            lineage: m.lineage.map(TryInto::try_into).transpose()?,
         })
     }
 }

@@ -88,6 +88,8 @@ features! {
         WatchedRollouts,
     }
     (0, 1, 3) => {
+        /// Data has a lineage, is deleted only on a tombstone, and keeps its protection in a row of its own.
+        DataLineage,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

@@ -184,6 +184,7 @@ pub use volumes::copy_policy::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
 };
 pub use volumes::ids::{CopyId, TransferId, VolumeId};
+pub use volumes::lineage::{Lineage, Lineages};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_system_path,
     is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,
@@ -191,8 +192,8 @@ pub use volumes::path::{
 };
 pub use volumes::retention::BackupRetention;
 pub use volumes::transfer::{
-    COPIES_VOLUME_PREFIX, CopyRole, PATH_VOLUME_PREFIX, TransferKind, TransferPhase, VolumeCopy,
-    VolumeRef, VolumeTransfer, transferred_volume_name,
+    COPIES_VOLUME_PREFIX, CopyRole, DeletionCause, PATH_VOLUME_PREFIX, TransferKind, TransferPhase,
+    VolumeCopy, VolumeRef, VolumeTransfer, transferred_volume_name,
 };
 pub use volumes::{
     AssignedVolumes, FILE_VOLUME_PREFIX, VolumeDetails, VolumeKind, VolumeOrigin, VolumeState,

@@ -10,8 +10,8 @@ use base64::prelude::*;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackedUpVolume, BackupRecipient, BackupRetention, DeploymentName, VolumeBackup, VolumeRef,
-        VolumeTransfer, transferred_volume_name,
+        BackedUpVolume, BackupRecipient, BackupRetention, DeploymentName, Feature, VolumeBackup,
+        VolumeRef, VolumeTransfer, transferred_volume_name,
     },
     sync::LockExt as _,
 };
@@ -100,6 +100,18 @@ fn describe_backup(
     backup.is_dump = content == BackupContent::Dump;
     backup.consistency = transfer.consistency;
     backup.images = state.list_writing_images(&transfer.volumes, &transfer.from);
+
+    if state.supports(Feature::DataLineage) {
+        for BackedUpVolume { volume, .. } in &backup.volumes {
+            let lineage = match state.copy(&transfer.copy) {
+                Some(copy) => Some(copy.lineages.of(&volume.name)),
+                None => {
+                    state.live_volume(&volume.name, &transfer.from).map(|row| row.data_lineage())
+                }
+            };
+            backup.lineages.0.extend(lineage.map(|lineage| (volume.name.clone(), lineage)));
+        }
+    }
 
     // A dump has no copy, and shows the start of this phase.
     let copied_at = state.copy(&transfer.copy).and_then(|copy| copy.taken_at);

@@ -97,6 +97,8 @@ impl NodeTransfers {
         }
         self.check_space(planned, operation.space_need(), &store)?;
 
+        // Whether the replaced data is missing decides what becomes of its copies.
+        self.examine_named(operation.list_installed(&planned.volumes)).await?;
         for volume in operation.list_installed(&planned.volumes) {
             self.check_name(volume).await?;
             self.check_partial_mounts(planned, volume)?;

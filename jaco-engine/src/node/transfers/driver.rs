@@ -161,6 +161,7 @@ impl TransferDriver {
             }
             TransferStep::Archive(content) => node.archive(transfer, content).await?,
             TransferStep::AwaitStop => {
+                node.examine_named(&transfer.volumes).await?;
                 node.wait_until_stopped(transfer).await?;
                 TransferEvent::Halted
             }

@@ -6,14 +6,17 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{VolumeRef, VolumeSpec, VolumeTransfer, transferred_volume_name};
+use jaco_api::model::{Lineage, VolumeRef, VolumeSpec, VolumeTransfer, transferred_volume_name};
 use jaco_runtime::{
     container::{VolumeRequest, label},
     spec::cluster_labels,
 };
 use jaco_volumes::{CopyError, Mirror};
 
-use super::{NodeTransfers, error::TransferError, step::InstallPlan, store::locate_data_in_copy};
+use super::{
+    NodeTransfers, error::TransferError, marks::write_mark, step::InstallPlan,
+    store::locate_data_in_copy,
+};
 use crate::{
     admission::open_definition,
     durable,
@@ -103,8 +106,28 @@ impl NodeTransfers {
                 previous: installed.keeps_previous.then(|| store.join(&transfer.id)),
             };
             mirror.run(move |_| exchange.run()).await?;
+
+            if let Some(lineage) = transfer.lineages.0.get(&installed.volume.name) {
+                // The volume has its new data, so the only way is forward.
+                self.mark_installed(&installed.volume, lineage)
+                    .await
+                    .map_err(TransferError::into_retry)?;
+            }
         }
         Ok(())
+    }
+
+    async fn mark_installed(
+        &self,
+        volume: &VolumeRef,
+        lineage: &Lineage,
+    ) -> Result<(), TransferError> {
+        let _turn = self.marking.lock().await;
+        let found = self.find_volume(&transferred_volume_name(&volume.name)).await?;
+        let Some(file) = found.and_then(|found| found.lineage_file) else { return Ok(()) };
+
+        write_mark(&file, lineage)
+            .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))
     }
 
     /// Creates a volume in the engine unless it exists, and returns its directory.

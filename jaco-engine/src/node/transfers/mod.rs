@@ -9,6 +9,7 @@
 //! | decide | [`operation`], [`step`], [`retry`] |
 //! | loop | [`driver`], [`schedule`], [`phase_log`] |
 //! | carry out a step | [`send`], [`recovery`], [`backups`], [`install`], [`retire`] |
+//! | compare the disk with the state | [`marks`], [`sweep`] |
 //! | serve other nodes | [`calls`], [`checks`], [`receive`], [`dumps`], [`repositories`] |
 
 mod backups;
@@ -19,6 +20,7 @@ mod dumps;
 mod error;
 mod files;
 mod install;
+mod marks;
 mod operation;
 mod phase_log;
 mod progress;
@@ -33,6 +35,7 @@ mod send;
 mod step;
 mod store;
 mod streams;
+mod sweep;
 #[cfg(test)]
 mod test_rows;
 mod writers;
@@ -68,6 +71,8 @@ pub(crate) struct NodeTransfers {
     /// transfer for a moment.
     repository_locks: Mutex<BTreeMap<DeploymentName, Arc<tokio::sync::Mutex<()>>>>,
     progress: ProgressTable,
+    /// Held while the marks of volumes are read or written.
+    marking: tokio::sync::Mutex<()>,
 }
 
 impl NodeTransfers {
@@ -90,6 +95,7 @@ impl NodeTransfers {
             targets,
             repository_locks: Mutex::default(),
             progress: ProgressTable::default(),
+            marking: tokio::sync::Mutex::default(),
         }
     }
 

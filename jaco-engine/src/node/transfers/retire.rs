@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use super::{
     NodeTransfers, error::TransferError, store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
 };
+use crate::durable;
 
 /// The time in which the agent removes the containers of ended jobs and runs.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -41,6 +42,7 @@ impl NodeTransfers {
                     Ok(fs::create_dir_all(directory)?)
                 })
                 .await?;
+            self.remove_mark(&name).await?;
             self.remove_emptied_volume(&name).await;
         }
         Ok(())
@@ -60,6 +62,16 @@ impl NodeTransfers {
         let store = self.open_store().await?;
         let is_retired = locate_data_in_copy(&store, &transfer.id).join(name).exists();
         Ok(is_retired.then(PathBuf::new))
+    }
+
+    /// Takes the mark off a volume whose data is gone. A container may keep the volume in the
+    /// engine, and a restored cluster must not start on it.
+    async fn remove_mark(&self, name: &str) -> Result<(), TransferError> {
+        if let Some(file) = self.find_volume(name).await?.and_then(|volume| volume.lineage_file) {
+            durable::remove_file(&file)
+                .map_err(|error| TransferError::from_copy(&self.api.node, error.into()))?;
+        }
+        Ok(())
     }
 
     /// Removes a volume once no container refers to it. Its data is safe, so this may fail.

@@ -7,14 +7,14 @@ use std::{
     time::Duration,
 };
 
-use jaco_api::model::{Node, NodeId, Timestamp};
+use jaco_api::model::{Feature, Node, NodeId, Timestamp, VolumeCopy};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{NodeTransfers, store::list_needed};
+use super::NodeTransfers;
 use crate::{
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
-    state::State,
+    state::{State, Tombstone, VolumeRecord},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,19 +45,30 @@ impl OutageTimers {
 /// The parts of a state whose change calls for another sweep of the store.
 #[derive(PartialEq)]
 struct SweepTrigger {
-    needed: BTreeSet<String>,
-    /// A transfer may have come and gone between two states with the same needs.
+    copies: Vec<VolumeCopy>,
+    tombstones: Vec<Tombstone>,
+    /// A transfer may have come and gone between two states with the same copies.
     last_transfer_change: Option<Timestamp>,
+    has_tombstones: bool,
 }
 
 impl SweepTrigger {
     fn from_state(state: &State, own: &Node) -> Self {
+        let is_relevant = |copy: &&VolumeCopy| {
+            let mut volumes = copy.volumes.iter();
+            copy.node == own.name || volumes.any(|v| state.volume_record(&v.name, own.id).is_some())
+        };
         Self {
-            needed: list_needed(state, &own.name),
+            copies: state.copies().filter(is_relevant).cloned().collect(),
+            tombstones: state.tombstones_on(&own.name).cloned().collect(),
             last_transfer_change: state.transfers().map(|transfer| transfer.changed_at).max(),
+            has_tombstones: state.supports(Feature::DataLineage),
         }
     }
 }
+
+/// The volumes that this process has examined, each with the lineage and the mark of its row.
+type ExaminedVolumes = BTreeSet<(String, String, bool)>;
 
 impl NodeTransfers {
     /// Runs until the state machine stops, or this node is no longer a member.
@@ -65,6 +76,7 @@ impl NodeTransfers {
         let mut states = self.membership.state.subscribe();
         let mut outages = OutageTimers::default();
         let mut swept = None;
+        let mut examined = ExaminedVolumes::new();
         loop {
             let state = states.newest();
             let now = self.api.clock.now();
@@ -72,8 +84,9 @@ impl NodeTransfers {
 
             outages.forget_ended(&state);
             let upkeep = plan_upkeep(&state, own, now, |node| outages.measure(node));
-            if let Some(id) = upkeep.unwanted_copy {
-                self.propose(Command::RemoveCopy(RemoveCopy { id })).await;
+            let is_examined = self.examine_changed(&state, &mut examined).await;
+            if let Some(removal) = upkeep.removal {
+                self.remove_copy(&state, removal).await;
             }
             for transfer in upkeep.due_transfers {
                 self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;
@@ -86,7 +99,7 @@ impl NodeTransfers {
             }
 
             sleep(CHECK_INTERVAL).await;
-            if upkeep.has_timers || !is_swept {
+            if upkeep.has_timers || !is_swept || !is_examined {
                 continue;
             }
 
@@ -98,6 +111,33 @@ impl NodeTransfers {
             if let Ok(Err(_closed)) = timeout(limit, states.changed()).await {
                 return;
             }
+        }
+    }
+
+    /// Examines the volumes whose rows are new to this process. Returns false if that has failed.
+    async fn examine_changed(&self, state: &State, examined: &mut ExaminedVolumes) -> bool {
+        let describe = |record: &VolumeRecord| {
+            (record.volume.name.clone(), record.data_lineage().id, record.is_marked)
+        };
+        let current: ExaminedVolumes =
+            self.list_examinable(state).into_iter().map(describe).collect();
+
+        if !current.is_subset(examined)
+            && let Err(error) = self.examine(|record| !examined.contains(&describe(record))).await
+        {
+            tracing::debug!(%error, "cannot examine the volumes");
+            return false;
+        }
+        *examined = current;
+        true
+    }
+
+    /// Removes a copy, unless a look at its volumes shows that it is all that is left of them.
+    async fn remove_copy(&self, state: &State, removal: RemoveCopy) {
+        let volumes = state.copy(&removal.id).map(|copy| &copy.volumes[..]).unwrap_or_default();
+        match self.examine_named(volumes).await {
+            Ok(()) => self.propose(Command::RemoveCopy(removal)).await,
+            Err(error) => tracing::debug!(%error, "cannot examine the volumes of a copy"),
         }
     }
 

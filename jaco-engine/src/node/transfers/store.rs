@@ -5,23 +5,17 @@
 //! `<id>.cache`.
 
 use std::{
-    collections::BTreeSet,
-    fs, io,
+    fs,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
-use jaco_api::model::{
-    COPIES_VOLUME_PREFIX, NodeName, Timestamp, VolumeRef, transferred_volume_name,
-};
+use jaco_api::model::{COPIES_VOLUME_PREFIX, VolumeRef, transferred_volume_name};
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_volumes::{Mirror, Roots};
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, operation::CopyOrigin};
-use crate::state::State;
 
-/// The time for which a restored cluster keeps the copies that its backup does not know.
-const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
+pub(super) const CACHE_SUFFIX: &str = ".cache";
 
 /// The directories that a transfer reads.
 pub(super) struct OpenOrigin {
@@ -93,6 +87,14 @@ impl NodeTransfers {
         format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster)
     }
 
+    /// Returns the directory of the store, if it exists and this process can reach it.
+    pub(super) async fn find_store(&self) -> Result<Option<PathBuf>, TransferError> {
+        if !self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
+            return Ok(None);
+        }
+        Ok(self.find_volume(&self.name_store()).await?.and_then(|store| store.path))
+    }
+
     /// Creates the store unless it exists, and returns its directory.
     pub(super) async fn open_store(&self) -> Result<PathBuf, TransferError> {
         self.require(Capability::ExposeVolumes, "use `jaco cp` instead")?;
@@ -120,6 +122,8 @@ impl NodeTransfers {
     ) -> Result<OpenOrigin, TransferError> {
         let mut roots = Roots::new();
         let CopyOrigin::Copy(copy) = origin else {
+            // A copy must never be updated from other data with the same name.
+            self.require_data(volumes).await?;
             for volume in volumes {
                 let directory = self.locate(&self.find_location(volume)).await?;
                 roots.insert(transferred_volume_name(&volume.name), directory);
@@ -140,73 +144,10 @@ impl NodeTransfers {
             .await?;
         Ok(OpenOrigin { roots, _copy: Some(mirror) })
     }
-
-    /// Deletes the directories that the state does not need. Returns false if some are still open.
-    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, TransferError> {
-        if !self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
-            return Ok(true);
-        }
-        let store = self.find_volume(&self.name_store()).await?;
-        let Some(store) = store.and_then(|store| store.path) else { return Ok(true) };
-
-        let states = self.membership.state.clone();
-        let node = self.api.node.clone();
-        let worker = FileWorker::start(&self.api.node).await?;
-        worker
-            .run(move |()| {
-                // Listing comes first, because a directory is created only after its row.
-                let entries = fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()?;
-                Ok(delete_unneeded(&entries, &states.newest(), &node, now))
-            })
-            .await
-    }
-}
-
-/// Deletes those entries of the store that a node does not need. Returns whether all are gone.
-fn delete_unneeded(
-    entries: &[fs::DirEntry],
-    state: &State,
-    node: &NodeName,
-    now: Timestamp,
-) -> bool {
-    let needed = list_needed(state, node);
-    let restored_at = Timestamp(state.incarnation() * 1000);
-    let is_recently_restored = now.since(restored_at) < RESTORE_GRACE;
-
-    let mut is_clean = true;
-    for entry in entries {
-        let path = entry.path();
-        let modified = fs::metadata(&path).and_then(|status| status.modified());
-        let predates_restore = modified.is_ok_and(|at| at < restored_at.to_system_time());
-        let is_kept = needed.contains(&*entry.file_name().to_string_lossy())
-            || (is_recently_restored && predates_restore);
-
-        if !is_kept && Mirror::delete(&path).is_err() {
-            is_clean = false;
-        }
-    }
-    is_clean
-}
-
-/// Lists the directories that a node may keep.
-pub(super) fn list_needed(state: &State, node: &NodeName) -> BTreeSet<String> {
-    let mut needed = BTreeSet::new();
-    for copy in state.copies() {
-        needed.insert(name_cache(&copy.id));
-        if copy.node == *node {
-            needed.insert(copy.id.clone());
-        }
-    }
-
-    // The data that a transfer replaces gets its row only afterwards.
-    for transfer in state.transfers().filter(|transfer| !transfer.has_ended()) {
-        needed.insert(transfer.id.clone());
-    }
-    needed
 }
 
 pub(super) fn name_cache(copy: &str) -> String {
-    format!("{copy}.cache")
+    format!("{copy}{CACHE_SUFFIX}")
 }
 
 /// Returns the names that the directories of volumes have in a copy.

@@ -26,7 +26,7 @@ use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
     NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, StartCheck, Subnet,
-    SubnetKey, Volume, VolumeRef,
+    SubnetKey, Volume,
 };
 
 pub(crate) use backends::BackendFinder;
@@ -125,11 +125,8 @@ pub fn waiting_on(state: &State, replica: &Replica) -> Vec<String> {
     if let Some(transfer) = state.holding_transfer(replica) {
         return vec![format!("the {} of its data", transfer.kind)];
     }
-    if let Some(VolumeRef { id, .. }) = state.find_awaited_volume(replica) {
-        return vec![format!(
-            "its lost data: run `jaco volume restore {id}`, \
-             or `jaco volume forget {id}` to start empty"
-        )];
+    if let Some(volume) = state.find_awaited_volume(replica) {
+        return vec![volumes::describe_awaited(state, volume)];
     }
     let own = state.stored_revision(&replica.id.deployment, replica.revision);
     let in_force = state.active_revision(&replica.id.deployment);

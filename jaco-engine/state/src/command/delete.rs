@@ -14,7 +14,7 @@ use jaco_model::{
 use super::{
     Outcome, content,
     rejection::Rejection,
-    volumes::{records::name_volumes, removal::user_in},
+    volumes::{leftovers, records::name_volumes, removal::user_in},
 };
 use crate::state::{RevisionContent, State, StoredRevision, Transaction, payload, row::Row};
 
@@ -192,7 +192,7 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
                 continue;
             }
             if volume.external {
-                tx.remove_volume(&volume.name, volume.node);
+                leftovers::remove_volume(tx, &volume.name, volume.node);
                 continue;
             }
             if is_adopted(tx.view(), &volume) {

@@ -75,6 +75,7 @@ pub use tasks::{CreateTask, StopTask};
 pub use token::{IssueToken, RevokeToken};
 pub use volumes::NoteVolumes;
 pub use volumes::bind_to_volumes;
+pub use volumes::findings::{ExamineVolumes, ReportStore, VolumeFinding};
 pub use volumes::records::STORAGE_CHANGED;
 pub use volumes::records::{AdoptVolumes, ApplyWithVolumes, ForgetVolume, RecordVolumes};
 pub use volumes::removal::VolumeRemoval;
@@ -221,6 +222,10 @@ commands! {
     UpdateMonitoring(Box<UpdateMonitoring>),
     /// Changes the maintenance or the lifetime of a deployment.
     UpdateMode(Box<UpdateMode>),
+    /// Records what a node has found on the disks of its volumes.
+    ExamineVolumes(ExamineVolumes),
+    /// Records what a node has done and found in the directory of its copies.
+    ReportStore(ReportStore),
 }
 
 /// The result of applying a command.

@@ -242,7 +242,7 @@ impl RemoveNode {
         data_loss::record_loss(tx, &records, &format!("was given up with {}", row.name), None);
         let volumes: Vec<_> = records.iter().map(|record| record.volume.name.clone()).collect();
         for name in &volumes {
-            tx.remove_volume(name, self.node);
+            super::volumes::leftovers::remove_volume(tx, name, self.node);
         }
         tx.remove_node(self.node);
         if let Some(cluster) = tx.view().cluster().cloned() {

@@ -10,7 +10,11 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, delete, rejection::Rejection, volumes::data_loss};
+use super::{
+    Outcome, delete,
+    rejection::Rejection,
+    volumes::{data_loss, leftovers},
+};
 use crate::state::{
     Transaction,
     row::{Row, digest, optional},
@@ -44,7 +48,7 @@ impl ApplyReport for Report {
         for name in &self.removed_volumes {
             let row = tx.view().volume_on(name, self.node).filter(|v| v.removing);
             if let Some(deployment) = row.map(|v| v.deployment.clone()) {
-                tx.remove_volume(name, self.node);
+                leftovers::remove_volume(tx, name, self.node);
                 delete::finish(tx, &deployment);
             }
         }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, Node, NodeId, NodeStatus, Placement, ServiceDefinition, Timestamp, TransferKind,
-    VolumeCopy, VolumeRef, VolumeTransfer,
+    CopyRole, DeletionCause, Feature, Node, NodeId, NodeStatus, Placement, ServiceDefinition,
+    Timestamp, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
@@ -12,7 +12,10 @@ use super::{
     backups::{find_next_backup, plan_backup},
     failover::plan_automatic_failover,
 };
-use crate::state::{DataGroup, State, unbind_from_paths};
+use crate::{
+    command::RemoveCopy,
+    state::{DataGroup, State, unbind_from_paths},
+};
 
 /// The time for which a standing copy waits for its node before another node gets one.
 const NODE_OUTAGE_GRACE: Duration = Duration::from_mins(10);
@@ -214,13 +217,33 @@ fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<Volum
     Some(transfer)
 }
 
-/// Returns whether a copy has expired, or is a standing copy that no manifest asks for and whose
-/// volumes are reachable.
-fn is_unwanted(state: &State, copy: &VolumeCopy, now: Timestamp) -> bool {
-    copy.expires_at.is_some_and(|at| at <= now)
-        || (copy.role == CopyRole::Standing
-            && !state.wants_standing_copy(&copy.volumes)
-            && !state.is_last_copy(copy))
+/// Returns the reason to delete a copy now, if there is one.
+fn find_deletion_cause(state: &State, copy: &VolumeCopy, now: Timestamp) -> Option<DeletionCause> {
+    let cause = if copy.expires_at.is_some_and(|at| at <= now) {
+        DeletionCause::Expired
+    } else if copy.role == CopyRole::Standing && !state.wants_standing_copy(&copy.volumes) {
+        DeletionCause::Unwanted
+    } else {
+        return None;
+    };
+
+    if state.is_last_copy(copy) || is_in_use(state, copy) {
+        return None;
+    }
+    Some(if state.supports(Feature::DataLineage) { cause } else { DeletionCause::Requested })
+}
+
+/// Returns whether a node decides when a copy is deleted. That is the node of its volumes, because
+/// only that node can see that they still exist. A copy without volumes is left to its own node.
+fn is_witness(state: &State, copy: &VolumeCopy, node: &Node) -> bool {
+    let may_be_last = matches!(copy.role, CopyRole::Standing | CopyRole::Previous);
+    let mut records = copy.volumes.iter().filter_map(|volume| state.used_volume(&volume.name));
+    match records.find(|record| record.confirmed) {
+        Some(record) if may_be_last && state.supports(Feature::DataLineage) => {
+            record.volume.node == node.id
+        }
+        _ => copy.node == node.name,
+    }
 }
 
 fn is_in_use(state: &State, copy: &VolumeCopy) -> bool {
@@ -233,8 +256,8 @@ fn is_in_use(state: &State, copy: &VolumeCopy) -> bool {
 /// The work that keeps the copies and backups of one node current.
 #[derive(Debug)]
 pub struct CopyUpkeep {
-    /// The id of a copy on the node that must be removed.
-    pub unwanted_copy: Option<String>,
+    /// The removal of a copy. The node must first examine the copy's volumes.
+    pub removal: Option<RemoveCopy>,
     /// The transfers to start, the most urgent first.
     pub due_transfers: Vec<VolumeTransfer>,
     /// The time of the node's next scheduled backup.
@@ -252,8 +275,10 @@ pub fn plan_upkeep(
     mut measure_outage: impl FnMut(&Node) -> Duration,
 ) -> CopyUpkeep {
     let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
-    let unwanted =
-        held.iter().find(|copy| is_unwanted(state, copy, now) && !is_in_use(state, copy));
+    let witnessed: Vec<_> = state.copies().filter(|copy| is_witness(state, copy, own)).collect();
+    let removal = witnessed.iter().find_map(|copy| {
+        Some(RemoveCopy { id: copy.id.clone(), cause: find_deletion_cause(state, copy, now)? })
+    });
 
     let mut due_transfers: Vec<_> = held
         .iter()
@@ -271,9 +296,11 @@ pub fn plan_upkeep(
     }
 
     CopyUpkeep {
-        unwanted_copy: unwanted.map(|copy| copy.id.clone()),
+        removal,
         due_transfers,
         next_backup_at: next_backup.map(|(at, _)| at),
-        has_timers: !held.is_empty() || list_copied_volumes(state, own).next().is_some(),
+        has_timers: !held.is_empty()
+            || !witnessed.is_empty()
+            || list_copied_volumes(state, own).next().is_some(),
     }
 }

@@ -39,6 +39,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         transfers,
         copies,
         volume_backups,
+        tombstones,
         monitoring,
         modes,
         data_losses,
@@ -91,6 +92,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(modes, &other.modes)
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)
+        && is_same(tombstones, &other.tombstones)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

@@ -66,10 +66,11 @@ pub use table::{RowChange, Table};
 pub use tasks::{InactiveServices, TaskDefinition};
 pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
+pub use volumes::copies::Tombstone;
 pub use volumes::of_replicas::ReplicaVolume;
 pub use volumes::transfers::DataGroup;
 pub(crate) use volumes::transfers::unbind_from_paths;
-pub use volumes::{DataLoss, VolumeRecord};
+pub use volumes::{DataLoss, StorageCondition, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
 
 /// The row that exists once a cluster is initialised.
@@ -159,6 +160,8 @@ pub struct State {
     pub(crate) copies: Table<String, VolumeCopy>,
     /// The results of backups, by the names of their volumes.
     pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
+    /// The directories of copies that nodes must delete, by node and name.
+    pub(crate) tombstones: Table<(NodeName, String), Tombstone>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
     /// The deployments that are in maintenance or are previews.

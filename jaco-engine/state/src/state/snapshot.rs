@@ -18,7 +18,7 @@ use prost::Message as _;
 
 use super::{
     Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State,
-    StoredRevision, Table, VolumeRecord, row::Row,
+    StoredRevision, Table, Tombstone, VolumeRecord, row::Row,
 };
 use crate::command;
 
@@ -97,6 +97,7 @@ fn message(state: &State) -> pb::Snapshot {
         transfers,
         copies,
         volume_backups,
+        tombstones,
         monitoring,
         modes,
         data_losses,
@@ -157,6 +158,7 @@ fn message(state: &State) -> pb::Snapshot {
         modes: write_named(modes),
         copies: write_named(copies),
         volume_backups: write_named(volume_backups),
+        tombstones: rows(tombstones),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
@@ -255,6 +257,9 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         modes: read_named("mode", m.modes)?,
         copies: read_named("copy", m.copies)?,
         volume_backups: read_named("backup of a volume", m.volume_backups)?,
+        tombstones: keyed("tombstone", m.tombstones, |row: &Tombstone| {
+            (row.node.clone(), row.directory.clone())
+        })?,
         volumes_left_at: table(
             "volume of a replica",
             Vec::from_iter(m.volumes_left_at),

@@ -94,6 +94,16 @@ fn full() -> State {
         name("shop"),
         Arc::new(super::DeploymentMode { maintenance: Some(Vec::new()), preview }),
     );
+    let cause = jaco_model::model::DeletionCause::Expired;
+    let tombstone = super::Tombstone { node: name("a"), directory: "c1".to_owned(), cause };
+    s.state.tombstones.put((name("a"), "c1".to_owned()), Arc::new(tombstone));
+    let protection = super::VolumeProtection {
+        deployment: name("shop"),
+        name: "shop_data".to_owned(),
+        policy: Default::default(),
+        writers: [name("db")].into(),
+    };
+    s.state.protections.put((name("shop"), "shop_data".to_owned()), Arc::new(protection));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));
     s.state.transfers.put(transfer.id.clone(), Arc::new(transfer));
     s.state.volumes_left_at.put(name("shop.db.9"), Arc::new(4));

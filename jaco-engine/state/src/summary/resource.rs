@@ -7,7 +7,7 @@ use jaco_model::model::{
     VolumeUser,
 };
 
-use crate::state::{ServiceInForce, State, VolumeRecord};
+use crate::state::{ServiceInForce, State, StorageCondition, VolumeRecord};
 
 /// Lists the volumes of all nodes by name, also those of deleted deployments.
 #[must_use]
@@ -54,6 +54,7 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
         }
         details.state = match details.state {
             VolumeState::Removing => VolumeState::Removing,
+            _ if record.condition == StorageCondition::Missing => VolumeState::Missing,
             _ if record.spare => VolumeState::Spare,
             _ if !details.users.is_empty() => VolumeState::InUse,
             other => other,

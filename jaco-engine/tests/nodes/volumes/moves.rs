@@ -104,7 +104,13 @@ volumes: {data: {}, dumps: {}}";
     site.laptop.remove_copy(copies[0].copy_id()).await.unwrap();
     site.wait_for_directories(usize::from(copies[0].node == "b"), 0).await;
     site.delete("shop", true).await;
-    site.wait_for_directories(usize::from(copies[1].node == "b"), 0).await;
+    let trash = site.laptop.trash().await.unwrap();
+    assert!(trash.iter().any(|copy| copy.id == copies[1].id), "{trash:?}");
+
+    site.local().purge(&"shop".parse().unwrap()).await.unwrap();
+    for node in 0..2 {
+        site.wait_for_directories(node, 0).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -52,6 +52,15 @@ pub(crate) fn describe_missing(name: &str, location: &str) -> Reason {
     Reason { code: Some(ErrorCode::VolumeMissing), message }
 }
 
+/// Returns the reason to wait for a volume whose name now belongs to other data.
+pub(crate) fn describe_replaced(name: &str, node: &str) -> Reason {
+    let message = format!(
+        "volume {name} was deleted and created again on this node; if it has the right data, \
+         run `jaco volume adopt {name} --node {node}`"
+    );
+    Reason { code: Some(ErrorCode::VolumeMissing), message }
+}
+
 /// Returns the volumes and host paths that a container may change.
 pub(crate) fn list_written<'a>(
     spec: &'a ContainerSpec,

@@ -103,6 +103,21 @@ impl Worker {
                 return Ok(Some(wait::describe_missing(name, location)));
             }
         }
+        if facts.lineages.is_empty() {
+            return Ok(None);
+        }
+
+        for volume in runtime.volumes().await? {
+            let Some(lineage) = facts.lineages.get(&volume.name) else { continue };
+            let is_other_data = volume.lacks_lineage(lineage).map_err(|source| {
+                RuntimeError::Files { operation: "read a volume's mark", source }
+            })?;
+            if is_other_data {
+                let name = facts.recorded.get(&volume.name).unwrap_or(&volume.name);
+                let node = self.engine.newest().map(|assignment| assignment.node.to_string());
+                return Ok(Some(wait::describe_replaced(name, &node.unwrap_or_default())));
+            }
+        }
         Ok(None)
     }
 

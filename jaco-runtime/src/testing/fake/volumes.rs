@@ -41,9 +41,12 @@ impl FakeWorld {
             driver: if request.driver.is_empty() { "local" } else { &request.driver }.to_owned(),
             options: request.driver_opts.clone(),
             path: None,
+            lineage_file: None,
         };
         let directory = self.volume_directory.as_ref().filter(|_| volume.is_plain_directory());
         volume.path = directory.map(|directory| directory.join(&request.name));
+        volume.lineage_file =
+            directory.map(|directory| directory.join(format!(".{}.lineage", request.name)));
         let created = volume.path.iter().try_for_each(fs::create_dir_all);
         created.map_err(|source| RuntimeError::Files { operation: "create a volume", source })?;
         self.volumes.insert(request.name.clone(), volume);
@@ -66,6 +69,7 @@ impl FakeWorld {
         let Some(volume) = self.volumes.remove(name) else { return false };
         // The test may have removed its directory already.
         let _ = volume.path.map(fs::remove_dir_all::<PathBuf>);
+        let _ = volume.lineage_file.map(fs::remove_file::<PathBuf>);
         true
     }
 

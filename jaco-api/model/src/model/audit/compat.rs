@@ -76,6 +76,7 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::VolumePromote, Kind::SettingsChanged, &[VOLUME, Is("action", "failover")]),
         form(Type::VolumeAdopt, Kind::SettingsChanged, &[VOLUME, Is("action", "adopt")]),
         form(Type::VolumeForget, Kind::SettingsChanged, &[VOLUME, Is("action", "forget")]),
+        form(Type::VolumeCopyFound, Kind::SettingsChanged, &[VOLUME, Is("action", "find_copy")]),
         form(Type::VolumeDownload, Kind::Exec, &[Is("action", "download_volume")]),
         // The removal of a copy also names the volume, so it comes first.
         form(Type::VolumeCopyRemove, Kind::Delete, &[Has("copy")]),

@@ -215,6 +215,8 @@ audit_types! {
         VolumeDownload = "volume_download",
         /// A copy of a volume was deleted.
         VolumeCopyRemove = "volume_copy_remove",
+        /// A node has found a copy of a volume that the cluster did not know.
+        VolumeCopyFound = "volume_copy_found",
         /// A volume was deleted.
         VolumeRemove = "volume_remove",
         /// An operator token was replaced.

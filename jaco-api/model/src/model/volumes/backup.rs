@@ -2,7 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{copy_policy::CopyConsistency, transfer::VolumeRef};
+use super::{
+    copy_policy::CopyConsistency,
+    lineage::{Lineage, Lineages},
+    transfer::VolumeRef,
+};
 use crate::model::{NodeName, Timestamp};
 
 /// A backup of one instant of some volumes, or a dump. It is a snapshot in a repository of restic's format.
@@ -27,6 +31,10 @@ pub struct VolumeBackup {
     pub repository: String,
     /// The node that has this path.
     pub node: Option<NodeName>,
+    /// The lineages of its volumes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Lineages::is_empty")]
+    pub lineages: Lineages,
 }
 
 /// A volume in a backup.
@@ -93,6 +101,10 @@ pub struct VolumeBackupStatus {
     pub warning: Option<String>,
     /// The services that wait for a restore, because the volume was given up, as `deployment/service`.
     pub awaited_by: Vec<String>,
+    /// The data for which they wait, or else the data in the newest good backup.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<Lineage>,
 }
 
 impl VolumeBackupStatus {
@@ -109,6 +121,7 @@ impl VolumeBackupStatus {
             error: None,
             warning: None,
             awaited_by: Vec::new(),
+            lineage: None,
         }
     }
 }

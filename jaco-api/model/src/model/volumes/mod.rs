@@ -12,6 +12,7 @@ use super::{DeploymentName, ReplicaId, ServiceName, VolumeSummary};
 pub(super) mod backup;
 pub(super) mod copy_policy;
 pub(super) mod ids;
+pub(super) mod lineage;
 pub(super) mod retention;
 pub(super) mod transfer;
 
@@ -167,6 +168,10 @@ pub struct AssignedVolumes {
     /// The names that people know, by [location](volume_location), of the volumes that have existed on this node. The node
     /// must not create them again: the replica waits while one is missing.
     pub recorded: BTreeMap<String, String>,
+    /// The ids of the lineages that are marked on disk, by location. A volume without its mark is missing too.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub lineages: BTreeMap<String, String>,
     /// The engine names of the volumes that hold sent files which a container may change, by path in the container.
     pub files: BTreeMap<String, String>,
     /// The engine names of the volumes that replace relative directories.

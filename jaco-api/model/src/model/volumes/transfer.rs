@@ -4,7 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{backup::VolumeBackup, copy_policy::CopyConsistency, volume_location};
+use super::{
+    backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
+};
 use crate::model::{DeploymentName, Digest, NodeName, Span, Timestamp};
 
 /// Prefix of the engine volumes that have replaced a directory of a host.
@@ -101,6 +103,28 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// The reason why a node may delete a copy.
+    #[doc(hidden)]
+    DeletionCause {
+        /// An operator has named it.
+        #[default]
+        Requested = "requested",
+        /// Its time is over.
+        Expired = "expired",
+        /// It is a standing copy that its volumes no longer ask for.
+        Unwanted = "unwanted",
+        /// It is a standing copy of data that exists, and another one has taken its place.
+        Superseded = "superseded",
+        /// It was only a step of a transfer.
+        Temporary = "temporary",
+        /// Its data has become volumes.
+        Installed = "installed",
+        /// Its volumes were deleted.
+        VolumeDeleted = "volume_deleted",
+    }
+}
+
 /// A volume of a transfer or a copy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VolumeRef {
@@ -168,6 +192,14 @@ pub struct VolumeTransfer {
     /// True if a restore may leave out damaged files.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
+    /// The lineages that the installed volumes get. They are chosen when the installation begins.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Lineages::is_empty")]
+    pub lineages: Lineages,
+    /// True if the source of a recovery was down, so that nobody has seen the data that it replaces.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_source: bool,
 }
 
 impl VolumeTransfer {
@@ -204,6 +236,8 @@ impl VolumeTransfer {
             pause: Span(0),
             backup: None,
             is_partial: false,
+            lineages: Lineages::default(),
+            has_lost_source: false,
         }
     }
 
@@ -274,6 +308,13 @@ pub struct VolumeCopy {
     /// True if it was taken while `failover` was set. The node of its volumes then knows that it must fence their services.
     #[serde(default)]
     pub fails_over: bool,
+    /// The reason why it is kept, if its role does not say so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The lineages of its volumes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Lineages::is_empty")]
+    pub lineages: Lineages,
 }
 
 impl VolumeCopy {
@@ -291,6 +332,8 @@ impl VolumeCopy {
             expires_at: None,
             error: None,
             fails_over: false,
+            reason: None,
+            lineages: Lineages::default(),
         }
     }
 

@@ -5390,6 +5390,19 @@ pub struct Snapshot {
         ::prost::alloc::string::String,
         ::prost::alloc::vec::Vec<u8>,
     >,
+    /// Since 0.1.3.
+    #[prost(message, repeated, tag = "83")]
+    pub tombstones: ::prost::alloc::vec::Vec<TombstoneRow>,
+}
+/// Tells a node to delete a directory of its copies.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TombstoneRow {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub directory: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub cause: ::prost::alloc::string::String,
 }
 /// The definition of a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5938,6 +5951,14 @@ pub struct VolumeRow {
     /// Services use the volume of the same name on another node.
     #[prost(bool, tag = "9")]
     pub spare: bool,
+    /// Since 0.1.3; absent for older data.
+    #[prost(message, optional, tag = "10")]
+    pub lineage: ::core::option::Option<Lineage>,
+    /// Its node has marked the lineage on disk.
+    #[prost(bool, tag = "11")]
+    pub marked: bool,
+    #[prost(enumeration = "StorageCondition", tag = "12")]
+    pub condition: i32,
 }
 /// Data of a service that an operator has given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6104,6 +6125,35 @@ impl ReplicaIntent {
         }
     }
 }
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum StorageCondition {
+    Present = 0,
+    Uncopyable = 1,
+    Missing = 2,
+}
+impl StorageCondition {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Present => "STORAGE_CONDITION_PRESENT",
+            Self::Uncopyable => "STORAGE_CONDITION_UNCOPYABLE",
+            Self::Missing => "STORAGE_CONDITION_MISSING",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STORAGE_CONDITION_PRESENT" => Some(Self::Present),
+            "STORAGE_CONDITION_UNCOPYABLE" => Some(Self::Uncopyable),
+            "STORAGE_CONDITION_MISSING" => Some(Self::Missing),
+            _ => None,
+        }
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogEntry {
     /// Time of the proposal.
@@ -6116,7 +6166,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6215,6 +6265,11 @@ pub mod log_entry {
         UpdateMode(super::UpdateMode),
         #[prost(message, tag = "60")]
         Tick(super::Tick),
+        /// Since 0.1.3.
+        #[prost(message, tag = "61")]
+        ExamineVolumes(super::ExamineVolumes),
+        #[prost(message, tag = "62")]
+        ReportStore(super::ReportStore),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6487,6 +6542,45 @@ pub struct AdvanceTransfer {
 pub struct RemoveCopy {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
+    /// Since 0.1.3; absent if an operator has named it.
+    #[prost(string, optional, tag = "2")]
+    pub cause: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// Records what a node has found on the disks of its volumes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExamineVolumes {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub findings: ::prost::alloc::vec::Vec<examine_volumes::Finding>,
+}
+/// Nested message and enum types in `ExamineVolumes`.
+pub mod examine_volumes {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Finding {
+        #[prost(string, tag = "1")]
+        pub name: ::prost::alloc::string::String,
+        /// The id of the lineage that the volume's row had.
+        #[prost(string, tag = "2")]
+        pub expected: ::prost::alloc::string::String,
+        /// Absent if the volume has no mark that counts.
+        #[prost(message, optional, tag = "3")]
+        pub mark: ::core::option::Option<super::Lineage>,
+        #[prost(enumeration = "super::StorageCondition", tag = "4")]
+        pub condition: i32,
+    }
+}
+/// Records what a node has done and found in the directory of its copies.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportStore {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The directories with a tombstone that are gone.
+    #[prost(string, repeated, tag = "2")]
+    pub deleted: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The copies that the state lacks.
+    #[prost(message, repeated, tag = "3")]
+    pub found: ::prost::alloc::vec::Vec<VolumeCopy>,
 }
 /// Stops and removes a one-off task.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

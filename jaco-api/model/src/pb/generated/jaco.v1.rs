@@ -11246,6 +11246,21 @@ pub struct VolumeRef {
     #[prost(string, tag = "3")]
     pub deployment: ::prost::alloc::string::String,
 }
+/// The identity of data. Since 0.1.3, like all fields that refer to it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Lineage {
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    /// The id of its first ancestor, or its own.
+    #[prost(string, tag = "2")]
+    pub origin: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub parent: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "4")]
+    pub began_at: u64,
+    #[prost(string, optional, tag = "5")]
+    pub creator: ::core::option::Option<::prost::alloc::string::String>,
+}
 /// Times are in milliseconds since 1970.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeTransfer {
@@ -11297,6 +11312,15 @@ pub struct VolumeTransfer {
     pub backup: ::core::option::Option<VolumeBackup>,
     #[prost(bool, tag = "21")]
     pub partial: bool,
+    /// The lineages that the installed volumes get, by name.
+    #[prost(btree_map = "string, message", tag = "22")]
+    pub lineages: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Lineage,
+    >,
+    /// True if the source of a recovery was down.
+    #[prost(bool, tag = "23")]
+    pub lost_source: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {
@@ -11323,6 +11347,15 @@ pub struct VolumeCopy {
     /// True if it was taken while `failover` was set.
     #[prost(bool, tag = "10")]
     pub fails_over: bool,
+    /// The reason why it is kept.
+    #[prost(string, optional, tag = "11")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
+    /// By the names of its volumes.
+    #[prost(btree_map = "string, message", tag = "12")]
+    pub lineages: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Lineage,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListVolumeBackupsRequest {
@@ -11377,6 +11410,12 @@ pub struct VolumeBackup {
     /// The node that has the path.
     #[prost(string, optional, tag = "9")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// By the names of its volumes.
+    #[prost(btree_map = "string, message", tag = "10")]
+    pub lineages: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        Lineage,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackedUpVolume {
@@ -11407,6 +11446,8 @@ pub struct VolumeBackupStatus {
     pub warning: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "9")]
     pub awaited_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "10")]
+    pub lineage: ::core::option::Option<Lineage>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProtectionGap {

@@ -10,7 +10,7 @@ use crate::{
     command::{
         AdoptVolumes, Command, ForgetVolume, NoteVolumes, VolumeRemoval, can_remove_left_volumes,
     },
-    state::{State, VolumeRecord, is_host_path},
+    state::{State, StorageCondition, VolumeRecord, is_host_path},
 };
 
 /// Removes a volume from every node that has it. Returns a command for each of these nodes. `apply`
@@ -76,7 +76,7 @@ pub(crate) fn forget_volume(
         let name = record.volume.name.clone();
         let node = record.volume.node;
         let is_present =
-            inventories.get(&node).is_some_and(|inventory| inventory.volumes.contains_key(&name));
+            inventories.get(&node).is_some_and(|inventory| inventory.has_recorded(&name));
         (node, Command::ForgetVolume(ForgetVolume { name, node, is_present }))
     };
     Ok(records.into_iter().map(command).collect())
@@ -124,7 +124,10 @@ pub(crate) fn adopt_volumes(
                 .with("hint", hint)
         })?;
         let record = VolumeRecord::new(name, node.id, deployment, known.volume.external);
+        let condition =
+            if found.is_other_data { StorageCondition::Missing } else { StorageCondition::Present };
         Ok(VolumeRecord {
+            condition,
             key: known.key.clone(),
             adopted: found.is_foreign(),
             confirmed: true,

@@ -44,6 +44,9 @@ pub struct FoundVolume {
     pub is_empty: bool,
     /// True if it holds a sent file or directory to which no container has written.
     pub is_unwritten: bool,
+    /// True if it lacks the lineage that its row has, so that the recorded data is missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_other_data: bool,
     /// Its disk usage, if that was measured.
     pub size_bytes: Option<u64>,
 }
@@ -77,6 +80,13 @@ pub struct ForeignContainer {
 
 /// The inventories of the nodes that have answered.
 pub(crate) type Inventories = BTreeMap<NodeId, NodeInventory>;
+
+impl NodeInventory {
+    /// Returns whether the node has the data that is recorded under this name.
+    pub fn has_recorded(&self, name: &str) -> bool {
+        self.volumes.get(name).is_some_and(|found| !found.is_other_data)
+    }
+}
 
 impl FoundVolume {
     /// Returns whether JACO takes the volume over from somebody else if it uses it.

@@ -288,14 +288,13 @@ impl StorageChoice<'_> {
         {
             let node = record.volume.node;
             let there = self.state.node_name(record.volume.node);
-            let is_present =
-                self.inventory(node).map(|inventory| inventory.volumes.contains_key(*name));
+            let is_present = self.inventory(node).map(|inventory| inventory.has_recorded(name));
             let is_selected = self.records.iter().any(|new| new.volume.name == *name);
 
             if !record.spare && is_present == Some(false) {
                 let hint = format!(
-                    "put it back, or run `jaco volume forget {id} --node {there}` to start \
-                     with an empty one"
+                    "put it back and run `jaco volume adopt {id} --node {there}`, or run \
+                     `jaco volume forget {id} --node {there}` to start with an empty one"
                 );
                 self.warn(
                     format!("{id} has vanished from {there}, and its services wait for it"),

@@ -3,8 +3,8 @@
 use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyConsistency, DeploymentName, Feature, Node, NodeName, Principal, TransferKind,
-        VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer,
+        CopyConsistency, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal,
+        TransferKind, VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer,
         key_of_directory, shares_data,
     },
 };
@@ -82,7 +82,10 @@ pub(crate) fn remove_copy(
     match copies[..] {
         [] => Ok(None),
         [copy] if copy.id == name || copy.volumes.len() == 1 => {
-            Ok(Some(Command::RemoveCopy(RemoveCopy { id: copy.id.clone() })))
+            Ok(Some(Command::RemoveCopy(RemoveCopy {
+                id: copy.id.clone(),
+                cause: DeletionCause::Requested,
+            })))
         }
         _ => Err(ApiError::new(
             ErrorCode::Conflict,

@@ -152,7 +152,9 @@ impl resources_server::Resources for ResourceService {
 
 /// Adds the size that a volume's node has measured, or notes that the node lacks the volume.
 fn add_findings(volume: &mut VolumeDetails, record: &VolumeRecord, inventory: &NodeInventory) {
-    if let Some(found) = inventory.volumes.get(&record.volume.name) {
+    if let Some(found) = inventory.volumes.get(&record.volume.name)
+        && !found.is_other_data
+    {
         volume.size_bytes = found.size_bytes;
     } else if record.confirmed && !record.volume.removing {
         volume.state = VolumeState::Missing;

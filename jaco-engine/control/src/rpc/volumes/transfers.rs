@@ -6,8 +6,8 @@ use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
     model::{
-        AuditType, CopyRole, Principal, Timestamp, TransferPhase, VolumeCopy, VolumeRef,
-        VolumeTransfer,
+        AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferPhase, VolumeCopy,
+        VolumeRef, VolumeTransfer,
     },
     pb::{self, volume_transfers_server::VolumeTransfers},
 };
@@ -146,7 +146,10 @@ impl VolumeTransfers for TransferService {
 
         if copy.role == CopyRole::Temporary {
             // The node keeps its files while they are open.
-            let command = Command::RemoveCopy(RemoveCopy { id: copy.id.clone() });
+            let command = Command::RemoveCopy(RemoveCopy {
+                id: copy.id.clone(),
+                cause: DeletionCause::Requested,
+            });
             membership.submit(&who, "", command).await?;
         }
         Ok(data::respond(&self.0, archive))

@@ -85,6 +85,7 @@ impl NodeVolumes {
             creator: self.identify_creator(&volume.labels),
             driver: volume.driver.clone(),
             options: volume.options.clone(),
+            is_other_data: self.is_other_data(state, volume),
             ..FoundVolume::default()
         };
         let Some(deployment) = applied else { return found };
@@ -104,6 +105,16 @@ impl NodeVolumes {
             found.is_unwritten = self.is_unwritten(state, deployment, name).await;
         }
         found
+    }
+
+    /// Returns whether a volume lacks the lineage that was marked on it. An unreadable mark keeps
+    /// containers from starting, so it counts as lacking.
+    fn is_other_data(&self, state: &State, volume: &EngineVolume) -> bool {
+        let mut marked = state
+            .volume_records()
+            .filter(|record| record.volume.node == self.membership.id && record.is_marked);
+        let record = marked.find(|record| record.location() == volume.name);
+        record.is_some_and(|record| volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true))
     }
 
     fn identify_creator(&self, labels: &Labels) -> VolumeCreator {

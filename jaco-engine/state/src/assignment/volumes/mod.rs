@@ -5,8 +5,8 @@ pub(super) mod writers;
 use std::sync::Arc;
 
 use jaco_model::model::{
-    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, Replica, file_volume_name,
-    path_below, unnamed_file_path, volume_location,
+    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, Replica, VolumeRef,
+    file_volume_name, path_below, unnamed_file_path, volume_location,
 };
 
 use crate::state::{State, host_path_name, is_host_path};
@@ -83,6 +83,9 @@ pub(super) fn assign_volumes(
     let records = names.iter().filter_map(|name| state.volume_record(name, replica.node));
     for record in records.filter(|record| record.confirmed) {
         assigned.recorded.insert(record.location(), state.volume_id(record));
+        if record.is_marked {
+            assigned.lineages.insert(record.location(), record.data_lineage().id);
+        }
     }
     let is_directory =
         |volume: &&str| !is_host_path(volume) && assigned.files.values().all(|file| file != volume);
@@ -92,4 +95,20 @@ pub(super) fn assign_volumes(
         assigned.predecessors = list_local_predecessors(state, replica);
     }
     Some(assigned)
+}
+
+/// Describes what the services of a volume that was given up wait for, with the ways to go on.
+pub(super) fn describe_awaited(state: &State, volume: &VolumeRef) -> String {
+    let id = &volume.id;
+    if let Some(found) = state.volume_records_named(&volume.name).find(|record| record.has_data()) {
+        let node = state.node_name(found.volume.node);
+        return format!(
+            "a decision: {node} has a volume {id}, which `jaco volume adopt {id} --node {node}` \
+             selects; `jaco volume restore {id}` uses the last backup instead"
+        );
+    }
+
+    format!(
+        "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
+    )
 }

@@ -164,6 +164,13 @@ fn commands() -> Vec<Command> {
         adopted: true,
         confirmed: true,
         spare: true,
+        lineage: Some(jaco_model::model::Lineage::inherited("a").fork(
+            "b",
+            Default::default(),
+            Some(name("ci")),
+        )),
+        is_marked: true,
+        condition: crate::state::StorageCondition::Missing,
         ..VolumeRecord::new("shop_data", NodeId(3), &deployment(), true)
     };
     let all = vec![
@@ -196,7 +203,29 @@ fn commands() -> Vec<Command> {
         }),
         crate::command::UpdateMonitoring::Resolve("node/a".to_owned()).into(),
         crate::command::UpdateMode::Maintain(name("shop"), Some(Vec::new())).into(),
-        Command::RemoveCopy(crate::command::RemoveCopy { id: "c".to_owned() }),
+        Command::RemoveCopy(crate::command::RemoveCopy {
+            id: "c".to_owned(),
+            cause: jaco_model::model::DeletionCause::Expired,
+        }),
+        Command::ExamineVolumes(crate::command::ExamineVolumes {
+            node: NodeId(3),
+            findings: vec![crate::command::VolumeFinding {
+                name: "shop_data".into(),
+                expected: "a".into(),
+                mark: record.lineage.clone(),
+                condition: crate::state::StorageCondition::Uncopyable,
+            }],
+        }),
+        Command::ReportStore(crate::command::ReportStore {
+            node: name("node-1"),
+            deleted: vec!["c".into()],
+            found: vec![jaco_model::model::VolumeCopy::new(
+                "d",
+                Default::default(),
+                &name("node-1"),
+                &[],
+            )],
+        }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -368,10 +397,12 @@ fn commands() -> Vec<Command> {
             Command::RemoveCopy(_) => 40,
             Command::UpdateMonitoring(_) => 41,
             Command::UpdateMode(_) => 42,
+            Command::ExamineVolumes(_) => 61,
+            Command::ReportStore(_) => 62,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 44, "one of each command");
+    assert_eq!(kinds.len(), 46, "one of each command");
     all
 }
 

@@ -12,7 +12,7 @@ use jaco_model::{
 
 use super::refused;
 use crate::{
-    command::{AdvanceTransfer, Command, Outcome, StartTransfer, TransferEvent},
+    command::{AdvanceTransfer, Command, Outcome, RecordVolumes, StartTransfer, TransferEvent},
     testing::world::{World, name, stateful},
 };
 
@@ -81,6 +81,12 @@ impl TransferFixture {
         let mut world = World::with_current_version(&["a", "b"]);
         world.deploy("shop", &[("db", stateful(1, DATA), "db:1")]);
         world.settle(&[]);
+
+        // The node reports that the volume exists.
+        let node = world.state().node_named(&name("a")).expect("the node").id;
+        let confirmed = [(DATA.to_owned(), false)].into();
+        let found = RecordVolumes { node, found: Vec::new(), confirmed, is_inventory: false };
+        world.command(Command::RecordVolumes(found));
 
         let mut fixture = Self { world, id: String::new() };
         if kind == Failover {

@@ -7,7 +7,7 @@ use jaco_model::model::{
     DeploymentName, Feature, NodeId, Observation, Reason, Replica, ServiceName,
 };
 
-use crate::state::{DataLoss, Transaction, VolumeRecord};
+use crate::state::{DataLoss, StorageCondition, Transaction, VolumeRecord};
 
 /// Remembers that the services of these volumes lose their data. `cause` completes a sentence about
 /// one volume.
@@ -80,10 +80,15 @@ fn confirm_volumes(tx: &mut Transaction<'_>, replica: &Replica) {
     let records = volumes
         .filter(|name| !of_sidecars.contains(name))
         .filter_map(|name| state.volume_record(name, replica.node));
-    let unconfirmed: Vec<_> = records.filter(|record| !record.confirmed).cloned().collect();
+    // A container does not start on missing data, so the data must be back.
+    let unconfirmed: Vec<_> = records.filter(|record| !record.has_data()).cloned().collect();
     if !unconfirmed.is_empty() && state.supports(Feature::VolumeIdentity) {
         for record in unconfirmed {
-            tx.put_volume_record(VolumeRecord { confirmed: true, ..VolumeRecord::clone(&record) });
+            tx.put_volume_record(VolumeRecord {
+                confirmed: true,
+                condition: StorageCondition::Present,
+                ..VolumeRecord::clone(&record)
+            });
         }
     }
 }

@@ -1,7 +1,9 @@
 //! Records the volumes that only a node can find, anonymous volumes and written files, and binds their services to them.
 
 pub(super) mod data_loss;
+pub(super) mod findings;
 pub(super) mod kept_writers;
+pub(super) mod leftovers;
 pub(super) mod records;
 pub(super) mod removal;
 pub(super) mod transfers;

@@ -16,14 +16,18 @@ use jaco_model::{
     pb,
 };
 
-use super::data_loss;
+use super::{
+    data_loss,
+    leftovers::{self, FormerData},
+};
 use crate::{
     command::{
         ApplyDefinition, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
         volumes,
     },
     state::{
-        InactiveServices, State, Transaction, VolumeRecord, key_in_revision, list_claims, payload,
+        InactiveServices, State, StorageCondition, Transaction, VolumeRecord, key_in_revision,
+        list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
 };
@@ -98,7 +102,7 @@ impl ApplyWithVolumes {
         renew_lease(tx, &self.apply.deployment, self.preview.as_ref())?;
         for record in &self.volumes {
             check_node(tx.view(), record.volume.node)?;
-            tx.put_volume_record(record.clone());
+            tx.put_volume_record(keep_findings(tx.view(), record));
         }
         let outcome = self.apply.apply(tx)?;
         tx.put_inactive_services(&self.apply.deployment, self.inactive.clone());
@@ -108,6 +112,16 @@ impl ApplyWithVolumes {
         name_volumes(tx, &self.apply.deployment);
         Ok(outcome)
     }
+}
+
+/// Returns a row from an admission with the identity that the state has learned meanwhile.
+fn keep_findings(state: &State, admitted: &VolumeRecord) -> VolumeRecord {
+    let mut record = admitted.clone();
+    if let Some(old) = state.volume_record(&record.volume.name, record.volume.node) {
+        record.lineage.clone_from(&old.lineage);
+        record.is_marked = old.is_marked;
+    }
+    record
 }
 
 impl RecordVolumes {
@@ -164,6 +178,8 @@ impl AdoptVolumes {
             if tx.view().volume_on(name, node).is_some_and(|volume| volume.removing) {
                 return Err(Rejection::conflict(format!("volume {name} is being removed")));
             }
+
+            let record = &continue_lineage(tx, record);
             tx.put_volume_record(record.clone());
             select(tx, record);
             audit(tx, record, AuditType::VolumeAdopt);
@@ -172,6 +188,24 @@ impl AdoptVolumes {
             refuse_split_service(tx.view(), record)?;
         }
         Ok(Outcome::Done)
+    }
+}
+
+/// Gives an adopted volume the lineage that it had on its node, unless that data was missing. A
+/// mark on its disk overrules this, because the row is not marked.
+fn continue_lineage(tx: &Transaction<'_>, adopted: &VolumeRecord) -> VolumeRecord {
+    let old = tx.view().volume_record(&adopted.volume.name, adopted.volume.node);
+    let lineage = match old {
+        Some(old) if old.has_data() && adopted.condition != StorageCondition::Missing => {
+            old.lineage.clone()
+        }
+        _ => tx.begin_lineage(adopted),
+    };
+    VolumeRecord {
+        lineage,
+        is_marked: false,
+        condition: StorageCondition::Present,
+        ..adopted.clone()
     }
 }
 
@@ -224,7 +258,7 @@ impl ForgetVolume {
             .iter()
             .filter(|replica| !replica.is_completed())
             .for_each(|replica| remove_with_main(tx, replica));
-        tx.remove_volume(&self.name, self.node);
+        leftovers::remove_volume(tx, &self.name, self.node);
         // Otherwise the node would report the volume again.
         tx.mark_inventoried(self.node);
         delete::finish(tx, &record.volume.deployment);
@@ -232,7 +266,7 @@ impl ForgetVolume {
     }
 }
 
-fn check_node(state: &State, node: NodeId) -> Result<(), Rejection> {
+pub(super) fn check_node(state: &State, node: NodeId) -> Result<(), Rejection> {
     let unknown = || Rejection::new(ErrorCode::UnknownNode, format!("there is no node {node}"));
     state.node(node).map(drop).ok_or_else(unknown)
 }
@@ -256,7 +290,7 @@ fn remove_with_main(tx: &mut Transaction<'_>, replica: &Replica) {
 
 /// Makes a recorded volume the one that its services use. Volumes of the same name on other nodes become spares, and their
 /// replicas stop. Global services, network volumes and files have one on each node instead.
-fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
     let name = &record.volume.name;
     let node = record.volume.node;
     let dependants = tx.view().dependants_of_volume(record).count();
@@ -268,7 +302,14 @@ fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
         .view()
         .volume_records_named(name)
         .filter(|other| other.volume.node != node && !other.spare);
-    for other in others.cloned().collect::<Vec<_>>() {
+    let others: Vec<_> = others.cloned().collect();
+    let is_at_hand = |other: &Arc<VolumeRecord>| {
+        other.has_data() && !tx.view().is_down(&tx.view().node_name(other.volume.node))
+    };
+    let former =
+        if others.iter().any(is_at_hand) { FormerData::Kept } else { FormerData::OutOfReach };
+
+    for other in others {
         let there = tx.view().replicas_on(other.volume.node);
         let users = there.filter(|r| {
             r.intent == Intent::Run && !r.is_completed() && tx.view().mounts_volume(r, name)
@@ -279,9 +320,11 @@ fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
         if other.confirmed {
             tx.put_volume_record(VolumeRecord { spare: true, ..VolumeRecord::clone(&other) });
         } else {
-            tx.remove_volume(name, other.volume.node);
+            leftovers::remove_volume(tx, name, other.volume.node);
         }
     }
+    leftovers::detach_standing_copies(tx, name, former);
+
     let users: BTreeSet<_> =
         tx.view().volume_users(record).map(|(deployment, ..)| deployment.clone()).collect();
     tx.outdate_plans(users);

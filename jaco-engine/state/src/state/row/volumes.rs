@@ -11,8 +11,8 @@ use jaco_model::{
     pb,
 };
 
-use super::{Row, digest};
-use crate::state::{DataLoss, ReplicaVolume, VolumeRecord};
+use super::{Row, digest, enumeration};
+use crate::state::{DataLoss, ReplicaVolume, StorageCondition, Tombstone, VolumeRecord};
 
 impl Row for ReplicaVolume {
     type Message = pb::ReplicaVolumeRow;
@@ -43,6 +43,9 @@ impl Row for VolumeRecord {
             adopted: self.adopted,
             confirmed: self.confirmed,
             spare: self.spare,
+            lineage: self.lineage.clone().map(Into::into),
+            marked: self.is_marked,
+            condition: self.condition.write(),
         }
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
@@ -53,7 +56,53 @@ impl Row for VolumeRecord {
             external: m.external,
             removing: m.removing,
         });
-        Ok(Self { volume, key: m.key, adopted: m.adopted, confirmed: m.confirmed, spare: m.spare })
+        Ok(Self {
+            volume,
+            key: m.key,
+            adopted: m.adopted,
+            confirmed: m.confirmed,
+            spare: m.spare,
+            lineage: m.lineage.map(TryInto::try_into).transpose()?,
+            is_marked: m.marked,
+            condition: Row::read(m.condition)?,
+        })
+    }
+}
+
+impl Row for StorageCondition {
+    type Message = i32;
+    fn write(&self) -> i32 {
+        let stored = match self {
+            Self::Present => pb::StorageCondition::Present,
+            Self::Uncopyable => pb::StorageCondition::Uncopyable,
+            Self::Missing => pb::StorageCondition::Missing,
+        };
+        stored.into()
+    }
+    fn read(number: i32) -> Result<Self, InvalidMessage> {
+        Ok(match enumeration("condition", number)? {
+            pb::StorageCondition::Present => Self::Present,
+            pb::StorageCondition::Uncopyable => Self::Uncopyable,
+            pb::StorageCondition::Missing => Self::Missing,
+        })
+    }
+}
+
+impl Row for Tombstone {
+    type Message = pb::TombstoneRow;
+    fn write(&self) -> pb::TombstoneRow {
+        pb::TombstoneRow {
+            node: self.node.to_string(),
+            directory: self.directory.clone(),
+            cause: self.cause.to_string(),
+        }
+    }
+    fn read(m: pb::TombstoneRow) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            node: parse("node", &m.node)?,
+            directory: m.directory,
+            cause: parse("cause", &m.cause)?,
+        })
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod address;
 mod certificates;
+mod copies;
 mod deployment;
 mod document;
 mod failed_replica;

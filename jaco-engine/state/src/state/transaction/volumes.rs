@@ -1,10 +1,10 @@
 //! Changes volumes.
 
-use std::sync::Arc;
+use std::{iter, sync::Arc};
 
 use jaco_model::model::{
-    CopyRole, DeploymentName, Feature, Intent, NodeId, ReplicaId, ServiceName, Volume,
-    VolumeBackupStatus, VolumeCopy, VolumeRef, VolumeTransfer,
+    DeploymentName, Feature, Identity, Intent, Lineage, NodeId, ReplicaId, ServiceName, Volume,
+    VolumeBackupStatus, VolumeRef, VolumeTransfer,
 };
 
 use super::Transaction;
@@ -20,34 +20,53 @@ impl Transaction<'_> {
         self.put_volume_record(record);
     }
 
-    /// Adds or replaces the row of a volume.
-    pub(crate) fn put_volume_record(&mut self, record: VolumeRecord) {
+    /// Adds or replaces the row of a volume. A new row begins a lineage unless it brings one.
+    pub(crate) fn put_volume_record(&mut self, mut record: VolumeRecord) {
+        let key = (record.volume.name.clone(), record.volume.node);
+        if record.lineage.is_none() && !self.state.volumes.contains(&key) {
+            record.lineage = self.begin_lineage(&record);
+        }
+
         self.changed.insert(record.volume.deployment.clone());
-        self.state.volumes.put((record.volume.name.clone(), record.volume.node), Arc::new(record));
+        self.state.volumes.put(key, Arc::new(record));
     }
 
-    /// Removes a volume.
-    pub(crate) fn remove_volume(&mut self, name: &str, node: NodeId) {
-        let Some(old) = self.state.volumes.remove(&(name.to_owned(), node)) else { return };
+    /// Returns a lineage for data that is unrelated to any other, once all members know lineages.
+    pub(crate) fn begin_lineage(&self, record: &VolumeRecord) -> Option<Lineage> {
+        if !self.state.supports(Feature::DataLineage) {
+            return None;
+        }
+
+        // The index never repeats, not even in a restored cluster.
+        let Volume { name, node, deployment, .. } = &*record.volume;
+        let cluster = self.state.cluster()?.id;
+        let seed = format!("{cluster} {} {node} {name}", self.state.index);
+        Some(Lineage::new(&seed, self.at, self.find_creator(deployment)))
+    }
+
+    /// Returns the operator on whose behalf this change creates data for a deployment.
+    pub(crate) fn find_creator(&self, deployment: &DeploymentName) -> Option<Identity> {
+        let revisions = self.state.stored_revisions(deployment).rev();
+        let mut actors = iter::once(self.actor).chain(revisions.map(|revision| &revision.actor));
+        actors
+            .find(|actor| actor.identity != Identity::system())
+            .map(|actor| actor.identity.clone())
+    }
+
+    /// Removes the row of a volume. The caller decides what becomes of its copies.
+    pub(crate) fn remove_volume_row(
+        &mut self,
+        name: &str,
+        node: NodeId,
+    ) -> Option<Arc<VolumeRecord>> {
+        let old = self.state.volumes.remove(&(name.to_owned(), node))?;
         self.changed.insert(old.volume.deployment.clone());
         self.forget_anonymous_volume(name, node);
-        if old.volume.removing && !old.spare {
-            self.state.volume_backups.remove(&old.volume.name);
-        }
-        self.update_copies(|copy| {
-            if old.spare || copy.role == CopyRole::Temporary || copy.find_volume(name).is_none() {
-                return true;
-            }
-            if old.volume.removing {
-                copy.volumes.retain(|volume| volume.name != name);
-                return !copy.volumes.is_empty();
-            }
-            // This may be all that is left of the data. It must neither expire, nor be updated from an empty successor.
-            copy.role = CopyRole::Previous;
-            copy.expires_at = None;
-            copy.error = None;
-            copy.taken_at.is_some()
-        });
+        Some(old)
+    }
+
+    pub(crate) fn remove_backup_status(&mut self, name: &str) {
+        self.state.volume_backups.remove(&name.to_owned());
     }
 
     /// Changes the status of a volume's backups, and creates it if necessary.
@@ -82,22 +101,6 @@ impl Transaction<'_> {
 
     pub(crate) fn remove_transfer(&mut self, id: &str) {
         self.state.transfers.remove(&id.to_owned());
-    }
-
-    pub(crate) fn put_copy(&mut self, copy: VolumeCopy) {
-        self.state.copies.put(copy.id.clone(), Arc::new(copy));
-    }
-
-    /// Changes copies, and removes those for which `update` returns false.
-    pub(crate) fn update_copies(&mut self, update: impl Fn(&mut VolumeCopy) -> bool) {
-        for (id, old) in self.state.copies.clone().iter() {
-            let mut new = VolumeCopy::clone(old);
-            if !update(&mut new) {
-                self.state.copies.remove(id);
-            } else if new != **old {
-                self.put_copy(new);
-            }
-        }
     }
 
     /// Forgets which replica has an anonymous volume.

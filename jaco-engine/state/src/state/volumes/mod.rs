@@ -1,6 +1,7 @@
 //! Reads the rows of volumes: the names that people know, their kinds and their users.
 
 mod backups;
+pub(super) mod copies;
 mod failover;
 pub(super) mod of_replicas;
 pub(super) mod transfers;
@@ -8,9 +9,9 @@ pub(super) mod transfers;
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, NodeId, NodeName, Replica,
-    ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName, directory_of_key,
-    transferred_volume_name, volume_location,
+    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Lineage, NodeId, NodeName,
+    Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
+    directory_of_key, transferred_volume_name, volume_location,
 };
 
 use super::State;
@@ -29,6 +30,24 @@ pub struct VolumeRecord {
     pub confirmed: bool,
     /// True if services use the volume of the same name on another node.
     pub spare: bool,
+    /// The identity of its data; absent for data from before 0.1.3. Read it with [`Self::data_lineage`].
+    pub lineage: Option<Lineage>,
+    /// True once its node has marked the lineage on disk. Storage without the mark is then other data.
+    pub is_marked: bool,
+    /// What its node has last found on disk.
+    pub condition: StorageCondition,
+}
+
+/// The state of a volume's storage.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum StorageCondition {
+    /// Nothing is known to be wrong with it.
+    #[default]
+    Present,
+    /// It is not a directory that JACO can copy, but for example a tmpfs or a single file of the host.
+    Uncopyable,
+    /// It is gone, or other data has taken its name.
+    Missing,
 }
 
 impl VolumeRecord {
@@ -39,6 +58,18 @@ impl VolumeRecord {
         let deployment = deployment.clone();
         let external = external || is_host_path(&name);
         Volume { name, node, deployment, external, removing: false }.into()
+    }
+
+    /// Returns the identity of its data.
+    #[must_use]
+    pub fn data_lineage(&self) -> Lineage {
+        self.lineage.clone().unwrap_or_else(|| Lineage::inherited(&self.volume.name))
+    }
+
+    /// Returns whether its data has existed, and is not known to be gone.
+    #[must_use]
+    pub fn has_data(&self) -> bool {
+        self.confirmed && self.condition != StorageCondition::Missing
     }
 
     /// Returns whether it was a directory of a host until a transfer replaced it with a volume of the engine.
@@ -73,6 +104,9 @@ impl From<Volume> for VolumeRecord {
             adopted: false,
             confirmed: false,
             spare: false,
+            lineage: None,
+            is_marked: false,
+            condition: StorageCondition::Present,
         }
     }
 }
@@ -132,6 +166,11 @@ impl State {
     ) -> impl Iterator<Item = &Arc<VolumeRecord>> + use<'_> {
         let range = (name.to_owned(), NodeId(0))..=(name.to_owned(), NodeId(u64::MAX));
         self.volumes.range(range).map(|(_, record)| record)
+    }
+
+    /// Returns the row of the volume with this name that services use. If there are several, returns the first node's.
+    pub fn used_volume(&self, name: &str) -> Option<&VolumeRecord> {
+        self.volume_records_named(name).map(|record| &**record).find(|record| !record.spare)
     }
 
     /// Returns whether the volume of this name on a node is one that services use.

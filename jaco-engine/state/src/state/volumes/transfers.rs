@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    CopyPolicy, CopyRole, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
-    TransferPhase, VolumeCopy, VolumeKind, VolumeRef, VolumeTransfer,
+    CopyPolicy, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
+    TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
 };
 
 use super::{ServiceInForce, VolumeRecord};
@@ -44,39 +44,6 @@ impl State {
     /// Finds a transfer.
     pub fn transfer(&self, id: &str) -> Option<&VolumeTransfer> {
         self.transfers.find(id).map(|transfer| &**transfer)
-    }
-
-    /// Lists the copies of volumes.
-    pub fn copies(&self) -> impl Iterator<Item = &VolumeCopy> {
-        self.copies.iter().map(|(_, copy)| &**copy)
-    }
-
-    /// Finds a copy.
-    pub fn copy(&self, id: &str) -> Option<&VolumeCopy> {
-        self.copies.find(id).map(|copy| &**copy)
-    }
-
-    /// Lists the standing copies of exactly these volumes.
-    pub fn standing_copies<'a>(
-        &'a self,
-        volumes: &'a [VolumeRef],
-    ) -> impl Iterator<Item = &'a VolumeCopy> {
-        self.copies().filter(move |copy| copy.role == CopyRole::Standing && copy.volumes == volumes)
-    }
-
-    /// Returns whether a copy may be all that is left of some data, because its volume was given up or is on a lost node.
-    pub fn is_last_copy(&self, copy: &VolumeCopy) -> bool {
-        let is_unreachable = |volume: &VolumeRef| {
-            let node = self.volume(&volume.name).and_then(|volume| self.node(volume.node));
-            node.is_some_and(|node| node.name != copy.node && !node.condition.holds_replicas())
-        };
-        match copy.role {
-            CopyRole::Previous | CopyRole::Diverged => copy.expires_at.is_none(),
-            CopyRole::Standing => {
-                copy.taken_at.is_some() && copy.volumes.iter().any(is_unreachable)
-            }
-            _ => false,
-        }
     }
 
     /// Returns the row of a volume that services use on a node, unless it is being removed.

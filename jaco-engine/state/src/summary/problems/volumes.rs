@@ -135,11 +135,16 @@ fn describe_failover(
     since: Timestamp,
 ) -> Option<Symptom> {
     let first = volumes.first()?;
-    let loss = state.transfer(id).and_then(|transfer| transfer.reason.clone());
+    let failover = state.transfer(id).filter(|transfer| transfer.kind == TransferKind::Failover);
+    let loss = failover.and_then(|transfer| transfer.reason.clone());
     let cause = loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
 
     let subject = ProblemSubject::Failover(id.into());
-    let title = format!("{} has failed over from {from}", first.id);
+    let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {
+        format!("{from} has writes that {} lacks", first.id)
+    } else {
+        format!("{} has failed over from {from}", first.id)
+    };
     let symptom = Symptom::new(ProblemKind::Failover, subject, title, since)
         .with_advice(cause, "jaco volume copies")
         .affecting([&first.deployment]);

@@ -1,6 +1,8 @@
 //! Records the results of backups, and holds back the services whose lost data has one.
 
-use jaco_model::model::{CopyRole, NodeName, Timestamp, VolumeBackup, VolumeTransfer};
+use jaco_model::model::{
+    CopyRole, DeletionCause, Feature, NodeName, Timestamp, VolumeBackup, VolumeTransfer,
+};
 
 use crate::state::{State, Transaction, VolumeRecord};
 
@@ -19,11 +21,14 @@ pub(super) fn record_success(
             status.error = None;
             status.warning = transfer.reason.clone();
             status.count += 1;
+            status.lineage = backup.lineages.0.get(&stored.volume.name).cloned();
         });
     }
 
     // A standing copy stays, so that the next backup sends only changes.
-    tx.update_copies(|copy| copy.id != transfer.copy || copy.role != CopyRole::Temporary);
+    if tx.view().copy(&transfer.copy).is_some_and(|copy| copy.role == CopyRole::Temporary) {
+        tx.discard_copy(&transfer.copy, DeletionCause::Temporary);
+    }
 }
 
 pub(super) fn record_failure(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
@@ -59,7 +64,15 @@ pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
             .dependants_of_volume(record)
             .map(|(deployment, service, _)| format!("{deployment}/{service}"))
             .collect();
-        tx.update_backup_status(&state.volume_ref(record), |status| status.awaited_by = services);
+
+        // A row without data only holds the place of the data that is awaited already.
+        let is_placeholder = !record.confirmed && state.is_awaited_volume(&record.volume.name);
+        tx.update_backup_status(&state.volume_ref(record), |status| {
+            status.awaited_by = services;
+            if state.supports(Feature::DataLineage) && !is_placeholder {
+                status.lineage = Some(record.data_lineage());
+            }
+        });
     }
 }
 

@@ -1,6 +1,10 @@
 //! Encodes the commands about transfers.
 
-use jaco_model::{convert::InvalidMessage, pb};
+use jaco_model::{
+    convert::{InvalidMessage, parse},
+    model::DeletionCause,
+    pb,
+};
 
 use super::{AdvanceTransfer, StartTransfer, copies::RemoveCopy};
 use crate::state::row::{Row, from_json, json};
@@ -28,9 +32,11 @@ impl Row for AdvanceTransfer {
 impl Row for RemoveCopy {
     type Message = pb::RemoveCopy;
     fn write(&self) -> pb::RemoveCopy {
-        pb::RemoveCopy { id: self.id.clone() }
+        let cause = (self.cause != DeletionCause::Requested).then(|| self.cause.to_string());
+        pb::RemoveCopy { id: self.id.clone(), cause }
     }
     fn read(m: pb::RemoveCopy) -> Result<Self, InvalidMessage> {
-        Ok(Self { id: m.id })
+        let cause = m.cause.map(|cause| parse("cause", &cause)).transpose()?;
+        Ok(Self { id: m.id, cause: cause.unwrap_or(DeletionCause::Requested) })
     }
 }

@@ -1,19 +1,21 @@
-//! Keeps the rows of copies. A node deletes a copy when its row is gone.
+//! Keeps the rows of the copies that transfers write and leave.
 
 use std::time::Duration;
 
 use jaco_model::model::{
-    AuditType, CopyRole, NodeName, Span, Timestamp, TransferKind, TransferPhase, VolumeCopy,
-    VolumeRef, VolumeTransfer,
+    AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeName, Span, Timestamp, TransferKind,
+    TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use crate::{
-    command::{Outcome, rejection::Rejection},
-    state::{Transaction, payload},
+    command::{
+        Outcome,
+        rejection::Rejection,
+        volumes::leftovers::{RETENTION_TIME, keep_for_good},
+    },
+    state::{State, Transaction, VolumeRecord, payload},
 };
 
-/// The time for which replaced data stays.
-const PREVIOUS_LIFETIME: Duration = Duration::from_hours(7 * 24);
 /// The time in which the download of an export must begin.
 const EXPORT_LIFETIME: Duration = Duration::from_mins(10);
 
@@ -22,6 +24,8 @@ const EXPORT_LIFETIME: Duration = Duration::from_mins(10);
 pub struct RemoveCopy {
     /// The copy.
     pub id: String,
+    /// The reason. Older members know only [`DeletionCause::Requested`].
+    pub cause: DeletionCause,
 }
 
 impl RemoveCopy {
@@ -34,23 +38,33 @@ impl RemoveCopy {
             return Err(super::refuse_busy(transfer));
         }
 
+        // A node may have decided on an older state.
+        let is_last = tx.view().copy(&self.id).is_some_and(|copy| tx.view().is_last_copy(copy));
+        if is_last && matches!(self.cause, DeletionCause::Expired | DeletionCause::Unwanted) {
+            return Err(Rejection::conflict(format!(
+                "{} may be the last copy of its data",
+                self.id
+            )));
+        }
+
         // A temporary copy is a detail of its transfer, which is audited itself.
         let audited = match tx.view().copy(&self.id) {
             Some(copy) if copy.role != CopyRole::Temporary => copy.volumes.clone(),
             _ => Vec::new(),
         };
         for VolumeRef { id, deployment, .. } in audited {
-            tx.audit(
-                AuditType::VolumeCopyRemove,
-                payload([
-                    ("deployment", deployment.to_string()),
-                    ("volume", id),
-                    ("copy", self.id.clone()),
-                ]),
-            );
+            let mut facts = payload([
+                ("deployment", deployment.to_string()),
+                ("volume", id),
+                ("copy", self.id.clone()),
+            ]);
+            if self.cause != DeletionCause::Requested {
+                facts.insert("reason".to_owned(), self.cause.to_string());
+            }
+            tx.audit(AuditType::VolumeCopyRemove, facts);
         }
 
-        tx.update_copies(|copy| copy.id != self.id);
+        tx.discard_copy(&self.id, self.cause);
         Ok(Outcome::Done)
     }
 }
@@ -70,71 +84,104 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
         || (transfer.kind == TransferKind::Backup
             && tx.view().wants_standing_copy(&transfer.volumes));
     let role = if stays { CopyRole::Standing } else { CopyRole::Temporary };
-    tx.put_copy(VolumeCopy::new(&transfer.copy, role, &transfer.to, &transfer.volumes));
+    let mut copy = VolumeCopy::new(&transfer.copy, role, &transfer.to, &transfer.volumes);
+    copy.lineages = list_read_lineages(tx.view(), transfer);
+    tx.put_copy(copy);
+}
+
+/// Returns the lineages of the volumes that a transfer reads on its source.
+fn list_read_lineages(state: &State, transfer: &VolumeTransfer) -> Lineages {
+    let source_copy = transfer.source_copy.as_ref().and_then(|id| state.copy(id));
+
+    let mut lineages = Lineages::default();
+    for VolumeRef { name, .. } in &transfer.volumes {
+        let recorded = match source_copy {
+            Some(copy) => copy.lineages.0.get(name),
+            None => state.live_volume(name, &transfer.from).and_then(|row| row.lineage.as_ref()),
+        };
+        lineages.0.extend(recorded.map(|lineage| (name.clone(), lineage.clone())));
+    }
+    lineages
 }
 
 /// Records a verified copy. A standing copy supersedes the others of its volumes.
 pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age: Span) {
+    let Some(mut own) = tx.view().copy(&transfer.copy).cloned() else { return };
     let now = tx.at();
-    let own = tx.view().copy(&transfer.copy);
-    let is_standing = own.is_some_and(|copy| copy.role == CopyRole::Standing);
-    let fails_over = own.is_some_and(|copy| tx.view().failover_policy(copy).is_some());
 
-    tx.update_copies(|copy| {
-        if copy.id != transfer.copy {
-            let overlaps =
-                transfer.volumes.iter().any(|volume| copy.find_volume(&volume.name).is_some());
-            let is_superseded = overlaps && is_standing && copy.role == CopyRole::Standing;
-            return !is_superseded;
-        }
+    own.attempted_at = now;
+    own.consistency = transfer.consistency;
+    own.error = None;
+    own.fails_over = tx.view().failover_policy(&own).is_some();
+    own.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
+    own.expires_at = (transfer.kind == TransferKind::Export).then(|| now.after(EXPORT_LIFETIME));
 
-        copy.attempted_at = now;
-        copy.consistency = transfer.consistency;
-        copy.error = None;
-        copy.fails_over = fails_over;
-        copy.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
-        copy.expires_at =
-            (transfer.kind == TransferKind::Export).then(|| now.after(EXPORT_LIFETIME));
-        true
+    let superseded = tx.select_copies(|other| {
+        let overlaps = transfer.volumes.iter().any(|v| other.find_volume(&v.name).is_some());
+        let are_standing = own.role == CopyRole::Standing && other.role == CopyRole::Standing;
+        other.id != own.id && overlaps && are_standing
     });
+    for other in superseded {
+        // It may also have a volume that the new copy lacks.
+        if tx.view().supports(Feature::DataLineage) && tx.view().is_last_copy(&other) {
+            keep_for_good(tx, other, "one of its volumes is out of reach");
+        } else {
+            tx.discard_copy(&other.id, DeletionCause::Superseded);
+        }
+    }
+    tx.put_copy(own);
 }
 
-/// Removes the copy of a failed transfer. A standing copy stays, unless it was being installed.
+/// Removes the copy of a failed transfer. A standing copy stays, unless a move may have installed it.
 pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
-    let now = tx.at();
-    tx.update_copies(|copy| {
-        if copy.id != transfer.copy {
-            return true;
-        }
+    let Some(role) = tx.view().copy(&transfer.copy).map(|copy| copy.role) else { return };
 
-        // The row of the transfer is removed, so the copy keeps its result.
-        if transfer.kind == TransferKind::Copy {
+    // The row of the transfer is removed, so the copy keeps its result.
+    if transfer.kind == TransferKind::Copy {
+        let now = tx.at();
+        tx.edit_copy(&transfer.copy, |copy| {
             copy.attempted_at = now;
             copy.error = transfer.reason.clone();
-        }
-        copy.role != CopyRole::Temporary && transfer.phase != TransferPhase::Installing
-    });
+        });
+    }
+
+    if role == CopyRole::Temporary {
+        tx.discard_copy(&transfer.copy, DeletionCause::Temporary);
+    } else if transfer.phase == TransferPhase::Installing {
+        // It is unknown what is left of it. Its node reports that.
+        tx.forget_copies(|copy| copy.id == transfer.copy);
+    }
 }
 
-/// Records the data that a transfer has replaced on a node.
+/// Records the data that a transfer has replaced on a node. `replaced` has the former rows.
 pub(super) fn keep_previous(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
     node: &NodeName,
-    volumes: &[VolumeRef],
+    replaced: &[(VolumeRef, VolumeRecord)],
 ) {
-    if volumes.is_empty() {
+    if replaced.is_empty() {
         return;
     }
 
-    let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, volumes);
+    let volumes: Vec<_> = replaced.iter().map(|(volume, _)| volume.clone()).collect();
+    let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, &volumes);
     copy.taken_at = Some(transfer.changed_at);
     copy.attempted_at = tx.at();
-    if transfer.kind == TransferKind::Failover {
+    for (volume, record) in replaced {
+        copy.lineages
+            .0
+            .extend(record.lineage.clone().map(|lineage| (volume.name.clone(), lineage)));
+    }
+
+    if transfer.kind == TransferKind::Failover || transfer.has_lost_source {
         // It has writes that exist nowhere else, so it never expires.
         copy.role = CopyRole::Diverged;
+        if transfer.kind == TransferKind::Restore {
+            copy.reason = Some(format!("{node} was down during a restore"));
+        }
     } else {
-        copy.expires_at = Some(tx.at().after(PREVIOUS_LIFETIME));
+        copy.expires_at = Some(tx.at().after(RETENTION_TIME));
     }
     tx.put_copy(copy);
 }

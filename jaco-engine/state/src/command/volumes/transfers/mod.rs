@@ -3,6 +3,7 @@
 mod backups;
 mod codec;
 pub(in crate::command) mod copies;
+mod lineages;
 mod phases;
 mod recovery;
 mod switch;
@@ -10,8 +11,8 @@ mod switch;
 use jaco_model::{
     error::ErrorCode,
     model::{
-        AuditType, NodeName, Span, TransferKind, TransferPhase, VolumeBackup, VolumeRef,
-        VolumeTransfer,
+        AuditType, DeletionCause, Feature, NodeName, Span, TransferKind, TransferPhase,
+        VolumeBackup, VolumeRef, VolumeTransfer,
     },
 };
 use serde::{Deserialize, Serialize};
@@ -94,10 +95,18 @@ impl StartTransfer {
         transfer.started_at = tx.at();
         transfer.changed_at = tx.at();
         transfer.reason = None;
+        note_lost_source(tx.view(), &mut transfer);
         audit(tx, &transfer, "started");
         tx.put_transfer(transfer);
         Ok(Outcome::Done)
     }
+}
+
+/// Remembers if the source of a recovery is down. Its data then has writes that nobody has named.
+fn note_lost_source(state: &State, transfer: &mut VolumeTransfer) {
+    transfer.has_lost_source |= transfer.kind.is_recovery()
+        && state.is_down(&transfer.from)
+        && state.supports(Feature::DataLineage);
 }
 
 /// Refuses a transfer behind a move, which is about to take its volumes away, or in a full queue.
@@ -133,6 +142,7 @@ impl AdvanceTransfer {
         match &self.event {
             TransferEvent::Fail(reason) if self.may_fail(&transfer) => fail(tx, transfer, reason),
             event => {
+                note_lost_source(tx.view(), &mut transfer);
                 let phase = phases::apply_event(tx, &mut transfer, event)?;
                 enter(tx, transfer, phase);
             }
@@ -169,6 +179,16 @@ fn enter(tx: &mut Transaction<'_>, mut transfer: VolumeTransfer, phase: Transfer
     transfer.phase = phase;
     transfer.changed_at = tx.at();
     transfer.step += 1;
+    if phase == TransferPhase::Installing {
+        transfer.lineages = lineages::choose_lineages(tx, &transfer);
+    }
+
+    // What a target sets aside for volumes that come from elsewhere is only their empty directories
+    // and their sent files.
+    let has_moved = transfer.from != transfer.to && transfer.destination.is_none();
+    if phase == TransferPhase::Retiring && has_moved {
+        tx.put_tombstone(&transfer.to, &transfer.id, DeletionCause::Temporary);
+    }
 
     // The source of a recovery may never return.
     if transfer.has_succeeded() && !transfer.has_ended() {
@@ -225,7 +245,8 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
         }
     }
 
-    tx.update_copies(|copy| copy.node != *node);
+    tx.forget_copies(|copy| copy.node == *node);
+    tx.forget_tombstones(|other| other == node);
     backups::forget_node(tx, node);
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
 
-use jaco_model::model::{TransferKind, TransferPhase, VolumeTransfer};
+use jaco_model::model::{TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{command::rejection::Rejection, state::Transaction};
@@ -132,7 +132,11 @@ fn switch_to_copy(
             Ok(TransferPhase::Retiring)
         }
         _ => {
-            switch::record_filled(tx, transfer, transfer.destination.as_slice())?;
+            let filled = transfer.destination.as_slice();
+            let judge =
+                |volume: &VolumeRef| switch::judge_former_data(tx.view(), transfer, &volume.name);
+            let former: Vec<_> = filled.iter().map(judge).collect();
+            switch::record_filled(tx, transfer, filled, &former)?;
             Ok(TransferPhase::Done)
         }
     }

@@ -70,6 +70,9 @@ pub(super) fn switch(
     transfer: &VolumeTransfer,
 ) -> Result<TransferPhase, Rejection> {
     let to = switch::find_node(tx.view(), &transfer.to)?;
+    let judge = |volume: &VolumeRef| switch::judge_former_data(tx.view(), transfer, &volume.name);
+    let former: Vec<_> = transfer.volumes.iter().map(judge).collect();
+
     let moves = transfer.from != transfer.to;
     if moves {
         // The data is already installed, so the target must repeat its report, and not give up.
@@ -82,7 +85,7 @@ pub(super) fn switch(
             attach_anonymous_volume(tx, volume, to);
         }
     }
-    switch::record_filled(tx, transfer, &transfer.volumes)?;
+    switch::record_filled(tx, transfer, &transfer.volumes, &former)?;
     Ok(if moves { TransferPhase::Retiring } else { TransferPhase::Done })
 }
 

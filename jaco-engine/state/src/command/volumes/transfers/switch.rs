@@ -7,17 +7,25 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation, Replica, TransferKind,
-    Volume, VolumeRef, VolumeTransfer,
+    DeletionCause, Feature, Intent, MainContainerRef, NodeId, NodeName, NodeStatus, Observation,
+    Replica, TransferKind, Volume, VolumeRef, VolumeTransfer,
 };
 
 use super::{copies, reject};
 use crate::{
-    command::{cron, placing, rejection::Rejection, subnet, volumes::data_loss},
+    command::{
+        cron, placing,
+        rejection::Rejection,
+        subnet,
+        volumes::{
+            data_loss,
+            leftovers::{self, FormerData},
+        },
+    },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, State, StoredRevision, Transaction, VolumeRecord, is_host_path,
-        unbind_from_paths,
+        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeRecord,
+        is_host_path, unbind_from_paths,
     },
 };
 
@@ -124,12 +132,31 @@ pub(super) fn stop_replicas(
     Ok(())
 }
 
-/// Returns the row that a volume gets on the target. A directory of a host becomes a volume of the
-/// engine there.
-fn relocate(record: &VolumeRecord, node: NodeId) -> VolumeRecord {
-    let external = record.volume.external && !is_host_path(&record.volume.name);
-    let volume = Arc::new(Volume { node, external, ..Volume::clone(&record.volume) });
-    VolumeRecord { volume, confirmed: true, spare: false, ..record.clone() }
+/// Returns the row that a volume gets on the target of a transfer. A directory of a host becomes a
+/// volume of the engine there.
+fn relocate(record: &VolumeRecord, transfer: &VolumeTransfer, node: NodeId) -> VolumeRecord {
+    let name = &record.volume.name;
+    let external = record.volume.external && !is_host_path(name);
+    VolumeRecord {
+        volume: Arc::new(Volume { node, external, ..Volume::clone(&record.volume) }),
+        confirmed: true,
+        spare: false,
+        lineage: transfer.lineages.0.get(name).or(record.lineage.as_ref()).cloned(),
+        // The node reports whether it could mark the new data.
+        is_marked: false,
+        condition: StorageCondition::Present,
+        ..record.clone()
+    }
+}
+
+/// Says whether the data that a transfer replaces in a volume stays at hand.
+pub(super) fn judge_former_data(
+    state: &State,
+    transfer: &VolumeTransfer,
+    name: &str,
+) -> FormerData {
+    let is_present = state.used_volume(name).is_some_and(VolumeRecord::has_data);
+    if is_present && !transfer.has_lost_source { FormerData::Kept } else { FormerData::OutOfReach }
 }
 
 /// Puts volumes and replicas on the target.
@@ -142,7 +169,7 @@ pub(super) fn move_group(
     forget_ended_runs(tx, transfer)?;
 
     for volume in &transfer.volumes {
-        move_volume(tx, volume, &transfer.from, to);
+        move_volume(tx, transfer, volume, to);
     }
 
     for replica in replicas.iter().filter(|replica| replica.intent == Intent::Run) {
@@ -170,8 +197,13 @@ pub(super) fn move_group(
 }
 
 /// Records a volume on the target. The source's volume is a spare until it has been set aside.
-fn move_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, from: &NodeName, to: NodeId) {
-    let Some(old) = tx.view().live_volume(&volume.name, from) else { return };
+fn move_volume(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+    volume: &VolumeRef,
+    to: NodeId,
+) {
+    let Some(old) = tx.view().live_volume(&volume.name, &transfer.from) else { return };
     let old = VolumeRecord { key: tx.view().volume_key(old), ..old.clone() };
     let users: Vec<_> = tx.view().volume_users(&old).map(|(user, ..)| user.clone()).collect();
 
@@ -190,7 +222,7 @@ fn move_volume(tx: &mut Transaction<'_>, volume: &VolumeRef, from: &NodeName, to
         tx.put_replica_volumes(&owner, rows);
     }
 
-    tx.put_volume_record(relocate(&old, to));
+    tx.put_volume_record(relocate(&old, transfer, to));
     tx.put_volume_record(VolumeRecord { spare: true, ..old });
     tx.outdate_plans(users);
 }
@@ -232,29 +264,33 @@ pub(super) fn remove_run(tx: &mut Transaction<'_>, replica: &Replica) -> Result<
     Ok(())
 }
 
-/// Records the volumes that a transfer has filled on its target.
+/// Records the volumes that a transfer has filled on its target. `former` says what has become of
+/// the data that each of them had.
 pub(super) fn record_filled(
     tx: &mut Transaction<'_>,
     transfer: &VolumeTransfer,
     volumes: &[VolumeRef],
+    former: &[FormerData],
 ) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.to)?;
     let mut replaced = Vec::new();
     for volume in volumes {
         let name = &volume.name;
         let old = tx.view().volume_record(name, node).map(|record| VolumeRecord::clone(record));
-
-        // A directory of a host stays in place, and a volume that was given up has no data.
-        let was_in_engine = old.as_ref().is_some_and(|old| !old.location().starts_with('/'));
-        if was_in_engine && !tx.view().is_awaited_volume(name) {
-            replaced.push(volume.clone());
+        if let Some(old) = old.as_ref().filter(|old| leaves_previous_data(tx.view(), old)) {
+            replaced.push((volume.clone(), old.clone()));
         }
 
         let old = old.unwrap_or_else(|| describe_new_volume(volume, node));
-        let mut record = relocate(&old, node);
+        let mut record = relocate(&old, transfer, node);
         record.spare = is_elsewhere(tx.view(), volume, &transfer.to);
         data_loss::forget_loss(tx, &record);
         tx.put_volume_record(record);
+    }
+
+    consume_copy(tx, transfer);
+    for (volume, former) in volumes.iter().zip(former) {
+        leftovers::detach_standing_copies(tx, &volume.name, *former);
     }
 
     // A recovery that changes the node leaves the previous data on its source.
@@ -262,8 +298,22 @@ pub(super) fn record_filled(
     if *previous_node == transfer.to {
         copies::keep_previous(tx, transfer, &transfer.to, &replaced);
     }
-    consume_copy(tx, transfer);
     Ok(())
+}
+
+/// Returns whether a node sets data aside when it replaces a volume.
+fn leaves_previous_data(state: &State, old: &VolumeRecord) -> bool {
+    // A directory of a host stays in place.
+    if old.location().starts_with('/') {
+        return false;
+    }
+
+    // If the row is wrong, the node reports the data that it has set aside.
+    if state.supports(Feature::DataLineage) {
+        old.has_data()
+    } else {
+        !state.is_awaited_volume(&old.volume.name)
+    }
 }
 
 fn describe_new_volume(volume: &VolumeRef, node: NodeId) -> VolumeRecord {
@@ -275,7 +325,7 @@ fn describe_new_volume(volume: &VolumeRef, node: NodeId) -> VolumeRecord {
 /// Removes the row of an installed copy, and frees services from the hosts whose directories it has
 /// replaced.
 fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
-    tx.update_copies(|copy| copy.id != transfer.copy);
+    tx.discard_copy(&transfer.copy, DeletionCause::Installed);
     if !transfer.all_volumes().any(|volume| is_host_path(&volume.name)) {
         return;
     }
@@ -298,15 +348,19 @@ fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 /// spares.
 pub(super) fn retire(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) -> Result<(), Rejection> {
     let node = find_node(tx.view(), &transfer.from)?;
-    let mut volumes = transfer.volumes.clone();
-    volumes.retain(|volume| {
-        tx.view().volume_record(&volume.name, node).is_some_and(|record| record.may_retire())
-    });
+    let has_lineages = tx.view().supports(Feature::DataLineage);
 
-    for volume in &volumes {
-        tx.remove_volume(&volume.name, node);
+    let mut retired = Vec::new();
+    for volume in &transfer.volumes {
+        let record = tx.view().volume_record(&volume.name, node);
+        let Some(record) = record.filter(|record| record.may_retire()).cloned() else { continue };
+
+        leftovers::remove_volume(tx, &volume.name, node);
+        if record.has_data() || !has_lineages {
+            retired.push((volume.clone(), VolumeRecord::clone(&record)));
+        }
     }
-    copies::keep_previous(tx, transfer, &transfer.from, &volumes);
+    copies::keep_previous(tx, transfer, &transfer.from, &retired);
     Ok(())
 }
 
@@ -320,7 +374,7 @@ pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &VolumeTransf
             tx.put_volume_record(VolumeRecord {
                 spare: true,
                 confirmed: false,
-                ..relocate(record, to)
+                ..relocate(record, transfer, to)
             });
         }
     }

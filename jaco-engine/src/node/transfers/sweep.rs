@@ -1,0 +1,276 @@
+//! Compares the directories in this node's store with the state.
+//!
+//! This is the only module that deletes copies. It deletes a directory with data only for a
+//! [`Permit`], and reports every directory that the state does not know.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use jaco_api::model::{
+    CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp, VolumeCopy,
+    VolumeRef, transferred_volume_name,
+};
+use jaco_runtime::container::Capability;
+use jaco_volumes::{CopyError, Mirror};
+
+use super::{NodeTransfers, error::TransferError, files::FileWorker, store::CACHE_SUFFIX};
+use crate::{
+    command::{Command, ReportStore},
+    durable,
+    state::State,
+};
+
+/// The file in which a copy keeps its row, so that a node can report it without the state.
+const DESCRIPTION: &str = "copy.json";
+/// The owner of found data whose name does not tell one.
+const UNKNOWN_OWNER: &str = "unknown";
+/// The time for which a restored cluster with older members keeps copies that it does not know.
+const RESTORE_GRACE: Duration = Duration::from_hours(7 * 24);
+
+/// The reason why a directory may be deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Permit {
+    Tombstone(DeletionCause),
+    /// It has only block hashes, or no file at all.
+    NoData,
+    /// It has no row, and there are members before 0.1.3, for which the state has no tombstones.
+    OlderMembers,
+}
+
+/// What a node does with a directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict<'a> {
+    /// It is this copy.
+    Describe(&'a VolumeCopy),
+    Keep,
+    Delete(Permit),
+    Unknown,
+}
+
+/// Decides about the directory with this name. Pure.
+fn judge<'a>(state: &'a State, node: &NodeName, name: &str) -> Verdict<'a> {
+    if let Some(copy) = name.strip_suffix(CACHE_SUFFIX) {
+        return if state.copy(copy).is_some() {
+            Verdict::Keep
+        } else {
+            Verdict::Delete(Permit::NoData)
+        };
+    }
+    if let Some(copy) = state.copy(name).filter(|copy| copy.node == *node) {
+        return Verdict::Describe(copy);
+    }
+    if let Some(tombstone) = state.tombstones_on(node).find(|row| row.directory == name) {
+        return Verdict::Delete(Permit::Tombstone(tombstone.cause));
+    }
+
+    // The data that is being set aside gets its row only afterwards.
+    if state.transfer(name).is_some_and(|transfer| !transfer.has_ended()) {
+        return Verdict::Keep;
+    }
+    if state.supports(Feature::DataLineage) {
+        Verdict::Unknown
+    } else {
+        Verdict::Delete(Permit::OlderMembers)
+    }
+}
+
+/// One pass over a store.
+struct Sweep<'a> {
+    state: &'a State,
+    now: Timestamp,
+    report: ReportStore,
+}
+
+impl Sweep<'_> {
+    /// Returns the report, and whether nothing is left to do.
+    fn run(mut self, directories: &[PathBuf]) -> (ReportStore, bool) {
+        let mut is_done = true;
+        for directory in directories {
+            if let Err(error) = self.visit(directory) {
+                // It may just be open.
+                tracing::debug!(directory = %directory.display(), %error, "cannot sweep a copy");
+                is_done = false;
+            }
+        }
+        (self.report, is_done)
+    }
+
+    fn visit(&mut self, directory: &Path) -> Result<(), CopyError> {
+        let name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        match judge(self.state, &self.report.node, &name) {
+            Verdict::Describe(copy) => write_description(directory, copy)?,
+            Verdict::Keep => {}
+            Verdict::Delete(Permit::OlderMembers) if self.may_predate_restore(directory) => {}
+            Verdict::Delete(permit) => delete(directory, permit)?,
+            Verdict::Unknown => self.report_unknown(directory, name)?,
+        }
+        Ok(())
+    }
+
+    fn may_predate_restore(&self, directory: &Path) -> bool {
+        let restored_at = Timestamp(self.state.incarnation() * 1000);
+        let modified = fs::metadata(directory).and_then(|status| status.modified());
+        self.now.since(restored_at) < RESTORE_GRACE
+            && modified.is_ok_and(|at| at < restored_at.to_system_time())
+    }
+
+    fn report_unknown(&mut self, directory: &Path, mut id: String) -> Result<(), CopyError> {
+        // Opening it finishes an interrupted update, and fails while a transfer still has it open.
+        let is_complete = Mirror::open(directory)?.root("").is_ok();
+        let roots = list_roots_with_files(directory)?;
+        if roots.is_empty() {
+            return delete(directory, Permit::NoData);
+        }
+
+        let mut copy = self.describe_found(directory, &roots)?;
+        if !is_complete {
+            copy.taken_at = None;
+        }
+
+        // Both nodes of a transfer name a directory after it.
+        if self.state.copy(&id).is_some() {
+            id = Digest::of(format!("{id} {}", self.report.node).as_bytes()).short();
+            durable::rename(directory, &directory.with_file_name(&id))?;
+        }
+        copy.id = id;
+
+        let volumes = VolumeRef::join(&copy.volumes);
+        tracing::warn!(copy = copy.id, volumes, "found a copy that the cluster does not know");
+        self.report.found.push(copy);
+        Ok(())
+    }
+
+    /// Returns the row of a found copy. It stays until a person removes it.
+    fn describe_found(&self, directory: &Path, roots: &[String]) -> io::Result<VolumeCopy> {
+        let node = &self.report.node;
+        let described = read_description(directory);
+        let mut copy = described.unwrap_or(VolumeCopy::new("", CopyRole::Previous, node, &[]));
+
+        let described = std::mem::take(&mut copy.volumes);
+        for root in roots {
+            let known = described.iter().find(|v| transferred_volume_name(&v.name) == *root);
+            copy.volumes.push(known.cloned().unwrap_or_else(|| guess_volume(self.state, root)));
+        }
+        if copy.taken_at.is_none() {
+            let modified = fs::metadata(directory.join("data"))?.modified()?;
+            let age = modified.elapsed().unwrap_or_default();
+            let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+            copy.taken_at = Some(Timestamp(self.now.0.saturating_sub(age)));
+        }
+
+        if copy.role != CopyRole::Diverged {
+            copy.role = CopyRole::Previous;
+        }
+        copy.node = node.clone();
+        copy.attempted_at = self.now;
+        copy.expires_at = None;
+        copy.error = None;
+        copy.reason = Some(format!("{node} had it without the cluster's knowledge"));
+        Ok(copy)
+    }
+}
+
+/// Deletes a directory of the store.
+fn delete(directory: &Path, permit: Permit) -> Result<(), CopyError> {
+    Mirror::delete(directory)?;
+
+    let copy = directory.file_name().unwrap_or_default().display();
+    match permit {
+        Permit::NoData | Permit::Tombstone(DeletionCause::Temporary | DeletionCause::Installed) => {
+            tracing::debug!(%copy, ?permit, "deleted the remains of a transfer");
+        }
+        _ => tracing::info!(%copy, ?permit, "deleted a copy"),
+    }
+    Ok(())
+}
+
+/// Lists the volumes in a copy, without those that are empty.
+fn list_roots_with_files(copy: &Path) -> io::Result<Vec<String>> {
+    let mut roots = Vec::new();
+    for entry in fs::read_dir(copy.join("data"))? {
+        let entry = entry?;
+        if !entry.file_type()?.is_dir() || fs::read_dir(entry.path())?.next().is_some() {
+            roots.push(entry.file_name().to_string_lossy().into_owned());
+        }
+    }
+    roots.sort();
+    Ok(roots)
+}
+
+fn write_description(directory: &Path, copy: &VolumeCopy) -> io::Result<()> {
+    let file = directory.join(DESCRIPTION);
+    let description = serde_json::to_vec(copy)?;
+    if copy.role == CopyRole::Temporary || fs::read(&file).is_ok_and(|old| old == description) {
+        return Ok(());
+    }
+    durable::write_file(&file, 0o600, &description)
+}
+
+/// Returns `None` for a copy of 0.1.2. The data matters more than a description that is damaged.
+fn read_description(directory: &Path) -> Option<VolumeCopy> {
+    serde_json::from_slice(&fs::read(directory.join(DESCRIPTION)).ok()?).ok()
+}
+
+/// Describes a volume of which only the name in the engine is known.
+fn guess_volume(state: &State, name: &str) -> VolumeRef {
+    if let Some(record) = state.volume_records().find(|record| record.location() == name) {
+        return state.volume_ref(record);
+    }
+
+    let parts = name.strip_prefix("jaco_").and_then(|rest| rest.split_once('_'));
+    let named = parts.and_then(|(owner, key)| Some((DeploymentName::new(owner).ok()?, key)));
+    let (deployment, key) = named
+        .unwrap_or_else(|| (DeploymentName::new(UNKNOWN_OWNER).expect("it is a valid name"), name));
+    VolumeRef { id: format!("{deployment}/{key}"), name: name.to_owned(), deployment }
+}
+
+fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut directories = Vec::new();
+    for entry in fs::read_dir(store)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            directories.push(entry.path());
+        }
+    }
+    Ok(directories)
+}
+
+impl NodeTransfers {
+    /// Deletes the directories that have a tombstone, and reports those that the state does not
+    /// know. Returns false if something is left to do.
+    pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, TransferError> {
+        let node = self.api.node.clone();
+        // A later tombstone may be for a directory that is newer than the list.
+        let tombstones: Vec<_> =
+            self.state().tombstones_on(&node).map(|row| row.directory.clone()).collect();
+
+        let mut store = None;
+        if self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
+            store = self.find_volume(&self.name_store()).await?.and_then(|store| store.path);
+        }
+
+        let mut report = ReportStore { node, deleted: tombstones, found: Vec::new() };
+        let mut is_done = true;
+        if let Some(store) = store {
+            let states = self.membership.state.clone();
+            let sweep = move |(): &mut ()| {
+                // Listing comes first, because a directory is created only after its row.
+                let directories = list_directories(&store)?;
+                let sweep = Sweep { state: &states.newest(), now, report };
+                let (mut report, is_done) = sweep.run(&directories);
+
+                report.deleted.retain(|name| store.join(name).try_exists().is_ok_and(|is| !is));
+                Ok((report, is_done))
+            };
+            (report, is_done) = FileWorker::start(&self.api.node).await?.run(sweep).await?;
+        }
+
+        if !report.deleted.is_empty() || !report.found.is_empty() {
+            self.submit(Command::ReportStore(report)).await?;
+        }
+        Ok(is_done)
+    }
+}

@@ -1,0 +1,183 @@
+//! Records what nodes find on their disks. Where a disk and the state disagree, the data stays.
+
+use jaco_model::{
+    convert::{InvalidMessage, parse},
+    model::{AuditType, Lineage, NodeId, NodeName, VolumeCopy, VolumeRef},
+    pb,
+};
+
+use super::{
+    leftovers::{FormerData, detach_standing_copies},
+    records::{check_node, select},
+};
+use crate::{
+    command::{Outcome, rejection::Rejection},
+    state::{StorageCondition, Transaction, VolumeRecord, payload, row::Row},
+};
+
+/// Records what a node has found on the disks of its volumes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExamineVolumes {
+    /// The node.
+    pub node: NodeId,
+    /// The volumes whose rows are outdated.
+    pub findings: Vec<VolumeFinding>,
+}
+
+/// The storage of one volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VolumeFinding {
+    /// The volume's name.
+    pub name: String,
+    /// The id of the lineage that its row had. The finding says nothing about other data.
+    pub expected: String,
+    /// The lineage that is marked on disk, if the row is to have it.
+    pub mark: Option<Lineage>,
+    /// The state of the storage.
+    pub condition: StorageCondition,
+}
+
+/// Records what a node has done and found in the directory of its copies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReportStore {
+    /// The node.
+    pub node: NodeName,
+    /// The directories with a tombstone that are gone.
+    pub deleted: Vec<String>,
+    /// The copies that the state lacks.
+    pub found: Vec<VolumeCopy>,
+}
+
+impl ExamineVolumes {
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        check_node(tx.view(), self.node)?;
+        for finding in &self.findings {
+            let Some(old) = tx.view().volume_record(&finding.name, self.node) else { continue };
+            if old.data_lineage().id != finding.expected {
+                continue;
+            }
+
+            let mut record =
+                VolumeRecord { condition: finding.condition, ..VolumeRecord::clone(old) };
+            if let Some(mark) = &finding.mark {
+                record.lineage = Some(mark.clone());
+                record.is_marked = true;
+            }
+            tx.put_volume_record(record.clone());
+
+            if record.data_lineage().id != finding.expected {
+                detach_standing_copies(tx, &finding.name, FormerData::OutOfReach);
+            }
+            resume_if_returned(tx, record);
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+/// Gives services the very data for which they wait, because its host has joined again.
+fn resume_if_returned(tx: &mut Transaction<'_>, record: VolumeRecord) {
+    let state = tx.view();
+    let name = &record.volume.name;
+    let awaited = state.backup_status(name).and_then(|status| status.lineage.as_ref());
+    let has_returned = state.is_awaited_volume(name)
+        && record.is_marked
+        && record.has_data()
+        && !record.volume.removing
+        && awaited.is_some_and(|awaited| awaited.id == record.data_lineage().id);
+
+    // A restore is a person's decision, and a service must get all its volumes on one node.
+    let is_being_restored = state.transfers().any(|transfer| {
+        transfer.is_undecided() && transfer.all_volumes().any(|volume| volume.name == *name)
+    });
+    let others = state.data_group(state.used_volume(name).unwrap_or(&record)).volumes;
+    let is_split = others
+        .iter()
+        .filter_map(|other| state.used_volume(&other.name))
+        .any(|other| other.confirmed && other.volume.node != record.volume.node);
+    if !has_returned || is_being_restored || is_split {
+        return;
+    }
+
+    let facts = payload([
+        ("deployment", record.volume.deployment.to_string()),
+        ("volume", state.volume_id(&record)),
+        ("node", state.node_name(record.volume.node).to_string()),
+    ]);
+    tx.audit(AuditType::VolumeAdopt, facts);
+
+    let record = VolumeRecord { spare: false, ..record };
+    tx.put_volume_record(record.clone());
+    select(tx, &record);
+}
+
+impl ReportStore {
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        for directory in &self.deleted {
+            tx.remove_tombstone(&self.node, directory);
+        }
+
+        for copy in &self.found {
+            let state = tx.view();
+            let is_known = state.copy(&copy.id).is_some()
+                || state.tombstones_on(&self.node).any(|row| row.directory == copy.id);
+            if is_known || copy.node != self.node || state.node_named(&self.node).is_none() {
+                continue;
+            }
+
+            for VolumeRef { id, deployment, .. } in &copy.volumes {
+                let facts = payload([
+                    ("deployment", deployment.to_string()),
+                    ("volume", id.clone()),
+                    ("copy", copy.id.clone()),
+                    ("node", self.node.to_string()),
+                ]);
+                tx.audit(AuditType::VolumeCopyFound, facts);
+            }
+            tx.put_copy(VolumeCopy::clone(copy));
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl Row for ExamineVolumes {
+    type Message = pb::ExamineVolumes;
+    fn write(&self) -> pb::ExamineVolumes {
+        let findings = self.findings.iter().map(|finding| pb::examine_volumes::Finding {
+            name: finding.name.clone(),
+            expected: finding.expected.clone(),
+            mark: finding.mark.clone().map(Into::into),
+            condition: finding.condition.write(),
+        });
+        pb::ExamineVolumes { node: self.node.0, findings: findings.collect() }
+    }
+    fn read(m: pb::ExamineVolumes) -> Result<Self, InvalidMessage> {
+        let mut findings = Vec::new();
+        for finding in m.findings {
+            findings.push(VolumeFinding {
+                name: finding.name,
+                expected: finding.expected,
+                mark: finding.mark.map(TryInto::try_into).transpose()?,
+                condition: Row::read(finding.condition)?,
+            });
+        }
+        Ok(Self { node: NodeId(m.node), findings })
+    }
+}
+
+impl Row for ReportStore {
+    type Message = pb::ReportStore;
+    fn write(&self) -> pb::ReportStore {
+        pb::ReportStore {
+            node: self.node.to_string(),
+            deleted: self.deleted.clone(),
+            found: self.found.iter().map(Row::write).collect(),
+        }
+    }
+    fn read(m: pb::ReportStore) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            node: parse("node", &m.node)?,
+            deleted: m.deleted,
+            found: m.found.into_iter().map(Row::read).collect::<Result<_, _>>()?,
+        })
+    }
+}

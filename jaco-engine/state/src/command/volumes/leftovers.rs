@@ -1,0 +1,113 @@
+//! Decides what becomes of the copies of a volume whose data is replaced, given up or deleted.
+
+use std::time::Duration;
+
+use jaco_model::model::{CopyRole, DeletionCause, Feature, NodeId, VolumeCopy};
+
+use crate::state::{Transaction, VolumeRecord};
+
+/// The time for which replaced data stays.
+pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 * 24);
+
+/// Removes the row of a volume. Its data was deleted if the row says so, and is otherwise given up.
+pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, node: NodeId) {
+    let Some(old) = tx.remove_volume_row(name, node) else { return };
+    if old.spare {
+        return;
+    }
+
+    if old.volume.removing {
+        tx.remove_backup_status(name);
+        delete_copies(tx, &old);
+    } else if old.confirmed || !tx.view().supports(Feature::DataLineage) {
+        for copy in list_lasting_copies(tx, name) {
+            keep_for_good(tx, copy, &format!("{} was given up", tx.view().volume_id(&old)));
+        }
+    }
+}
+
+fn list_lasting_copies(tx: &Transaction<'_>, name: &str) -> Vec<VolumeCopy> {
+    tx.select_copies(|copy| copy.role != CopyRole::Temporary && copy.find_volume(name).is_some())
+}
+
+/// Takes a deleted volume out of its copies. Those that may have writes of their own stay.
+fn delete_copies(tx: &mut Transaction<'_>, deleted: &VolumeRecord) {
+    let name = &deleted.volume.name;
+    let spares_lasting = tx.view().supports(Feature::DataLineage);
+
+    for mut copy in list_lasting_copies(tx, name) {
+        let is_lasting = copy.role != CopyRole::Standing && copy.expires_at.is_none();
+        if is_lasting && spares_lasting {
+            continue;
+        }
+
+        copy.volumes.retain(|volume| volume.name != *name);
+        copy.lineages.0.remove(name);
+        if copy.volumes.is_empty() {
+            tx.discard_copy(&copy.id, DeletionCause::VolumeDeleted);
+        } else {
+            tx.put_copy(copy);
+        }
+    }
+}
+
+/// Keeps a copy that may be all that is left of some data. It must neither expire, nor be updated
+/// from a successor.
+pub(super) fn keep_for_good(tx: &mut Transaction<'_>, mut copy: VolumeCopy, reason: &str) {
+    let has_lineages = tx.view().supports(Feature::DataLineage);
+    if has_lineages && copy.role != CopyRole::Standing && copy.expires_at.is_none() {
+        return;
+    }
+    if copy.taken_at.is_none() {
+        return tx.discard_copy(&copy.id, DeletionCause::Temporary);
+    }
+
+    copy.role = CopyRole::Previous;
+    copy.expires_at = None;
+    copy.error = None;
+    if has_lineages {
+        copy.reason = Some(reason.to_owned());
+    }
+    tx.put_copy(copy);
+}
+
+/// Says whether the data that a volume had before is still at hand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FormerData {
+    /// It has become previous data, or a spare.
+    Kept,
+    /// It is missing, or on a node that is down.
+    OutOfReach,
+}
+
+/// Ends the standing copies of the data that a volume no longer has.
+pub(super) fn detach_standing_copies(tx: &mut Transaction<'_>, name: &str, former: FormerData) {
+    let state = tx.view();
+    if !state.supports(Feature::DataLineage) {
+        return;
+    }
+
+    let outdated = tx.select_copies(|copy| {
+        let is_outdated = |volume| state.find_original(copy, volume).is_none();
+        copy.role == CopyRole::Standing && copy.find_volume(name).is_some_and(is_outdated)
+    });
+    let reason =
+        format!("it was the standing copy before {} got other data", state.describe_volume(name));
+
+    for copy in outdated {
+        let id = copy.id.clone();
+        keep_for_good(tx, copy, &reason);
+        if former == FormerData::Kept {
+            let expires_at = tx.at().after(RETENTION_TIME);
+            tx.edit_copy(&id, |copy| copy.expires_at = Some(expires_at));
+        }
+    }
+
+    // The missing data cannot stand in for what it has replaced earlier.
+    if former == FormerData::OutOfReach
+        && let Some(newest) = tx.view().find_newest_copy(name).cloned()
+        && newest.role == CopyRole::Previous
+    {
+        keep_for_good(tx, newest, "it is the newest copy of data that was lost");
+    }
+}

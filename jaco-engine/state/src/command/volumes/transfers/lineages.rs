@@ -1,0 +1,57 @@
+//! Chooses the lineages of the volumes that a transfer installs.
+
+use jaco_model::model::{Feature, Lineage, Lineages, TransferKind, VolumeRef, VolumeTransfer};
+
+use crate::state::Transaction;
+
+/// Returns the lineage of each installed volume. A move keeps the data's, and all else forks it.
+pub(super) fn choose_lineages(tx: &Transaction<'_>, transfer: &VolumeTransfer) -> Lineages {
+    let mut lineages = Lineages::default();
+    if !tx.view().supports(Feature::DataLineage) {
+        return lineages;
+    }
+
+    let installed = match &transfer.destination {
+        Some(destination) => std::slice::from_ref(destination),
+        None => &transfer.volumes[..],
+    };
+    for (at, volume) in installed.iter().enumerate() {
+        lineages.0.insert(volume.name.clone(), choose_lineage(tx, transfer, at, volume));
+    }
+    lineages
+}
+
+/// Returns the lineage of the installed volume at a position.
+fn choose_lineage(
+    tx: &Transaction<'_>,
+    transfer: &VolumeTransfer,
+    at: usize,
+    installed: &VolumeRef,
+) -> Lineage {
+    let state = tx.view();
+    let seed = format!("{} {} {}", transfer.id, state.index(), installed.name);
+    let creator = tx.find_creator(&installed.deployment);
+    let replaced = state.used_volume(&installed.name).filter(|record| record.confirmed);
+
+    let (parent, instant) = match (transfer.kind, &transfer.backup, state.copy(&transfer.copy)) {
+        (TransferKind::Import, ..) => (replaced.map(|record| record.data_lineage()), None),
+        (_, Some(backup), _) => {
+            let stored = backup.volumes.get(at);
+            (stored.map(|stored| backup.lineages.of(&stored.volume.name)), Some(backup.taken_at))
+        }
+        (_, None, Some(copy)) => {
+            let copied = transfer.volumes.get(at);
+            (copied.map(|copied| copy.lineages.of(&copied.name)), copy.taken_at)
+        }
+        (_, None, None) => (None, None),
+    };
+
+    match parent {
+        Some(parent) if transfer.kind == TransferKind::Move => parent,
+        Some(parent) => {
+            let creator = creator.or_else(|| parent.creator.clone());
+            parent.fork(&seed, instant.unwrap_or(tx.at()), creator)
+        }
+        None => Lineage::new(&seed, tx.at(), creator),
+    }
+}

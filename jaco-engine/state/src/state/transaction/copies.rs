@@ -1,0 +1,67 @@
+//! Changes copies of volumes.
+//!
+//! A row leaves the table in two ways only: with a tombstone, after which its node deletes the data,
+//! or with its node, which keeps the data.
+
+use std::sync::Arc;
+
+use jaco_model::model::{DeletionCause, Feature, NodeName, VolumeCopy};
+
+use super::Transaction;
+use crate::state::Tombstone;
+
+impl Transaction<'_> {
+    pub(crate) fn put_copy(&mut self, copy: VolumeCopy) {
+        self.state.copies.put(copy.id.clone(), Arc::new(copy));
+    }
+
+    /// Changes a copy, if it exists.
+    pub(crate) fn edit_copy(&mut self, id: &str, edit: impl FnOnce(&mut VolumeCopy)) {
+        if let Some(mut copy) = self.state.copy(id).cloned() {
+            edit(&mut copy);
+            self.put_copy(copy);
+        }
+    }
+
+    /// Returns the copies for which a condition holds, so that they can be changed one by one.
+    pub(crate) fn select_copies(&self, selects: impl Fn(&VolumeCopy) -> bool) -> Vec<VolumeCopy> {
+        self.state.copies().filter(|copy| selects(copy)).cloned().collect()
+    }
+
+    /// Removes a copy, and tells its node to delete the data.
+    pub(crate) fn discard_copy(&mut self, id: &str, cause: DeletionCause) {
+        if let Some(copy) = self.state.copies.remove(&id.to_owned()) {
+            self.put_tombstone(&copy.node, id, cause);
+        }
+    }
+
+    /// Tells a node to delete a directory of its copies. While there are older members, nodes
+    /// delete whatever has no row instead.
+    pub(crate) fn put_tombstone(&mut self, node: &NodeName, directory: &str, cause: DeletionCause) {
+        if self.state.supports(Feature::DataLineage) && self.state.node_named(node).is_some() {
+            let row = Tombstone { node: node.clone(), directory: directory.to_owned(), cause };
+            self.state.tombstones.put((node.clone(), directory.to_owned()), Arc::new(row));
+        }
+    }
+
+    pub(crate) fn remove_tombstone(&mut self, node: &NodeName, directory: &str) {
+        self.state.tombstones.remove(&(node.clone(), directory.to_owned()));
+    }
+
+    /// Removes the selected copies without deleting their data. A node that still has one of them
+    /// reports it.
+    pub(crate) fn forget_copies(&mut self, selects: impl Fn(&VolumeCopy) -> bool) {
+        for copy in self.select_copies(selects) {
+            self.state.copies.remove(&copy.id);
+        }
+    }
+
+    /// Withdraws the tombstones of the selected nodes.
+    pub(crate) fn forget_tombstones(&mut self, selects: impl Fn(&NodeName) -> bool) {
+        for (key, row) in self.state.tombstones.clone().iter() {
+            if selects(&row.node) {
+                self.state.tombstones.remove(key);
+            }
+        }
+    }
+}

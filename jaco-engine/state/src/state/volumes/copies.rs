@@ -1,0 +1,93 @@
+//! Reads the copies of volumes, and judges what their loss would cost.
+
+use jaco_model::model::{CopyRole, DeletionCause, NodeName, VolumeCopy, VolumeRef};
+
+use super::VolumeRecord;
+use crate::state::State;
+
+/// The order to a node to delete a directory of its copies. Nothing else permits that.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tombstone {
+    /// The node.
+    pub node: NodeName,
+    /// The name of the directory, which is the id of a copy or a transfer.
+    pub directory: String,
+    /// The reason.
+    pub cause: DeletionCause,
+}
+
+impl State {
+    /// Lists the copies of volumes.
+    pub fn copies(&self) -> impl Iterator<Item = &VolumeCopy> {
+        self.copies.iter().map(|(_, copy)| &**copy)
+    }
+
+    /// Finds a copy.
+    pub fn copy(&self, id: &str) -> Option<&VolumeCopy> {
+        self.copies.find(id).map(|copy| &**copy)
+    }
+
+    /// Lists the standing copies of exactly these volumes, and of the data that they have now.
+    pub fn standing_copies<'a>(
+        &'a self,
+        volumes: &'a [VolumeRef],
+    ) -> impl Iterator<Item = &'a VolumeCopy> {
+        self.copies().filter(move |copy| {
+            let is_outdated = |volume: &VolumeRef| {
+                self.used_volume(&volume.name).is_some()
+                    && self.find_original(copy, volume).is_none()
+            };
+            copy.role == CopyRole::Standing
+                && copy.volumes == volumes
+                && !volumes.iter().any(is_outdated)
+        })
+    }
+
+    /// Returns the volume in use that has the lineage of a volume in a copy.
+    pub fn find_original(&self, copy: &VolumeCopy, volume: &VolumeRef) -> Option<&VolumeRecord> {
+        let copied = copy.lineages.of(&volume.name);
+        let mut records = self.volume_records_named(&volume.name).map(|record| &**record);
+        records.find(|record| !record.spare && record.data_lineage().id == copied.id)
+    }
+
+    /// Returns whether a copy may be all that is left of some data: it is meant to stay, or one of
+    /// its volumes is missing or on a lost node.
+    pub fn is_last_copy(&self, copy: &VolumeCopy) -> bool {
+        let is_out_of_reach = |record: &VolumeRecord| {
+            let node = self.node(record.volume.node);
+            let is_lost =
+                node.is_some_and(|node| node.name != copy.node && !node.condition.holds_replicas());
+            is_lost || (record.confirmed && !record.has_data())
+        };
+
+        let mut volumes = copy.volumes.iter();
+        match copy.role {
+            CopyRole::Previous | CopyRole::Diverged => {
+                copy.expires_at.is_none()
+                    || volumes
+                        .any(|volume| self.used_volume(&volume.name).is_some_and(is_out_of_reach))
+            }
+            CopyRole::Standing => {
+                copy.taken_at.is_some()
+                    && volumes
+                        .any(|volume| self.find_original(copy, volume).is_none_or(is_out_of_reach))
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the newest complete copy of a volume that is not just a step of a transfer.
+    pub fn find_newest_copy(&self, name: &str) -> Option<&VolumeCopy> {
+        let copies = self.copies().filter(|copy| {
+            matches!(copy.role, CopyRole::Standing | CopyRole::Previous | CopyRole::Diverged)
+                && copy.taken_at.is_some()
+                && copy.find_volume(name).is_some()
+        });
+        copies.max_by_key(|copy| copy.taken_at)
+    }
+
+    /// Lists the tombstones of a node.
+    pub fn tombstones_on<'a>(&'a self, node: &'a NodeName) -> impl Iterator<Item = &'a Tombstone> {
+        self.tombstones.iter().map(|(_, row)| &**row).filter(move |row| row.node == *node)
+    }
+}
