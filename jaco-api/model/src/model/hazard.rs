@@ -31,6 +31,8 @@ pub enum Hazard {
     JobInterrupted,
     /// A route or a published port that works would lead to a port on which the running containers do not listen.
     PortClosed,
+    /// A lower `keep` would delete backups of a volume.
+    ProtectionWeakened,
 }
 
 impl Hazard {
@@ -42,6 +44,7 @@ impl Hazard {
         Self::ProjectReplaced,
         Self::JobInterrupted,
         Self::PortClosed,
+        Self::ProtectionWeakened,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -54,6 +57,7 @@ impl Hazard {
             Self::ProjectReplaced => "project-replaced",
             Self::JobInterrupted => "job-interrupted",
             Self::PortClosed => "port-closed",
+            Self::ProtectionWeakened => "protection-weakened",
         }
     }
 

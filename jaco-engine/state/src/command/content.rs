@@ -168,6 +168,7 @@ pub(super) fn put_revision(
     origin: RevisionOrigin,
 ) -> u64 {
     let number = tx.view().next_revision(&deployment);
+    tx.pin_protection(&deployment.name);
     deployment.unplaced.retain(|service, _| content.services.contains_key(service));
     let former = tx.view().stored_revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());

@@ -33,6 +33,7 @@ impl DeleteDeployment {
             restore_for_volumes(tx, &self.deployment);
         }
         let deployment = content::find_deployment(tx.view(), &self.deployment)?;
+        tx.pin_protection(&self.deployment);
         let mut volumes: Vec<_> = tx
             .view()
             .volumes_of(&self.deployment)

@@ -50,6 +50,8 @@ impl ApplyDefinition {
         if let (Some(deployment), Some(revision)) = (&present, &in_force)
             && RevisionContent::of(revision) == desired
         {
+            // A rollback may have brought this content back without its rules.
+            tx.set_protection(&self.deployment);
             return Ok(self.renew(tx, deployment));
         }
         tx.offer_documents(&self.documents);
@@ -67,6 +69,7 @@ impl ApplyDefinition {
             None => content::new_deployment(&self.deployment, tx.at()),
         };
         let number = content::put_in_force(tx, row, desired, RevisionOrigin::Apply);
+        tx.set_protection(&self.deployment);
         let renewed = generation::renew_failed(tx, &self.deployment, |_| true);
         self.audit(tx, number, renewed);
         self.start(tx);

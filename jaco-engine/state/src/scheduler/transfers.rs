@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{
     CopyRole, DeletionCause, Feature, Node, NodeId, NodeStatus, Placement, ServiceDefinition,
-    Timestamp, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer,
+    Timestamp, TransferKind, Volume, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
@@ -168,19 +168,16 @@ fn list_copied_volumes<'a>(
     state: &'a State,
     node: &'a Node,
 ) -> impl Iterator<Item = (&'a str, Duration)> {
-    let policies = state.services_in_force().filter(|(.., s)| !s.schedule.is_global());
-    policies.flat_map(move |(deployment, _, service)| {
-        let is_own = move |name: &str| {
-            state
-                .live_volume(name, &node.name)
-                .is_some_and(|r| r.confirmed && r.volume.deployment == *deployment)
-        };
-        service
-            .schedule
-            .copy_policies
-            .iter()
-            .filter(move |(name, _)| is_own(name))
-            .filter_map(|(name, policy)| Some((name.as_str(), policy.interval?.to_std())))
+    let own = state.volume_records().filter(|record| {
+        record.volume.node == node.id && record.confirmed && !record.volume.removing
+    });
+    own.filter_map(move |record| {
+        let Volume { name, deployment, .. } = &*record.volume;
+        let interval = state.own_policy(deployment, name).interval?;
+
+        // The copy of a volume that nothing uses stays as it is.
+        state.dependants_of_volume(record).next()?;
+        Some((name.as_str(), interval.to_std()))
     })
 }
 

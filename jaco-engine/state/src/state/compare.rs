@@ -40,6 +40,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         copies,
         volume_backups,
         tombstones,
+        protections,
         monitoring,
         modes,
         data_losses,
@@ -93,6 +94,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)
         && is_same(tombstones, &other.tombstones)
+        && is_same(protections, &other.protections)
         && is_same(data_losses, &other.data_losses)
         && is_same(inventoried_nodes, &other.inventoried_nodes)
         && is_same(subnets, &other.subnets)

@@ -68,6 +68,7 @@ pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
 pub use volumes::of_replicas::ReplicaVolume;
+pub(crate) use volumes::protection::VolumeProtection;
 pub use volumes::transfers::DataGroup;
 pub(crate) use volumes::transfers::unbind_from_paths;
 pub use volumes::{DataLoss, StorageCondition, VolumeRecord};
@@ -162,6 +163,8 @@ pub struct State {
     pub(crate) volume_backups: Table<String, VolumeBackupStatus>,
     /// The directories of copies that nodes must delete, by node and name.
     pub(crate) tombstones: Table<(NodeName, String), Tombstone>,
+    /// The rules for the copies and backups of volumes, by their owners and their names.
+    pub(crate) protections: Table<(DeploymentName, String), VolumeProtection>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
     /// The deployments that are in maintenance or are previews.

@@ -18,7 +18,7 @@ use prost::Message as _;
 
 use super::{
     Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State,
-    StoredRevision, Table, Tombstone, VolumeRecord, row::Row,
+    StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord, row::Row,
 };
 use crate::command;
 
@@ -98,6 +98,7 @@ fn message(state: &State) -> pb::Snapshot {
         copies,
         volume_backups,
         tombstones,
+        protections,
         monitoring,
         modes,
         data_losses,
@@ -159,6 +160,7 @@ fn message(state: &State) -> pb::Snapshot {
         copies: write_named(copies),
         volume_backups: write_named(volume_backups),
         tombstones: rows(tombstones),
+        protections: rows(protections),
         volumes_left_at: volumes_left_at.iter().map(|(id, at)| (id.to_string(), **at)).collect(),
         data_losses: data_losses
             .iter()
@@ -259,6 +261,9 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         volume_backups: read_named("backup of a volume", m.volume_backups)?,
         tombstones: keyed("tombstone", m.tombstones, |row: &Tombstone| {
             (row.node.clone(), row.directory.clone())
+        })?,
+        protections: keyed("protection", m.protections, |row: &VolumeProtection| {
+            (row.deployment.clone(), row.name.clone())
         })?,
         volumes_left_at: table(
             "volume of a replica",

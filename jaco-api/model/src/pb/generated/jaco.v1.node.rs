@@ -5393,6 +5393,22 @@ pub struct Snapshot {
     /// Since 0.1.3.
     #[prost(message, repeated, tag = "83")]
     pub tombstones: ::prost::alloc::vec::Vec<TombstoneRow>,
+    #[prost(message, repeated, tag = "84")]
+    pub protections: ::prost::alloc::vec::Vec<ProtectionRow>,
+}
+/// The rules for the copies and backups of a volume, as the last apply has set them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProtectionRow {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// As JSON.
+    #[prost(bytes = "vec", tag = "3")]
+    pub policy: ::prost::alloc::vec::Vec<u8>,
+    /// The services that write to the volume.
+    #[prost(string, repeated, tag = "4")]
+    pub writers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Tells a node to delete a directory of its copies.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -11,6 +11,7 @@ mod inventory;
 mod locate;
 mod mounts;
 mod named;
+mod protection;
 mod recovery;
 mod stores;
 pub(super) mod transfer_options;
@@ -107,6 +108,7 @@ impl<'a> StorageChoice<'a> {
     pub(super) fn review(&mut self, document: &DeploymentDefinition) -> Result<(), ApiError> {
         self.locate_volumes(document)?;
         self.find_hazards(document);
+        self.check_protection(document);
         Ok(())
     }
 

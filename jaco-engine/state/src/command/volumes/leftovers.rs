@@ -12,6 +12,7 @@ pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 *
 /// Removes the row of a volume. Its data was deleted if the row says so, and is otherwise given up.
 pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, node: NodeId) {
     let Some(old) = tx.remove_volume_row(name, node) else { return };
+    tx.tidy_protection(&old.volume.deployment);
     if old.spare {
         return;
     }

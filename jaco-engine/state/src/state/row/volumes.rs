@@ -11,8 +11,10 @@ use jaco_model::{
     pb,
 };
 
-use super::{Row, digest, enumeration};
-use crate::state::{DataLoss, ReplicaVolume, StorageCondition, Tombstone, VolumeRecord};
+use super::{Row, digest, enumeration, from_json, json};
+use crate::state::{
+    DataLoss, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
+};
 
 impl Row for ReplicaVolume {
     type Message = pb::ReplicaVolumeRow;
@@ -102,6 +104,27 @@ impl Row for Tombstone {
             node: parse("node", &m.node)?,
             directory: m.directory,
             cause: parse("cause", &m.cause)?,
+        })
+    }
+}
+
+impl Row for VolumeProtection {
+    type Message = pb::ProtectionRow;
+    fn write(&self) -> pb::ProtectionRow {
+        pb::ProtectionRow {
+            deployment: self.deployment.to_string(),
+            name: self.name.clone(),
+            policy: json(&self.policy),
+            writers: self.writers.iter().map(ToString::to_string).collect(),
+        }
+    }
+    fn read(m: pb::ProtectionRow) -> Result<Self, InvalidMessage> {
+        let writers = m.writers.iter().map(|writer| parse("writers", writer));
+        Ok(Self {
+            deployment: parse("deployment", &m.deployment)?,
+            policy: from_json("policy", &m.policy)?,
+            writers: writers.collect::<Result<_, _>>()?,
+            name: m.name,
         })
     }
 }

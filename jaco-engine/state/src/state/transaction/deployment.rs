@@ -45,6 +45,7 @@ impl Transaction<'_> {
         }
         self.forget_failures(name);
         self.forget_data_losses(name);
+        self.tidy_protection(name);
         self.changed.remove(name);
         self.removed_from.remove(name);
     }

@@ -12,6 +12,7 @@ mod deployment;
 mod document;
 mod failed_replica;
 mod journal;
+mod protection;
 mod replica;
 mod subnet;
 mod volumes;

@@ -1,10 +1,9 @@
-//! Reads the rules and the results of volume backups.
+//! Reads the results of volume backups.
 
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    BackupPolicy, BackupRetention, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef,
-    VolumeTransfer,
+    NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
 };
 
 use crate::state::State;
@@ -18,26 +17,6 @@ impl State {
     /// Returns the results of a volume's backups.
     pub fn backup_status(&self, name: &str) -> Option<&VolumeBackupStatus> {
         self.volume_backups.find(name).map(|status| &**status)
-    }
-
-    /// Returns the rules for a volume's backups, with the cluster's schedule as the default.
-    pub fn backup_policy(&self, volume: &VolumeRef) -> BackupPolicy {
-        let mut policy = self.own_policy(volume).backup.unwrap_or_default();
-        policy.is_off |= self.preview(&volume.deployment).is_some();
-        if policy.schedule.is_none() && !policy.is_off {
-            policy.schedule.clone_from(&self.backup_settings().volume_schedule);
-        }
-        // The default rule could remove backups that the owner's rule keeps.
-        if self.has_unreadable_policy(volume) {
-            policy.keep = Some(BackupRetention::EVERYTHING);
-        }
-        policy
-    }
-
-    fn has_unreadable_policy(&self, volume: &VolumeRef) -> bool {
-        let Some(revision) = self.active_revision(&volume.deployment) else { return false };
-        let mut services = revision.services.values();
-        services.any(|service| service.schedule.unreadable.includes_policy_of(&volume.name))
     }
 
     /// Returns whether the backups of a volume's group include its files.

@@ -4,6 +4,7 @@ mod backups;
 pub(super) mod copies;
 mod failover;
 pub(super) mod of_replicas;
+pub(super) mod protection;
 pub(super) mod transfers;
 
 use std::{collections::BTreeSet, sync::Arc};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    CopyPolicy, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
-    TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
+    Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind, TransferPhase,
+    VolumeKind, VolumeRef, VolumeTransfer,
 };
 
 use super::{ServiceInForce, VolumeRecord};
@@ -116,28 +116,6 @@ impl State {
         let mut group = self.data_group(seed);
         group.volumes.retain(|volume| volume.deployment == seed.volume.deployment);
         group
-    }
-
-    /// Returns the policy of a volume. Only its owner decides.
-    pub(super) fn own_policy(&self, volume: &VolumeRef) -> CopyPolicy {
-        let mut services =
-            self.active_revision(&volume.deployment).into_iter().flat_map(|r| r.services.values());
-        let policy = services.find_map(|service| service.schedule.copy_policies.get(&volume.name));
-        policy.cloned().unwrap_or_default()
-    }
-
-    /// Returns the strictest policy of these volumes.
-    pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
-        // An anonymous volume cannot have options, so it follows the others.
-        let is_anonymous = |volume: &VolumeRef| {
-            self.anonymous_volumes_of(&volume.deployment).any(|row| row.name == volume.name)
-        };
-        volumes
-            .iter()
-            .filter(|volume| !is_anonymous(volume))
-            .map(|volume| self.own_policy(volume))
-            .reduce(CopyPolicy::combine)
-            .unwrap_or_default()
     }
 
     /// Returns whether a replica stops for a transfer.

@@ -1,0 +1,65 @@
+//! Changes the rules for the copies and backups of volumes.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use jaco_model::model::{DeploymentName, Feature};
+
+use super::Transaction;
+use crate::state::VolumeProtection;
+
+impl Transaction<'_> {
+    /// Gives the volumes of a deployment the rules of its active revision. Only an apply does this.
+    pub(crate) fn set_protection(&mut self, deployment: &DeploymentName) {
+        for row in self.read_active_protection(deployment) {
+            self.put_protection(row);
+        }
+        self.tidy_protection(deployment);
+    }
+
+    /// Stores the rules that volumes have only from their active revision, before that changes.
+    pub(crate) fn pin_protection(&mut self, deployment: &DeploymentName) {
+        for row in self.read_active_protection(deployment) {
+            if self.state.protection(deployment, &row.name).is_none() {
+                self.put_protection(row);
+            }
+        }
+    }
+
+    /// Forgets the rules of the volumes that neither exist nor are mounted. Without a rule, none of
+    /// their backups is pruned.
+    pub(crate) fn tidy_protection(&mut self, deployment: &DeploymentName) {
+        let mounted = self.list_mounted(deployment);
+        for (key, row) in self.state.protections.clone().iter() {
+            let is_needed = row.deployment != *deployment
+                || mounted.contains(&row.name)
+                || self.state.volume_records_named(&row.name).next().is_some();
+            if !is_needed {
+                self.state.protections.remove(key);
+            }
+        }
+    }
+
+    fn put_protection(&mut self, row: VolumeProtection) {
+        if self.state.protection(&row.deployment, &row.name) != Some(&row) {
+            self.state.protections.put((row.deployment.clone(), row.name.clone()), Arc::new(row));
+        }
+    }
+
+    fn list_mounted(&self, deployment: &DeploymentName) -> BTreeSet<String> {
+        let active = self.state.active_revision(deployment);
+        let services = active.into_iter().flat_map(|active| active.services.values());
+        services.flat_map(|service| service.schedule.volumes.iter().cloned()).collect()
+    }
+
+    fn read_active_protection(&self, deployment: &DeploymentName) -> Vec<VolumeProtection> {
+        let Some(active) = self.state.active_revision(deployment) else { return Vec::new() };
+        if !self.state.supports(Feature::DataLineage) {
+            return Vec::new();
+        }
+
+        let mounted = self.list_mounted(deployment).into_iter();
+        mounted
+            .filter_map(|name| VolumeProtection::from_revision(deployment, active, &name))
+            .collect()
+    }
+}

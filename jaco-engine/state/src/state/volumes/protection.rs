@@ -1,0 +1,129 @@
+//! Reads the rules for the copies and backups of volumes.
+//!
+//! The rules belong to the volume: an apply sets them, and a rollback or a deletion leaves them
+//! alone. A volume without a row was last applied before 0.1.3, and follows its active revision.
+
+use std::collections::BTreeSet;
+
+use jaco_model::model::{
+    BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, ServiceName, VolumeRef,
+};
+
+use crate::state::{State, StoredRevision};
+
+/// The rules that the last apply has set for a volume.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VolumeProtection {
+    /// The deployment that was applied. Only the rules of a volume's owner count.
+    pub(crate) deployment: DeploymentName,
+    /// The volume's name.
+    pub(crate) name: String,
+    pub(crate) policy: CopyPolicy,
+    /// The services that wrote to it. They group its backups after their deployment is deleted.
+    pub(crate) writers: BTreeSet<ServiceName>,
+}
+
+impl VolumeProtection {
+    /// Returns the rules that a revision has for a volume, if it mounts it and they can be read.
+    pub(crate) fn from_revision(
+        deployment: &DeploymentName,
+        revision: &StoredRevision,
+        name: &str,
+    ) -> Option<Self> {
+        let schedules = || revision.services.values().map(|service| &service.schedule);
+        let is_mounted = schedules().any(|schedule| schedule.volumes.iter().any(|v| v == name));
+        if !is_mounted || has_unreadable_policy(revision, name) {
+            return None;
+        }
+
+        let writers = revision
+            .services
+            .iter()
+            .filter(|(_, service)| service.schedule.written_data().contains(&name));
+        Some(Self {
+            deployment: deployment.clone(),
+            name: name.to_owned(),
+            policy: find_policy(revision, name).cloned().unwrap_or_default(),
+            writers: writers.map(|(service, _)| service.clone()).collect(),
+        })
+    }
+}
+
+fn find_policy<'a>(revision: &'a StoredRevision, name: &str) -> Option<&'a CopyPolicy> {
+    revision.services.values().find_map(|service| service.schedule.copy_policies.get(name))
+}
+
+fn has_unreadable_policy(revision: &StoredRevision, name: &str) -> bool {
+    revision.services.values().any(|service| service.schedule.unreadable.includes_policy_of(name))
+}
+
+impl State {
+    pub(crate) fn protection(
+        &self,
+        owner: &DeploymentName,
+        name: &str,
+    ) -> Option<&VolumeProtection> {
+        self.protections.find(&(owner.clone(), name.to_owned())).map(|row| &**row)
+    }
+
+    /// Returns the policy that its owner has set for a volume, without the cluster's defaults.
+    pub fn own_policy(&self, owner: &DeploymentName, name: &str) -> CopyPolicy {
+        let of_revision = self.active_revision(owner).and_then(|active| find_policy(active, name));
+        let Some(row) = self.protection(owner, name) else {
+            return of_revision.cloned().unwrap_or_default();
+        };
+
+        // The command of a dump is part of a container. Without it, the files are backed up.
+        let has_command =
+            of_revision.and_then(|own| own.backup.as_ref()).is_some_and(|b| b.is_dump);
+        let mut policy = row.policy.clone();
+        if let Some(backup) = &mut policy.backup {
+            backup.is_dump &= has_command;
+        }
+        policy
+    }
+
+    /// Returns the strictest policy of these volumes.
+    pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
+        // An anonymous volume cannot have options, so it follows the others.
+        volumes
+            .iter()
+            .filter(|volume| !self.is_anonymous(volume))
+            .map(|volume| self.own_policy(&volume.deployment, &volume.name))
+            .reduce(CopyPolicy::combine)
+            .unwrap_or_default()
+    }
+
+    /// Returns whether a replica has a volume as an anonymous one.
+    pub(crate) fn is_anonymous(&self, volume: &VolumeRef) -> bool {
+        self.anonymous_volumes_of(&volume.deployment).any(|row| row.name == volume.name)
+    }
+
+    /// Returns the rules for a volume's backups, with the cluster's schedule as the default.
+    pub fn backup_policy(&self, volume: &VolumeRef) -> BackupPolicy {
+        let own = self.own_policy(&volume.deployment, &volume.name);
+        let mut policy = own.backup.unwrap_or_default();
+        policy.is_off |= self.preview(&volume.deployment).is_some();
+        if policy.schedule.is_none() && !policy.is_off {
+            policy.schedule.clone_from(&self.backup_settings().volume_schedule);
+        }
+
+        // The default rule could remove backups that the owner's rule keeps.
+        if !self.knows_policy(volume) {
+            policy.keep = Some(BackupRetention::EVERYTHING);
+        }
+        policy
+    }
+
+    fn knows_policy(&self, volume: &VolumeRef) -> bool {
+        let VolumeRef { name, deployment, .. } = volume;
+        if self.protection(deployment, name).is_some() {
+            return true;
+        }
+
+        self.active_revision(deployment).is_some_and(|active| {
+            self.is_anonymous(volume)
+                || VolumeProtection::from_revision(deployment, active, name).is_some()
+        })
+    }
+}
