@@ -95,6 +95,28 @@ impl Repository {
         Ok(snapshot)
     }
 
+    /// Lists the ids of the snapshots that are marked to be kept for good.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn list_kept(&self) -> Result<Vec<String>> {
+        Ok(self.store.list("keep")?.into_keys().collect())
+    }
+
+    /// Marks a snapshot to be kept for good, or takes the mark away. The mark is a file of its own,
+    /// because a change of the snapshot would change its id.
+    ///
+    /// # Errors
+    /// Fails if the store does.
+    pub fn set_kept(&self, id: &str, is_kept: bool) -> Result<()> {
+        let path = format!("keep/{id}");
+        if is_kept {
+            self.write_checked(&path, id.as_bytes())
+        } else {
+            Ok(self.store.remove(&path)?)
+        }
+    }
+
     /// Lets restic open the repository with these passwords, by their names. Passwords must be
     /// random, and earlier ones stay valid.
     ///

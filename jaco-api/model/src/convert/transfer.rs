@@ -84,6 +84,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             partial: v.is_partial,
             lineages: write_lineages(v.lineages),
             lost_source: v.has_lost_source,
+            manual: v.is_manual,
+            warnings: v.warnings,
         }
     }
 }
@@ -115,6 +117,8 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             is_partial: m.partial,
             lineages: read_lineages(m.lineages)?,
             has_lost_source: m.lost_source,
+            is_manual: m.manual,
+            warnings: m.warnings,
         })
     }
 }

@@ -21,6 +21,9 @@ impl From<VolumeBackup> for pb::VolumeBackup {
             images: v.images,
             repository: v.repository,
             lineages: write_lineages(v.lineages),
+            manual: v.is_manual,
+            kept: v.is_kept,
+            sequence: v.sequence,
             node: v.node.map(|node| node.to_string()),
         }
     }
@@ -39,6 +42,9 @@ impl TryFrom<pb::VolumeBackup> for VolumeBackup {
             images: m.images,
             repository: m.repository,
             lineages: read_lineages(m.lineages)?,
+            is_manual: m.manual,
+            is_kept: m.kept,
+            sequence: m.sequence,
             node: m.node.map(|node| parse("node", &node)).transpose()?,
         })
     }

@@ -10,8 +10,8 @@ use base64::prelude::*;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackedUpVolume, BackupRecipient, BackupRetention, DeploymentName, Feature, VolumeBackup,
-        VolumeRef, VolumeTransfer, transferred_volume_name,
+        BackedUpVolume, BackupRecipient, DeploymentName, Feature, VolumeBackup, VolumeRef,
+        VolumeTransfer, transferred_volume_name,
     },
     sync::LockExt as _,
 };
@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use x25519_dalek::{PublicKey, StaticSecret};
 
 use super::{
-    NodeTransfers, error::TransferError, files::FileWorker, repositories::describe_snapshot,
+    NodeTransfers, error::TransferError, files::FileWorker, repositories::read_backups,
     step::BackupContent,
 };
 use crate::{command::TransferEvent, state::State};
@@ -41,7 +41,8 @@ enum BackupInput {
 /// The blocking work of one backup.
 struct BackupJob {
     backup: VolumeBackup,
-    rules: Vec<BackupRetention>,
+    /// The state from which the rules for older backups are read.
+    state: Arc<State>,
     recipients: Vec<BackupRecipient>,
     exchange_key: StaticSecret,
     /// The name under which the repository is locked.
@@ -62,7 +63,7 @@ impl BackupJob {
         admit_recipients(repository, &self.exchange_key, &self.recipients)?;
         write_backup(&mut writer, &mut self.backup, input, count)?;
 
-        let warning = prune(repository, &mut writer, &self.backup, &self.rules);
+        let warning = prune(repository, &mut writer, &self.backup, &self.state);
         Ok(TransferEvent::Archived { backup: Box::new(self.backup), warning })
     }
 }
@@ -102,6 +103,8 @@ fn describe_backup(
     backup.images = state.list_writing_images(&transfer.volumes, &transfer.from);
 
     if state.supports(Feature::DataLineage) {
+        backup.is_manual = transfer.is_manual;
+        backup.sequence = Some(state.index());
         for BackedUpVolume { volume, .. } in &backup.volumes {
             let lineage = match state.copy(&transfer.copy) {
                 Some(copy) => Some(copy.lineages.of(&volume.name)),
@@ -192,7 +195,7 @@ fn prune(
     repository: &Repository,
     writer: &mut RepositoryWriter,
     new: &VolumeBackup,
-    rules: &[BackupRetention],
+    state: &State,
 ) -> Option<String> {
     let location = new.location();
     let damaged = writer.damaged_packs();
@@ -204,7 +207,7 @@ fn prune(
         ));
     }
 
-    match delete_superseded(repository, writer, new, rules) {
+    match delete_superseded(repository, writer, new, state) {
         Ok(()) => None,
         Err(error) => Some(format!("old backups were not deleted from {location}: {error}")),
     }
@@ -214,16 +217,13 @@ fn delete_superseded(
     repository: &Repository,
     writer: &mut RepositoryWriter,
     new: &VolumeBackup,
-    rules: &[BackupRetention],
+    state: &State,
 ) -> Result<(), CopyError> {
-    let mut all = Vec::new();
-    for snapshot in repository.snapshots()? {
-        if let Some(backup) = describe_snapshot(snapshot?) {
-            all.push(backup);
-        }
-    }
+    // A snapshot that cannot be read may be the reason to keep another one.
+    let all = read_backups(repository)?.into_iter().collect::<Result<Vec<_>, _>>()?;
 
-    let superseded = new.list_superseded(&all, rules);
+    let superseded = new
+        .list_expired(&all, |volume, lineage| Some(vec![state.find_retention(volume, lineage)?]));
     if superseded.is_empty() {
         return Ok(());
     }
@@ -283,15 +283,10 @@ impl NodeTransfers {
         let owner = &first.deployment;
         self.choose_repository(&mut backup, owner);
 
-        let rules = backup
-            .volumes
-            .iter()
-            .filter_map(|stored| state.backup_policy(&stored.volume).keep)
-            .collect();
         let turn = self.wait_for_repository(owner).await;
         Ok(BackupJob {
             backup,
-            rules,
+            state: Arc::clone(&state),
             recipients: state.backup_settings().recipients.clone(),
             exchange_key: StaticSecret::from(*self.derive_secret("exchange", owner)?),
             holder: format!("node {}", self.api.node),
@@ -300,7 +295,7 @@ impl NodeTransfers {
         })
     }
 
-    async fn wait_for_repository(&self, owner: &DeploymentName) -> OwnedMutexGuard<()> {
+    pub(super) async fn wait_for_repository(&self, owner: &DeploymentName) -> OwnedMutexGuard<()> {
         let lock =
             Arc::clone(self.repository_locks.lock_anyway().entry(owner.clone()).or_default());
         lock.lock_owned().await

@@ -21,11 +21,21 @@ use zeroize::Zeroizing;
 use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store::RemoteStore};
 use crate::{node::backups::OpenTarget, rpc::BackupListQuery, seal, state::covers};
 
-/// Returns the backup that a snapshot describes, unless restic has made it.
-pub(super) fn describe_snapshot(snapshot: BackupSnapshot) -> Option<VolumeBackup> {
-    let mut backup: VolumeBackup = serde_json::from_value(snapshot.description).ok()?;
-    backup.id = snapshot.id;
-    Some(backup)
+/// Returns the backups in a repository, without the snapshots that restic has made. A damaged
+/// snapshot does not hide the others.
+pub(super) fn read_backups(
+    repository: &Repository,
+) -> Result<Vec<Result<VolumeBackup, CopyError>>, CopyError> {
+    let kept = repository.list_kept()?;
+    let describe = |snapshot: BackupSnapshot| {
+        let mut backup: VolumeBackup = serde_json::from_value(snapshot.description).ok()?;
+        backup.is_kept = kept.contains(&snapshot.id);
+        backup.id = snapshot.id;
+        Some(backup)
+    };
+
+    let snapshots = repository.snapshots()?.into_iter();
+    Ok(snapshots.filter_map(|snapshot| snapshot.map(describe).transpose()).collect())
 }
 
 /// The name of a repository in the directory of its cluster.
@@ -204,16 +214,15 @@ impl NodeTransfers {
         let secret = self.derive_secret("repository", owner)?;
         let scratch = self.targets.data_dir.clone();
         let read = move |store| {
-            Repository::new(store, &secret, &scratch).snapshots().map_err(io::Error::other)
+            read_backups(&Repository::new(store, &secret, &scratch)).map_err(io::Error::other)
         };
 
-        for snapshot in self.use_store(&repository.to_string(), read).await? {
-            match snapshot.map(describe_snapshot) {
-                Ok(Some(mut backup)) => {
+        for backup in self.use_store(&repository.to_string(), read).await? {
+            match backup {
+                Ok(mut backup) => {
                     self.locate_backup(&mut backup, repository);
                     list.backups.push(backup);
                 }
-                Ok(None) => {}
                 Err(error) => {
                     list.problems.push(format!("{}: {repository}: {error}", self.api.node));
                 }

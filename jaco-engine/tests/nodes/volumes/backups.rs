@@ -182,9 +182,9 @@ async fn a_service_with_a_backup_starts_empty_only_on_request() {
     site.reason("jaco volume forget shop/data").await;
     site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     site.reason("began empty").await;
-    site.back_up("shop/data").await.unwrap();
-    let empty = site.back_up("shop/data").await.unwrap();
-    assert_eq!(site.list_backups().await, [full, empty]);
+    let first = site.back_up("shop/data").await.unwrap();
+    let second = site.back_up("shop/data").await.unwrap();
+    assert_eq!(site.list_backups().await, [full, first, second]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

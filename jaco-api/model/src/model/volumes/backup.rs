@@ -1,5 +1,7 @@
 //! Backups of volumes.
 
+use std::cmp::Ordering;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -35,6 +37,16 @@ pub struct VolumeBackup {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Lineages::is_empty")]
     pub lineages: Lineages,
+    /// True if an operator has started it. Backups from before 0.1.3 count as scheduled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_manual: bool,
+    /// True if an operator keeps it for good, so that no rule deletes it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_kept: bool,
+    /// Rises with each backup of its cluster; absent before 0.1.3.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<u64>,
 }
 
 /// A volume in a backup.
@@ -54,6 +66,20 @@ impl VolumeBackup {
     #[must_use]
     pub fn find_volume(&self, name: &str) -> Option<&BackedUpVolume> {
         self.volumes.iter().find(|own| own.volume.id == name || own.volume.name == name)
+    }
+
+    /// Compares the order in which two backups were taken. A clock may have been wrong for either.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn compare_age(&self, other: &Self) -> Ordering {
+        (self.sequence, self.taken_at, &self.id).cmp(&(other.sequence, other.taken_at, &other.id))
+    }
+
+    /// Returns the lineage of a volume in it, by the volume's id or name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_lineage(&self, name: &str) -> Option<Lineage> {
+        Some(self.lineages.of(&self.find_volume(name)?.volume.name))
     }
 
     /// Returns the size of all its files.

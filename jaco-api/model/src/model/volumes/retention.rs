@@ -1,11 +1,21 @@
 //! Decides which backups of volumes are kept.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
-use super::backup::VolumeBackup;
+use super::{
+    backup::{BackedUpVolume, VolumeBackup},
+    lineage::Lineage,
+    transfer::VolumeRef,
+};
+
+/// The least time for which a backup stays that an operator has started.
+const MANUAL_LIFETIME: Duration = Duration::from_hours(30 * 24);
 
 /// The numbers of backups to keep: the newest ones, and the newest one of each period that has any. Periods are in UTC.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,40 +62,104 @@ impl BackupRetention {
     }
 }
 
+/// The data of one volume through the backups that one rule counts.
+struct BackupSeries<'a> {
+    /// The newest first.
+    backups: Vec<&'a VolumeBackup>,
+    name: &'a str,
+}
+
+impl<'a> BackupSeries<'a> {
+    /// Finds the series to which a volume in a backup belongs.
+    fn find(all: &'a [VolumeBackup], member: &VolumeBackup, name: &'a str) -> Self {
+        let lineage = member.lineages.of(name);
+        let belongs = |other: &&VolumeBackup| {
+            other.is_dump == member.is_dump
+                && other.is_manual == member.is_manual
+                && other.find_lineage(name).is_some_and(|own| own.is_related_to(&lineage))
+        };
+
+        let mut backups: Vec<_> = all.iter().filter(belongs).collect();
+        backups.sort_by(|a, b| b.compare_age(a));
+        Self { backups, name }
+    }
+
+    /// Returns the ids of the backups that stay under these rules.
+    ///
+    /// They include the last one in which the volume was more than twice as large as now, because a
+    /// volume that has been emptied by accident still has successful backups.
+    fn select(&self, rules: &[BackupRetention], new: &'a VolumeBackup) -> BTreeSet<&'a str> {
+        let measure = |backup: &VolumeBackup| backup.find_volume(self.name).map(|own| own.bytes);
+        let newest = self.backups.first().copied();
+        let current = measure(new).or_else(|| measure(newest?)).unwrap_or_default();
+        let mut backups = self.backups.iter().copied();
+        let larger = backups.find(|old| measure(old).is_some_and(|bytes| bytes / 2 > current));
+
+        let selected = rules.iter().flat_map(|rule| rule.select(&self.backups));
+        selected.chain(larger).chain(newest).map(|backup| backup.id.as_str()).collect()
+    }
+}
+
 impl VolumeBackup {
     /// Returns the ids of the backups that this new one makes unnecessary under all of the `rules`.
     ///
-    /// Backups of other volumes stay. So does the last backup in which a volume was more than twice as large, because a volume that
-    /// has been emptied by accident still has successful backups.
+    /// Backups of other volumes stay. So does the last backup in which a volume was more than twice
+    /// as large, because a volume that has been emptied by accident still has successful backups.
     #[must_use]
     pub fn list_superseded(&self, all: &[Self], rules: &[BackupRetention]) -> Vec<String> {
-        let is_covered = |old: &&Self| {
-            old.is_dump == self.is_dump
-                && old.volumes.iter().all(|v| self.find_volume(&v.volume.name).is_some())
-        };
-        let mut series: Vec<_> = all.iter().filter(is_covered).collect();
-        series.sort_by_key(|backup| Reverse(backup.taken_at));
-        let larger = self.volumes.iter().filter_map(|new| {
-            series.iter().copied().find(|old| {
-                old.find_volume(&new.volume.name).is_some_and(|old| old.bytes / 2 > new.bytes)
-            })
-        });
         let rules = if rules.is_empty() { &[BackupRetention::DEFAULT] } else { rules };
-        let kept: BTreeSet<_> = rules
-            .iter()
-            .flat_map(|rule| rule.select(&series))
-            .chain(larger)
-            .chain([self])
-            .map(|backup| &backup.id)
-            .collect();
-        series.iter().map(|backup| backup.id.clone()).filter(|id| !kept.contains(id)).collect()
+        self.list_expired(all, |volume, lineage| {
+            let own = self.find_lineage(&volume.name)?;
+            own.is_related_to(lineage).then(|| rules.to_vec())
+        })
+    }
+
+    /// Returns the ids of the backups that may be deleted now that this one exists, the newest
+    /// first. `find_rules` returns the rules for some data, or `None` if nobody knows them.
+    ///
+    /// A backup may be deleted only if the rules of each of its volumes permit that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn list_expired(
+        &self,
+        all: &[Self],
+        find_rules: impl Fn(&VolumeRef, &Lineage) -> Option<Vec<BackupRetention>>,
+    ) -> Vec<String> {
+        // Selecting is costly, and many backups belong to the same few series.
+        let mut selections = BTreeMap::new();
+        let mut expired = Vec::new();
+
+        for old in all.iter().filter(|old| self.may_supersede(old)) {
+            let is_needed = old.volumes.iter().any(|BackedUpVolume { volume, .. }| {
+                let lineage = old.lineages.of(&volume.name);
+                let series = (&volume.name, lineage.origin.clone(), old.is_manual);
+                let selected = selections.entry(series).or_insert_with(|| {
+                    let rules = find_rules(volume, &lineage)?;
+                    Some(BackupSeries::find(all, old, &volume.name).select(&rules, self))
+                });
+                selected.as_ref().is_none_or(|selected| selected.contains(old.id.as_str()))
+            });
+            if !is_needed {
+                expired.push(old);
+            }
+        }
+
+        expired.sort_by(|a, b| b.compare_age(a));
+        expired.into_iter().map(|backup| backup.id.clone()).collect()
+    }
+
+    fn may_supersede(&self, old: &Self) -> bool {
+        let is_spared =
+            old.is_kept || (old.is_manual && self.taken_at.since(old.taken_at) < MANUAL_LIFETIME);
+        let overlaps = old.volumes.iter().any(|own| self.find_volume(&own.volume.name).is_some());
+        old.id != self.id && old.is_dump == self.is_dump && overlaps && !is_spared
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{BackedUpVolume, Timestamp, VolumeRef};
+    use crate::model::Timestamp;
 
     fn backup(day: u64, name: &str, bytes: u64) -> VolumeBackup {
         let volume =
@@ -140,5 +214,63 @@ mod tests {
             replay((0..50).map(|day| backup(day, "data", if day < 5 { 100 } else { 0 })), &one),
             "4 49"
         );
+    }
+
+    const ONE: BackupRetention =
+        BackupRetention { last: 1, hourly: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
+
+    fn with_lineage(mut backup: VolumeBackup, lineage: &Lineage) -> VolumeBackup {
+        backup.lineages.0.insert("data".to_owned(), lineage.clone());
+        backup
+    }
+
+    #[test]
+    fn backups_prune_those_of_their_ancestors_but_not_of_a_namesake() {
+        let first = Lineage::new("first", Timestamp(0), None);
+        let namesake = Lineage::new("second", Timestamp(0), None);
+        let restored = first.fork("third", Timestamp(0), None);
+
+        let history = [(1, &first), (2, &first), (3, &namesake), (4, &namesake), (5, &restored)];
+        let backups = history.map(|(day, lineage)| with_lineage(backup(day, "data", 9), lineage));
+        assert_eq!(replay(backups[..4].to_vec(), &[ONE]), "2 4");
+        assert_eq!(replay(backups, &[ONE]), "4 5");
+    }
+
+    #[test]
+    fn a_backup_stays_while_the_rule_of_any_of_its_volumes_keeps_it_or_is_unknown() {
+        let both = |day| {
+            let mut both = backup(day, "data", 9);
+            both.volumes.extend(backup(day, "cache", 9).volumes);
+            both
+        };
+        let all: Vec<_> = (1..=4).map(both).collect();
+        let expire = |of_data: Option<BackupRetention>| {
+            all[3].list_expired(&all, |volume, _| {
+                Some(vec![if volume.name == "data" { of_data? } else { ONE }])
+            })
+        };
+
+        assert_eq!(expire(Some(BackupRetention { last: 3, ..ONE })), ["1"]);
+        assert!(expire(None).is_empty());
+    }
+
+    #[test]
+    fn manual_backups_are_counted_apart_and_stay_for_thirty_days() {
+        let take = |day| VolumeBackup { is_manual: day < 3, ..backup(day, "data", 9) };
+
+        assert_eq!(replay((1..=30).map(take), &[ONE]), "1 2 30");
+        assert_eq!(replay((1..=99).map(take), &[ONE]), "2 99");
+    }
+
+    #[test]
+    fn a_kept_backup_stays_for_good() {
+        let take = |day| VolumeBackup { is_kept: day == 1, ..backup(day, "data", 9) };
+        assert_eq!(replay((1..=99).map(take), &[ONE]), "1 99");
+    }
+
+    #[test]
+    fn a_backup_from_the_future_ages_like_any_other() {
+        let take = |(sequence, day)| VolumeBackup { sequence, ..backup(day, "data", 9) };
+        assert_eq!(replay([(Some(1), 999), (Some(2), 5)].map(take), &[ONE]), "5");
     }
 }

@@ -200,6 +200,13 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_source: bool,
+    /// True if it is a backup that an operator has started.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_manual: bool,
+    /// The warnings about its plan. Only the response to its request has them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl VolumeTransfer {
@@ -238,6 +245,8 @@ impl VolumeTransfer {
             is_partial: false,
             lineages: Lineages::default(),
             has_lost_source: false,
+            is_manual: false,
+            warnings: Vec::new(),
         }
     }
 

@@ -11321,6 +11321,12 @@ pub struct VolumeTransfer {
     /// True if the source of a recovery was down.
     #[prost(bool, tag = "23")]
     pub lost_source: bool,
+    /// An operator has started this backup.
+    #[prost(bool, tag = "24")]
+    pub manual: bool,
+    /// Only in the response to the request.
+    #[prost(string, repeated, tag = "25")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {
@@ -11416,6 +11422,15 @@ pub struct VolumeBackup {
         ::prost::alloc::string::String,
         Lineage,
     >,
+    /// An operator has started it.
+    #[prost(bool, tag = "11")]
+    pub manual: bool,
+    /// No rule deletes it.
+    #[prost(bool, tag = "12")]
+    pub kept: bool,
+    /// Rises with each backup of the cluster, whatever the clocks say.
+    #[prost(uint64, optional, tag = "13")]
+    pub sequence: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackedUpVolume {

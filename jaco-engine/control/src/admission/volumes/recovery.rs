@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyRole, Node, NodeId, NodeName, Timestamp, TransferKind, VolumeBackup, VolumeRef,
-        VolumeTransfer,
+        CopyRole, Feature, Node, NodeId, NodeName, Timestamp, TransferKind, VolumeBackup,
+        VolumeRef, VolumeTransfer,
     },
 };
 
@@ -41,7 +41,8 @@ impl<'a> TransferPlanner<'a> {
             ));
         };
 
-        let transfer = backups::plan_backup(state, record, node, self.seed, now);
+        let mut transfer = backups::plan_backup(state, record, node, self.seed, now);
+        transfer.is_manual = state.supports(Feature::DataLineage);
         permit_volumes(state, self.who, &transfer.volumes)?;
         Ok(transfer)
     }

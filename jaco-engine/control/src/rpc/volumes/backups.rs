@@ -127,7 +127,7 @@ async fn read_repositories(
         }
     }
 
-    all.backups.sort_by(|a, b| (a.taken_at, &a.id).cmp(&(b.taken_at, &b.id)));
+    all.backups.sort_by(VolumeBackup::compare_age);
     // Every node lists a shared directory.
     all.backups.dedup_by(|a, b| a.id == b.id);
     all

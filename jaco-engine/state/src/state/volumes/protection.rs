@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, ServiceName, VolumeRef,
+    BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage, ServiceName, VolumeRef,
 };
 
 use crate::state::{State, StoredRevision};
@@ -113,6 +113,17 @@ impl State {
             policy.keep = Some(BackupRetention::EVERYTHING);
         }
         policy
+    }
+
+    /// Returns the rule for the backups of some data. Data that no volume continues has none.
+    pub fn find_retention(&self, volume: &VolumeRef, data: &Lineage) -> Option<BackupRetention> {
+        let mut records = self.volume_records_named(&volume.name);
+        let current =
+            records.find(|record| !record.spare && record.data_lineage().is_related_to(data))?;
+
+        let policy = self.backup_policy(&self.volume_ref(current));
+        // `backup: off` cannot have a `keep`, and must not delete what an earlier one has kept.
+        (!policy.is_off).then(|| policy.keep.unwrap_or(BackupRetention::DEFAULT))
     }
 
     fn knows_policy(&self, volume: &VolumeRef) -> bool {
