@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jaco_api::{
-    error::{ApiError, ErrorCode},
+    error::{ApiError, ErrorCode, ErrorSubcode},
     manifest::list_preview_variables,
     model::{
         DeploymentName, PreviewSpec, VolumeKind, VolumeState, VolumeTransfer, key_of_directory,
@@ -18,9 +18,9 @@ use crate::{Client, CloneOptions, Error, call::request_id, retry::Idempotent};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ClonedVolumes {
-    /// The ids of the volumes that were cloned, one after the other.
+    /// The ids of the volumes that were cloned. Those to which one container writes are of one instant.
     pub cloned: Vec<String>,
-    /// The ids of the others: anonymous and network volumes, single files, and volumes that the preview does not mount.
+    /// The ids of the others: anonymous and network volumes, single files, tmpfs volumes, and volumes that the preview does not mount.
     pub skipped: Vec<String>,
 }
 
@@ -90,6 +90,11 @@ impl Client {
         // A global service has the volume on every node.
         volumes.dedup_by(|a, b| a.id == b.id);
         for volume in volumes {
+            // The clone of another volume of the same container has included it.
+            if result.cloned.contains(&volume.id) {
+                continue;
+            }
+
             let key = volume.id.split_once('/').unwrap_or_default().1;
             let is_mounted = match volume.kind {
                 VolumeKind::Named => manifest.volumes.contains(key),
@@ -108,10 +113,17 @@ impl Client {
             let options =
                 CloneOptions::new().with_source_node(node.clone()).with_target_node(node.clone());
             let destination = self.volume(format!("{}/{key}", spec.deployment));
-            let transfer = destination.start_clone_from(volume.volume_id(), &options).await?;
-            transfer.follow(&mut on_progress).await?;
-            result.cloned.push(volume.id);
+            let transfer = match destination.start_clone_from(volume.volume_id(), &options).await {
+                Err(error) if error.subcode() == Some(ErrorSubcode::VolumeNotCopyable) => {
+                    result.skipped.push(volume.id);
+                    continue;
+                }
+                started => started?,
+            };
+            let done = transfer.follow(&mut on_progress).await?;
+            result.cloned.extend(done.volumes.into_iter().map(|cloned| cloned.id));
         }
+        result.skipped.retain(|id| !result.cloned.contains(id));
         Ok(Some(result))
     }
 }

@@ -14,6 +14,7 @@ mod members;
 mod modes;
 mod monitoring;
 mod networks;
+mod recovery;
 mod serve;
 #[cfg(feature = "tls")]
 mod serve_tls;

@@ -14,7 +14,8 @@ use jaco_api::pb::{
     registries_server::RegistriesServer, resources_server::ResourcesServer,
     routes_server::RoutesServer, tasks_server::TasksServer, token_server::TokenServer,
     transfer_progress_server::TransferProgressServer, upgrades_server::UpgradesServer,
-    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
+    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
+    watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -33,6 +34,7 @@ impl FakeCluster {
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
             .add_service(VolumeTransfersServer::new(self.clone()))
+            .add_service(VolumeRecoveryServer::new(self.clone()))
             .add_service(TransferProgressServer::new(self.clone()))
             .add_service(MonitoringServer::new(self.clone()))
             .add_service(NotificationsServer::new(self.clone()))

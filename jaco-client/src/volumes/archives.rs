@@ -101,6 +101,27 @@ impl VolumeHandle {
         Ok(VolumeExport { volume: self.clone(), source })
     }
 
+    /// Starts to make one point-in-time copy of the volume and the others to which its container
+    /// writes. When the transfer has succeeded, export each of its volumes from its
+    /// [`copy`](VolumeTransfer::copy), and then [remove](Client::remove_copy) that. It expires
+    /// after a day.
+    ///
+    /// # Errors
+    /// `validation_failed` if the options select a copy, and `version_mismatch` before 0.1.3.
+    pub async fn start_group_export(
+        &self,
+        options: &ExportOptions,
+    ) -> Result<StartedTransfer, Error> {
+        let ExportOptions { source_node, copy } = options;
+        let request = pb::StartTransfersRequest {
+            from: source_node.as_ref().map(NodeName::to_string),
+            copy: copy.as_ref().map(CopyId::to_string),
+            group: true,
+            ..new_request(TransferKind::Export, Some(&self.id))
+        };
+        self.client.start_transfer(request).await
+    }
+
     /// Uploads a tar archive, plain or with gzip, that **replaces this volume** or creates it.
     /// Returns after the upload; the transfer then restarts the volume's services. The previous
     /// data stays for a week.

@@ -9,14 +9,17 @@ use jaco_api::{
 
 use super::{
     DumpOptions, PromoteOptions, RestoreOptions, StartedTransfer, VolumeBackupOptions,
-    VolumeHandle, archives::read_to_end, decode_all, transfers::new_request,
+    VolumeHandle,
+    archives::read_to_end,
+    decode_all,
+    transfers::{name_hazards, new_request},
 };
 use crate::{Client, Error, retry::Idempotent};
 
 /// # Back up and recover
 impl VolumeHandle {
-    /// Starts a backup of the volume and the other volumes of its services, or its dump if
-    /// `jaco.yaml` defines one.
+    /// Starts a backup of the volume and the others to which its container writes, or its dump
+    /// if `jaco.yaml` defines one.
     ///
     /// # Errors
     /// `recovery_key_missing` if nobody could open the backup.
@@ -36,9 +39,9 @@ impl VolumeHandle {
         self.client.volume_backups(Some(self.id.as_str())).await
     }
 
-    /// Starts to **replace this volume** with its newest backup, and likewise the other volumes in
-    /// that backup. The services restart, on another node if theirs is down. The previous data
-    /// stays for a week.
+    /// Starts to **replace this volume** with its newest backup, and likewise the others to which
+    /// its container writes. The services restart, on another node if theirs is down. The previous
+    /// data stays for a week.
     ///
     /// ```no_run
     /// # async fn example(client: jaco_client::Client) -> Result<(), jaco_client::Error> {
@@ -109,7 +112,7 @@ impl VolumeHandle {
     }
 
     fn build_restore(&self, options: &RestoreOptions) -> pb::StartTransfersRequest {
-        let RestoreOptions { target_node, latest_time, backup_of, partial } = options;
+        let RestoreOptions { target_node, latest_time, backup_of, partial, allowed } = options;
 
         // A request names the volume in the backup, and the replaced volume as its destination.
         let backed_up = backup_of.as_ref().unwrap_or(&self.id);
@@ -120,6 +123,7 @@ impl VolumeHandle {
             destination,
             at: latest_time.map(|time| time.0),
             partial: *partial,
+            allow: name_hazards(allowed),
             ..new_request(TransferKind::Restore, Some(backed_up))
         }
     }

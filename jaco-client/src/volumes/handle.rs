@@ -91,7 +91,8 @@ impl VolumeHandle {
     }
 
     /// Starts to **replace this volume** with a point-in-time copy of `source`, or to create it.
-    /// This volume's services restart, and its previous data stays for a week.
+    /// This volume's services restart, and its previous data stays for a week. If both have the
+    /// same key, the other volumes to which the source's container writes are cloned with it.
     ///
     /// ```no_run
     /// # async fn example(client: jaco_client::Client) -> Result<(), jaco_client::Error> {
@@ -147,7 +148,7 @@ impl VolumeHandle {
         source: VolumeId,
         options: &CloneOptions,
     ) -> Result<pb::StartTransfersRequest, Error> {
-        let CloneOptions { source_node, target_node, copy } = options;
+        let CloneOptions { source_node, target_node, copy, only } = options;
         if let (Some(copy), Some(node)) = (copy, source_node) {
             self.check_node_of_copy(copy, node).await?;
         }
@@ -157,6 +158,7 @@ impl VolumeHandle {
             to: target_node.as_ref().map(NodeName::to_string),
             destination: Some(self.id.to_string()),
             copy: copy.as_ref().map(CopyId::to_string),
+            only: *only,
             ..new_request(TransferKind::Clone, Some(&source))
         })
     }

@@ -1,6 +1,6 @@
 //! The options of the calls for volumes. Each type has only what its call honours.
 
-use jaco_api::model::{CopyId, NodeName, Timestamp, VolumeId};
+use jaco_api::model::{CopyId, Hazard, NodeName, Timestamp, VolumeId};
 
 /// The options of [`VolumeHandle::start_move`](crate::VolumeHandle::start_move).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -61,6 +61,7 @@ pub struct CloneOptions {
     pub(super) source_node: Option<NodeName>,
     pub(super) target_node: Option<NodeName>,
     pub(super) copy: Option<CopyId>,
+    pub(super) only: bool,
 }
 
 impl CloneOptions {
@@ -88,6 +89,13 @@ impl CloneOptions {
     #[must_use]
     pub fn with_copy(mut self, copy: impl Into<Option<CopyId>>) -> Self {
         self.copy = copy.into();
+        self
+    }
+
+    /// Clones only this volume, and not the others to which the same container writes.
+    #[must_use]
+    pub fn with_only(mut self, only: bool) -> Self {
+        self.only = only;
         self
     }
 }
@@ -165,6 +173,7 @@ pub struct RestoreOptions {
     pub(super) latest_time: Option<Timestamp>,
     pub(super) backup_of: Option<VolumeId>,
     pub(super) partial: bool,
+    pub(super) allowed: Vec<Hazard>,
 }
 
 impl RestoreOptions {
@@ -199,6 +208,13 @@ impl RestoreOptions {
     #[must_use]
     pub fn with_partial(mut self, partial: bool) -> Self {
         self.partial = partial;
+        self
+    }
+
+    /// Accepts these hazards, for which the call would fail with `confirmation_required`.
+    #[must_use]
+    pub fn with_allowed(mut self, hazards: impl IntoIterator<Item = Hazard>) -> Self {
+        self.allowed.extend(hazards);
         self
     }
 }

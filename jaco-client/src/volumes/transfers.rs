@@ -2,8 +2,11 @@
 
 use jaco_api::{
     error::ErrorSubcode,
-    model::{NodeName, TransferKind, VolumeId, VolumeTransfer},
-    pb::{self, volume_transfers_client::VolumeTransfersClient},
+    model::{Hazard, NodeName, TransferKind, VolumeId, VolumeTransfer},
+    pb::{
+        self, volume_recovery_client::VolumeRecoveryClient,
+        volume_transfers_client::VolumeTransfersClient,
+    },
 };
 
 use super::{EvacuateOptions, StartedTransfer, decode_all};
@@ -29,6 +32,16 @@ fn build_evacuation(node: &NodeName, options: &EvacuateOptions) -> pb::StartTran
         to: target_node.as_ref().map(NodeName::to_string),
         ..new_request(TransferKind::Move, None)
     }
+}
+
+/// Returns whether a node of 0.1.2 would do something else than a request asks for, because it
+/// ignores an option. Such a node lacks the service to which these requests go.
+fn needs_current_node(request: &pb::StartTransfersRequest) -> bool {
+    request.group
+}
+
+pub(crate) fn name_hazards(hazards: &[Hazard]) -> Vec<String> {
+    hazards.iter().map(ToString::to_string).collect()
 }
 
 fn take_only(mut transfers: Vec<VolumeTransfer>) -> Result<VolumeTransfer, Error> {
@@ -102,7 +115,11 @@ impl Client {
     ) -> Result<Vec<VolumeTransfer>, Error> {
         let response = self
             .call(Idempotent::Yes, &request, |c, r| async move {
-                VolumeTransfersClient::new(c).start(r).await
+                if needs_current_node(r.get_ref()) {
+                    VolumeRecoveryClient::new(c).start(r).await
+                } else {
+                    VolumeTransfersClient::new(c).start(r).await
+                }
             })
             .await?;
         decode_all(response.transfers)

@@ -1,4 +1,4 @@
-//! Parses `--allow`, and asks a person about the hazards of an apply.
+//! Parses `--allow`, and asks a person about the hazards of a command.
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use jaco_client::{ApiError, Applied, Client, ErrorCode, Hazard, ResolvedManifest};
@@ -17,6 +17,61 @@ pub(crate) fn parser() -> impl TypedValueParser<Value = Hazard> {
 pub(crate) fn format_option(hazards: &[Hazard]) -> String {
     let names: Vec<_> = hazards.iter().map(|hazard| hazard.as_str()).collect();
     format!("--allow {}", names.join(","))
+}
+
+/// The `--allow` of commands other than an apply.
+#[derive(Debug, Default, clap::Args)]
+pub struct AllowFlag {
+    /// Accept a hazard that puts data at risk. The error message names it.
+    #[arg(
+        long,
+        value_name = "HAZARD",
+        value_delimiter = ',',
+        ignore_case = true,
+        hide_possible_values = true,
+        value_parser = parser()
+    )]
+    pub allow: Vec<Hazard>,
+}
+
+impl AllowFlag {
+    /// Sends a request with the allowed hazards. If the cluster refuses it because of others, and
+    /// a person agrees to them, sends it again.
+    ///
+    /// # Errors
+    /// Any refusal by the cluster; `confirmation_required` if nobody can be asked or the person
+    /// declines.
+    pub(crate) async fn send_or_ask<T, F: Future<Output = Result<T, jaco_client::Error>>>(
+        &self,
+        out: &mut Output,
+        send: impl Fn(Vec<Hazard>) -> F,
+    ) -> Result<T, Error> {
+        let mut allowed = self.allow.clone();
+        loop {
+            let error = match send(allowed.clone()).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
+            };
+
+            let mut hazards = error.hazards();
+            hazards.retain(|hazard| !allowed.contains(hazard));
+            let refusal = match error {
+                jaco_client::Error::Api(refusal) if !hazards.is_empty() && out.can_ask() => refusal,
+                other => return Err(other.into()),
+            };
+
+            out.warn(&refusal.message);
+            if let Some(hint) = refusal.hint() {
+                out.hint(hint);
+            }
+            if !out.confirm("Continue anyway?") {
+                let declined =
+                    ApiError::new(ErrorCode::ConfirmationRequired, "nothing was changed");
+                return Err(Error::Client(declined.into()));
+            }
+            allowed.extend(hazards);
+        }
+    }
 }
 
 /// Applies a manifest. If the cluster refuses it because of hazards and a person agrees to them,

@@ -53,13 +53,12 @@ impl PreviewArgs {
 
         match &volumes.cloned[..] {
             [] => out.warn(&format!("{name} starts empty: it has none of the volumes of {source}")),
-            [one] => out.say(&format!("Cloned {one}.")),
-            all => out.say(&format!("Cloned {}, one after another.", all.join(", "))),
+            all => out.say(&format!("Cloned {}.", all.join(", "))),
         }
         if !volumes.skipped.is_empty() {
             out.warn(&format!(
-                "not cloned: {}; only the named volumes and relative directories that \
-                 {name} mounts are",
+                "not cloned: {}; a preview gets only the named volumes and relative directories \
+                 that it mounts",
                 volumes.skipped.join(", ")
             ));
         }

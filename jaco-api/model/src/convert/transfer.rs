@@ -84,6 +84,8 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             partial: v.is_partial,
             lineages: write_lineages(v.lineages),
             lost_source: v.has_lost_source,
+            archived: v.archived,
+            destinations: v.destinations.into_iter().map(Into::into).collect(),
             manual: v.is_manual,
             warnings: v.warnings,
         }
@@ -117,6 +119,12 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             is_partial: m.partial,
             lineages: read_lineages(m.lineages)?,
             has_lost_source: m.lost_source,
+            archived: m.archived,
+            destinations: m
+                .destinations
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
             is_manual: m.manual,
             warnings: m.warnings,
         })

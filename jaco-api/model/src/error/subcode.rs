@@ -53,6 +53,8 @@ subcodes! {
     VolumeAmbiguous = "volume_ambiguous" in TransferFailed;
     /// The volume's kind, state or configuration does not allow this transfer.
     VolumeNotTransferable = "volume_not_transferable" in TransferFailed;
+    /// The volume is not a directory that its node can read, but for example a tmpfs.
+    VolumeNotCopyable = "volume_not_copyable" in TransferFailed;
     /// The target node cannot take the volume, or the cluster has found no node that can.
     TargetUnsuitable = "target_unsuitable" in TransferFailed;
     /// The volume has no backup or dump, or none up to the requested time.

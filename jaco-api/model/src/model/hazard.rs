@@ -1,4 +1,4 @@
-//! The ways in which an apply can harm data or clients.
+//! The ways in which a command can harm data or clients.
 
 use std::{fmt, str::FromStr};
 
@@ -14,7 +14,7 @@ const HAZARDS_DETAIL: &str = "hazards";
 /// Prefix of the path of a warning that describes a hazard.
 const HAZARD_PATH: &str = "hazard.";
 
-/// A way in which an apply would harm data or clients. The apply fails with `confirmation_required` unless the caller allows it.
+/// A way in which a command would harm data or clients. It fails with `confirmation_required` unless the caller allows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -33,6 +33,8 @@ pub enum Hazard {
     PortClosed,
     /// A lower `keep` would delete backups of a volume.
     ProtectionWeakened,
+    /// A restore would leave out a volume to which the same container writes.
+    VolumeLeftOut,
 }
 
 impl Hazard {
@@ -45,6 +47,7 @@ impl Hazard {
         Self::JobInterrupted,
         Self::PortClosed,
         Self::ProtectionWeakened,
+        Self::VolumeLeftOut,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -58,6 +61,7 @@ impl Hazard {
             Self::JobInterrupted => "job-interrupted",
             Self::PortClosed => "port-closed",
             Self::ProtectionWeakened => "protection-weakened",
+            Self::VolumeLeftOut => "volume-left-out",
         }
     }
 
@@ -77,6 +81,16 @@ impl Hazard {
     /// Creates the error `confirmation_required` from the warnings that describe hazards. Returns `None` if there are none.
     #[must_use]
     pub fn to_error<'a>(warnings: impl IntoIterator<Item = &'a Diagnostic>) -> Option<ApiError> {
+        Self::refuse("apply it", warnings)
+    }
+
+    /// Works like [`Self::to_error`] for any command. `action` completes "to … anyway".
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refuse<'a>(
+        action: &str,
+        warnings: impl IntoIterator<Item = &'a Diagnostic>,
+    ) -> Option<ApiError> {
         let mut hazards = Vec::new();
         let mut messages = Vec::new();
         let mut hints = Vec::new();
@@ -93,7 +107,7 @@ impl Hazard {
         }
         let hazards = hazards.join(",");
         let hints = hints.join("; ");
-        let hint = format!("{hints}; to apply it anyway, pass `--allow {hazards}`");
+        let hint = format!("{hints}; to {action} anyway, pass `--allow {hazards}`");
         let error = ApiError::new(ErrorCode::ConfirmationRequired, messages.join("; "));
         Some(error.with(HAZARDS_DETAIL, hazards).with("hint", hint))
     }

@@ -63,6 +63,7 @@ pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity,
 };
 pub(crate) use volumes::transfer_options::check_transfer_options;
+pub(crate) use volumes::transfer_review::review_transfer;
 pub(crate) use volumes::transfers::{
     NodeOption, TransferPlanner, find_copied, permit_volumes, remove_copy,
 };

@@ -16,8 +16,8 @@ pub(super) enum TransferOperation {
     StandingCopy { consistency: CopyConsistency },
     /// Makes a temporary copy for a download.
     Export { origin: CopyOrigin },
-    /// Gives `destination` the content of another volume.
-    Clone { origin: CopyOrigin, destination: VolumeRef },
+    /// Gives `destinations` the content of as many other volumes.
+    Clone { origin: CopyOrigin, destinations: Vec<VolumeRef> },
     /// Gives `destination` the content of an uploaded archive.
     Import { destination: VolumeRef },
     /// Makes a copy, and writes it into a repository.
@@ -88,7 +88,7 @@ impl TransferOperation {
             TransferKind::Move => Self::Move,
             TransferKind::Copy => Self::StandingCopy { consistency },
             TransferKind::Export => Self::Export { origin },
-            TransferKind::Clone => Self::Clone { origin, destination: read_destination(row)? },
+            TransferKind::Clone => Self::Clone { origin, destinations: read_destinations(row)? },
             TransferKind::Import => Self::Import { destination: read_destination(row)? },
             TransferKind::Backup => Self::Backup { consistency },
             TransferKind::Dump => Self::Dump,
@@ -144,9 +144,8 @@ impl TransferOperation {
     pub(super) fn list_installed<'a>(&'a self, copied: &'a [VolumeRef]) -> &'a [VolumeRef] {
         match self {
             Self::Move | Self::Restore { .. } | Self::Failover => copied,
-            Self::Clone { destination, .. } | Self::Import { destination } => {
-                slice::from_ref(destination)
-            }
+            Self::Clone { destinations, .. } => destinations,
+            Self::Import { destination } => slice::from_ref(destination),
             Self::StandingCopy { .. } | Self::Export { .. } | Self::Backup { .. } | Self::Dump => {
                 &[]
             }
@@ -187,6 +186,13 @@ fn read_destination(row: &VolumeTransfer) -> Result<VolumeRef, MalformedTransfer
         return Err(MalformedTransfer::NotOneVolume(row.kind));
     }
     row.destination.clone().ok_or(MalformedTransfer::NoDestination(row.kind))
+}
+
+fn read_destinations(row: &VolumeTransfer) -> Result<Vec<VolumeRef>, MalformedTransfer> {
+    if row.volumes.len() > 1 && row.destinations.len() == row.volumes.len() {
+        return Ok(row.destinations.clone());
+    }
+    Ok(vec![read_destination(row)?])
 }
 
 fn read_backup(row: &VolumeTransfer) -> Result<Box<VolumeBackup>, MalformedTransfer> {

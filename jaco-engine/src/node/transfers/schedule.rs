@@ -78,13 +78,17 @@ impl NodeTransfers {
         let mut swept = None;
         let mut examined = ExaminedVolumes::new();
         loop {
-            let state = states.newest();
+            // The first backup must know which volumes cannot be copied.
+            let seen = states.newest();
+            let is_examined = self.examine_changed(&seen, &mut examined).await;
+
+            // Only `seen` counts as read, so a change during the examination causes another pass.
+            let state = self.state();
             let now = self.api.clock.now();
             let Some(own) = state.node(self.membership.id) else { return };
 
             outages.forget_ended(&state);
             let upkeep = plan_upkeep(&state, own, now, |node| outages.measure(node));
-            let is_examined = self.examine_changed(&state, &mut examined).await;
             if let Some(removal) = upkeep.removal {
                 self.remove_copy(&state, removal).await;
             }

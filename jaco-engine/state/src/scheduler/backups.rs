@@ -1,14 +1,15 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    CronSchedule, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeRef, VolumeTransfer,
+    CronSchedule, Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeRef,
+    VolumeTransfer,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
 use crate::state::{State, VolumeRecord};
 
-/// Plans the backup of a volume on its node. Unless it is a dump, it includes the volume's group,
-/// so that all is of one instant.
+/// Plans the backup of a volume on its node. Unless it is a dump, it includes the volumes that must
+/// be of one instant with it.
 pub fn plan_backup(
     state: &State,
     record: &VolumeRecord,
@@ -18,6 +19,15 @@ pub fn plan_backup(
 ) -> VolumeTransfer {
     let volume = state.volume_ref(record);
     let mut group = state.owned_group(record);
+    let mut archived = Vec::new();
+    if state.supports(Feature::DataLineage) {
+        archived = state.instant_group(record).volumes;
+    }
+    // No service connects the volumes of a deleted deployment.
+    if group.services.is_empty() && archived.contains(&volume) {
+        group.volumes.clone_from(&archived);
+    }
+
     let kind = if state.backup_policy(&volume).is_dump {
         TransferKind::Dump
     } else {
@@ -29,8 +39,15 @@ pub fn plan_backup(
         group.volumes.retain(|volume| state.has_file_backups(volume));
     }
 
+    // A standing copy has all that is placed together, so that it can be promoted.
+    archived.retain(|volume| group.volumes.contains(volume));
+    if !archived.is_empty() && !state.wants_standing_copy(&group.volumes) {
+        group.volumes.clone_from(&archived);
+    }
+
     let to = choose_copy_node(state, &group, own, now).name.clone();
     let mut transfer = VolumeTransfer::new(seed, kind, group.volumes, own.name.clone(), to);
+    transfer.archived = archived.into_iter().map(|volume| volume.name).collect();
     transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
     transfer
 }
@@ -57,7 +74,11 @@ fn find_next_time(
     own: &Node,
     now: Timestamp,
 ) -> Option<Timestamp> {
-    let table = Timetable::of(&CronSchedule::new(state.backup_policy(volume).schedule?))?;
+    let policy = state.backup_policy(volume);
+    let table = Timetable::of(&CronSchedule::new(policy.schedule?))?;
+    if state.is_uncopyable(volume) && !policy.is_dump {
+        return None;
+    }
 
     // A backup queues behind the update of a standing copy, which might otherwise always come
     // first.

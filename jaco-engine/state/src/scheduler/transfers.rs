@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     command::RemoveCopy,
-    state::{DataGroup, State, unbind_from_paths},
+    state::{DataGroup, State, StorageCondition, unbind_from_paths},
 };
 
 /// The time for which a standing copy waits for its node before another node gets one.
@@ -169,7 +169,8 @@ fn list_copied_volumes<'a>(
     node: &'a Node,
 ) -> impl Iterator<Item = (&'a str, Duration)> {
     let own = state.volume_records().filter(|record| {
-        record.volume.node == node.id && record.confirmed && !record.volume.removing
+        let is_copyable = record.confirmed && record.condition != StorageCondition::Uncopyable;
+        record.volume.node == node.id && is_copyable && !record.volume.removing
     });
     own.filter_map(move |record| {
         let Volume { name, deployment, .. } = &*record.volume;

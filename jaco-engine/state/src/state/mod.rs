@@ -67,6 +67,7 @@ pub use tasks::{InactiveServices, TaskDefinition};
 pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
+pub use volumes::instant::InstantGroup;
 pub use volumes::of_replicas::ReplicaVolume;
 pub(crate) use volumes::protection::VolumeProtection;
 pub use volumes::transfers::DataGroup;

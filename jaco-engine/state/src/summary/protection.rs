@@ -39,6 +39,13 @@ fn find_gaps(state: &State, volume: &VolumeRef) -> Vec<ProtectionGap> {
         gaps.push(gap(Some(format!("it cannot fail over: {reason}"))));
     }
 
+    let is_dumped = state.backup_policy(volume).is_dump;
+    if wants_backups && !is_dumped && state.is_uncopyable(volume) {
+        let problem = "copies and backups leave it out, because it is not a directory that its \
+                       node can read; `backup: off` in jaco.yaml accepts that";
+        return vec![gap(Some(problem.to_owned()))];
+    }
+
     // A gap without a problem says that nothing protects the volume.
     let has_backup = status.is_some_and(|status| status.taken_at.is_some());
     if wants_backups && !has_backup && copy.is_none() {

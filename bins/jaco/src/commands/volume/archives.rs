@@ -1,7 +1,7 @@
 //! Implements `jaco volume export` and `import`.
 
 use std::{
-    fs::File,
+    fs::{self, File},
     io::{self, IsTerminal as _, Write as _},
     path::{Path, PathBuf},
     time::Duration,
@@ -11,13 +11,14 @@ use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
 use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
-use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions};
+use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions, StartedTransfer};
 use jaco_durable::{Draft, directory_of};
+use serde::Serialize;
 
 use super::{
     compat::{NodeAsSource, NodeAsTarget},
     follow::show_progress,
-    report::{finish, print_dry_run, warn_if_created},
+    report::{finish, print_dry_run, print_warnings, warn_if_created},
     transfers::TransferTimeLimit,
 };
 use crate::{
@@ -37,6 +38,10 @@ pub struct ExportArgs {
     /// File to write (default: standard output).
     #[arg(long = "output", value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Export the other volumes to which the same container writes too, at the same instant, and
+    /// write an archive for each into this directory.
+    #[arg(long, value_name = "DIRECTORY", conflicts_with_all = ["file", "copy", "dump"])]
+    group: Option<PathBuf>,
     /// Read this copy instead of the volume; see `jaco volume copies`.
     #[arg(long, value_name = "ID")]
     copy: Option<CopyId>,
@@ -154,11 +159,89 @@ pub(super) async fn export(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
+    if let Some(directory) = &args.group {
+        return export_group(&args, directory, client, out).await;
+    }
+
     // A file that cannot be created must fail the command before the volume's writers are paused.
     let path = choose_file(args.file.as_deref(), out.terminal.is_some(), "--output")?;
-    let mut file = path.map(ExportFile::create).transpose()?;
-    let mut archive = open_download(&args, client, out).await?;
+    let file = path.map(ExportFile::create).transpose()?;
+    let archive = open_download(&args, client, out).await?;
 
+    let Some(report) = save(args.volume.as_str(), archive, file, out).await? else {
+        return out.flush();
+    };
+    out.result(&report, |out| out.line(&report.describe()))
+}
+
+/// Exports one instant of the volumes to which one container writes.
+async fn export_group(
+    args: &ExportArgs,
+    directory: &Path,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    fs::create_dir_all(directory).map_err(|source| cannot_write(directory, source))?;
+
+    let from = args.from.clone().or(args.deprecated.read(out));
+    let options = ExportOptions::new().with_source_node(from);
+    let started = client.volume(&args.volume).start_group_export(&options).await?;
+    let done = wait_for_copy(&started, out).await?;
+
+    let saved = save_group(&done, directory, client, out).await;
+    // The cluster has removed the copy of a single volume, and any other one expires.
+    let _ = client.remove_copy(done.copy.as_str()).await;
+
+    let reports = saved?;
+    out.result(&reports, |out| reports.iter().try_for_each(|report| out.line(&report.describe())))
+}
+
+async fn save_group(
+    export: &VolumeTransfer,
+    directory: &Path,
+    client: &Client,
+    out: &mut Output,
+) -> Result<Vec<ExportReport>, Error> {
+    let options = ExportOptions::new().with_copy(CopyId::from(export.copy.as_str()));
+    let mut names = Vec::new();
+    let mut reports = Vec::new();
+
+    for volume in &export.volumes {
+        let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+        let mut name = key.trim_start_matches(['.', '/']).replace(['/', ':'], "_");
+        while name.is_empty() || names.contains(&name) {
+            name.push('_');
+        }
+        let path = directory.join(format!("{name}.tar"));
+        names.push(name);
+
+        let file = ExportFile::create(&path)?;
+        let archive = client.volume(volume.volume_id()).start_export(&options).await?;
+        reports.extend(save(&volume.id, archive.download().await?, Some(file), out).await?);
+    }
+    Ok(reports)
+}
+
+#[derive(Serialize)]
+struct ExportReport {
+    bytes: u64,
+    file: String,
+    volume: String,
+}
+
+impl ExportReport {
+    fn describe(&self) -> String {
+        format!("Exported {} to {} ({})", self.volume, self.file, style::bytes(self.bytes))
+    }
+}
+
+/// Writes an archive to a file, or else to standard output.
+async fn save(
+    volume: &str,
+    mut archive: BoxStream<'static, Result<Bytes, jaco_client::Error>>,
+    mut file: Option<ExportFile<'_>>,
+    out: &mut Output,
+) -> Result<Option<ExportReport>, Error> {
     let progress = CopyProgress::new(out);
     let mut bytes = 0;
     while let Some(chunk) = archive.try_next().await? {
@@ -172,14 +255,22 @@ pub(super) async fn export(
     drop(progress);
 
     // A stream may be standard output, where a report would damage the archive.
-    let Some(file) = file else { return out.flush() };
-    let Some(path) = file.complete()? else { return out.flush() };
+    let Some(file) = file else { return Ok(None) };
+    let Some(path) = file.complete()? else { return Ok(None) };
 
-    let volume = args.volume.as_str();
-    let report =
-        serde_json::json!({"volume": volume, "file": path.to_string_lossy(), "bytes": bytes});
-    let line = format!("Exported {volume} to {} ({})", path.display(), style::bytes(bytes));
-    out.result(&report, |out| out.line(&line))
+    let file = path.to_string_lossy().into_owned();
+    Ok(Some(ExportReport { bytes, file, volume: volume.to_owned() }))
+}
+
+/// Waits until a node has made the copy for an export.
+async fn wait_for_copy(export: &StartedTransfer, out: &Output) -> Result<VolumeTransfer, Error> {
+    print_warnings(export.accepted(), out);
+
+    let done = export.wait_with_progress(Duration::MAX, show_progress(out)).await?;
+    if done.consistency == CopyConsistency::Live {
+        out.warn("the archive is not of one instant, because the volume has `consistency: live`");
+    }
+    Ok(done)
 }
 
 /// Returns the volume's dump, or its archive as soon as its node has prepared that.
@@ -199,12 +290,7 @@ async fn open_download(
     let export = volume.start_export(&options).await?;
 
     if let Some(transfer) = export.transfer() {
-        let done = transfer.wait_with_progress(Duration::MAX, show_progress(out)).await?;
-        if done.consistency == CopyConsistency::Live {
-            out.warn(
-                "the archive is not of one instant, because the volume has `consistency: live`",
-            );
-        }
+        wait_for_copy(transfer, out).await?;
     }
     Ok(export.download().await?)
 }
@@ -223,6 +309,7 @@ pub(super) async fn import(
             open_archive(path).await?;
         }
         let plan = volume.plan_import(&options).await?;
+        print_warnings(&plan, out);
         warn_if_created(&plan, client, out).await?;
         return print_dry_run(&plan, &describe_import(&plan), out);
     }
@@ -235,6 +322,7 @@ pub(super) async fn import(
     let archive = archive.inspect_ok(move |chunk| progress.add(chunk.len()));
 
     let started = volume.start_import(archive, &options).await?;
+    print_warnings(started.accepted(), out);
     finish(started.accepted(), args.limit.wait, client, out).await
 }
 

@@ -6,11 +6,11 @@ use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
 use super::{
     compat::NodeAsTarget,
-    report::{announce, print_dry_run},
+    report::{announce, print_dry_run, print_warnings},
     transfers::TransferWait,
 };
 use crate::{
-    args::{complete, time},
+    args::{complete, hazards::AllowFlag, time},
     error::Error,
     output::{Output, style},
 };
@@ -57,6 +57,8 @@ pub struct RestoreVolumeArgs {
     /// Show the backup and the volumes without changing anything.
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    allow: AllowFlag,
 }
 
 pub(super) async fn back_up(
@@ -66,8 +68,14 @@ pub(super) async fn back_up(
 ) -> Result<(), Error> {
     let started = client.volume(args.volume).start_backup(&VolumeBackupOptions::new()).await?;
 
-    let line = format!("Backing up {}", VolumeRef::join(&started.accepted().volumes));
-    announce(started.accepted(), &line, args.wait.wait, client, out).await
+    let backup = started.accepted();
+    print_warnings(backup, out);
+
+    // The copy from which the backup is written may have more volumes.
+    let mut volumes = backup.volumes.clone();
+    volumes.retain(|volume| backup.archived.is_empty() || backup.archived.contains(&volume.name));
+    let line = format!("Backing up {}", VolumeRef::join(&volumes));
+    announce(backup, &line, args.wait.wait, client, out).await
 }
 
 pub(super) async fn restore(
@@ -94,13 +102,19 @@ pub(super) async fn restore(
         return print_dry_run(&plan, &format!("restore {}", describe_restore(&plan)), out);
     }
 
-    let started = replaced.start_restore(&options).await?;
+    let start = |allowed| {
+        let options = options.clone().with_allowed(allowed);
+        let replaced = &replaced;
+        async move { replaced.start_restore(&options).await }
+    };
+    let started = args.allow.send_or_ask(out, start).await?;
     warn_about_backup(started.accepted(), out);
     let line = format!("Restoring {}", describe_restore(started.accepted()));
     announce(started.accepted(), &line, args.subject.wait.wait, client, out).await
 }
 
 fn warn_about_backup(restore: &VolumeTransfer, out: &Output) {
+    print_warnings(restore, out);
     if let Some(warning) = &restore.reason {
         out.warn(warning);
     }

@@ -44,9 +44,13 @@ pub enum Command {
     #[command(after_help = "The command always waits. The previous data stays for a week.")]
     Import(archives::ImportArgs),
     /// Copy a volume into another volume, and restart the destination's services.
-    #[command(after_help = "The command always waits. The previous data stays for a week.")]
+    #[command(
+        after_help = "If both volumes have the same key, as in shop/data and staging/data, the \
+                      other volumes to which the same container writes are cloned at the same \
+                      instant. The command always waits. The previous data stays for a week."
+    )]
     Clone(transfers::CloneArgs),
-    /// Back up a volume now, together with the other volumes of its services.
+    /// Back up a volume now, together with the others to which its container writes.
     Backup(backups::BackupVolumeArgs),
     /// List the backups of volumes.
     Backups {
@@ -55,8 +59,10 @@ pub enum Command {
         volume: Option<String>,
     },
     /// Replace a volume with a backup, and restart its services.
-    #[command(after_help = "Without --as, the other volumes of the same backup are restored too. \
-                      The previous data stays for a week.")]
+    #[command(
+        after_help = "Without --as, the other volumes to which the same container writes are \
+                      restored too. The previous data stays for a week."
+    )]
     Restore(backups::RestoreVolumeArgs),
     /// Start the services of a volume on its standing copy, because its node is down.
     #[command(

@@ -17,9 +17,9 @@ pub(super) fn describe_plan(transfer: &VolumeTransfer) -> String {
     let VolumeTransfer { from, to, services, expected_downtime, .. } = transfer;
     let volumes = VolumeRef::join(&transfer.volumes);
     let size = style::bytes(transfer.total_bytes);
-    let target = match &transfer.destination {
-        Some(volume) => format!("{} on {to}", volume.id),
-        None => to.to_string(),
+    let target = match transfer.filled_volumes() {
+        [] => to.to_string(),
+        filled => format!("{} on {to}", VolumeRef::join(filled)),
     };
 
     let mut text = format!("{volumes} ({size}) from {from} to {target}");
@@ -46,14 +46,22 @@ pub(super) fn describe_result(transfer: &VolumeTransfer) -> String {
     let volumes = VolumeRef::join(&transfer.volumes);
     let sent = style::bytes(transfer.sent_bytes);
     let to = &transfer.to;
-    match (transfer.kind, &transfer.destination) {
-        (TransferKind::Restore, _) => format!("Restored {volumes} on {to}"),
-        (TransferKind::Failover, _) => format!("Promoted the copy of {volumes} on {to}"),
-        (TransferKind::Clone, Some(destination)) => {
-            format!("Cloned {volumes} to {} on {to} ({sent} sent)", destination.id)
+    match transfer.kind {
+        TransferKind::Restore => format!("Restored {volumes} on {to}"),
+        TransferKind::Failover => format!("Promoted the copy of {volumes} on {to}"),
+        TransferKind::Clone => {
+            let filled = VolumeRef::join(transfer.filled_volumes());
+            format!("Cloned {volumes} to {filled} on {to} ({sent} sent)")
         }
-        (TransferKind::Import, _) => format!("Imported {volumes} on {to} ({sent} sent)"),
+        TransferKind::Import => format!("Imported {volumes} on {to} ({sent} sent)"),
         _ => format!("Moved {volumes} to {to} ({sent} sent)"),
+    }
+}
+
+/// Prints the cluster's warnings about a plan.
+pub(super) fn print_warnings(plan: &VolumeTransfer, out: &Output) {
+    for warning in &plan.warnings {
+        out.warn(warning);
     }
 }
 

@@ -9,7 +9,10 @@ use jaco_client::{Client, CloneOptions, EvacuateOptions, MoveOptions};
 use super::{
     compat::NodeAsSource,
     follow::{follow, wait_for},
-    report::{announce, describe_plan, describe_result, finish, print_dry_run, warn_if_created},
+    report::{
+        announce, describe_plan, describe_result, finish, print_dry_run, print_warnings,
+        warn_if_created,
+    },
 };
 use crate::{
     args::complete,
@@ -77,6 +80,9 @@ pub struct CloneArgs {
     /// Read this copy instead of the volume; see `jaco volume copies`.
     #[arg(long, value_name = "ID")]
     copy: Option<CopyId>,
+    /// Clone only this volume, and not the others to which the same container writes.
+    #[arg(long)]
+    only: bool,
     /// Show the size and the expected downtime without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -110,16 +116,21 @@ pub(super) async fn run_clone(
 ) -> Result<(), Error> {
     let destination = client.volume(args.destination);
     let from = args.from.or(args.deprecated.read(out));
-    let options =
-        CloneOptions::new().with_source_node(from).with_target_node(args.to).with_copy(args.copy);
+    let options = CloneOptions::new()
+        .with_source_node(from)
+        .with_target_node(args.to)
+        .with_copy(args.copy)
+        .with_only(args.only);
 
     if args.dry_run {
         let plan = destination.plan_clone_from(args.source, &options).await?;
+        print_warnings(&plan, out);
         warn_if_created(&plan, client, out).await?;
         return print_dry_run(&plan, &format!("clone {}", describe_plan(&plan)), out);
     }
 
     let started = destination.start_clone_from(args.source, &options).await?;
+    print_warnings(started.accepted(), out);
     out.say(&format!("Cloning {}", describe_plan(started.accepted())));
     finish(started.accepted(), args.limit.wait, client, out).await
 }

@@ -160,7 +160,7 @@ pub struct VolumeTransfer {
     pub to: NodeName,
     /// The volumes that it copies.
     pub volumes: Vec<VolumeRef>,
-    /// The volume that a clone or an import replaces.
+    /// The volume that a clone or an import replaces; the first one if there are several.
     pub destination: Option<VolumeRef>,
     /// The copy that a clone reads instead of the volume.
     pub source_copy: Option<String>,
@@ -207,6 +207,14 @@ pub struct VolumeTransfer {
     /// The warnings about its plan. Only the response to its request has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The names of the volumes that go into its backup; empty for all that have backups of files.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub archived: Vec<String>,
+    /// The destinations of a clone of several volumes. Read them with [`Self::filled_volumes`].
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub destinations: Vec<VolumeRef>,
 }
 
 impl VolumeTransfer {
@@ -245,6 +253,8 @@ impl VolumeTransfer {
             is_partial: false,
             lineages: Lineages::default(),
             has_lost_source: false,
+            archived: Vec::new(),
+            destinations: Vec::new(),
             is_manual: false,
             warnings: Vec::new(),
         }
@@ -275,9 +285,15 @@ impl VolumeTransfer {
         !self.has_ended() && self.phase != TransferPhase::Retiring
     }
 
-    /// Lists its volumes and its destination.
+    /// Returns the volumes that a clone or an import replaces, one for each of its volumes.
+    #[must_use]
+    pub fn filled_volumes(&self) -> &[VolumeRef] {
+        if self.destinations.is_empty() { self.destination.as_slice() } else { &self.destinations }
+    }
+
+    /// Lists its volumes and its destinations.
     pub fn all_volumes(&self) -> impl Iterator<Item = &VolumeRef> {
-        self.volumes.iter().chain(&self.destination)
+        self.volumes.iter().chain(self.filled_volumes())
     }
 
     /// Returns the node and the volumes whose services it stops in this phase or the next.
@@ -285,7 +301,7 @@ impl VolumeTransfer {
     pub fn interrupted_volumes(&self) -> (&NodeName, &[VolumeRef]) {
         match (&self.destination, self.phase) {
             (Some(_), TransferPhase::Ready | TransferPhase::Installing) => {
-                (&self.to, self.destination.as_slice())
+                (&self.to, self.filled_volumes())
             }
             _ => (&self.from, &self.volumes),
         }

@@ -149,6 +149,17 @@ pub(crate) fn require_identity(state: &State, action: &str) -> Result<(), ApiErr
     Ok(())
 }
 
+/// Checks that every member has the rules for data of 0.1.3.
+///
+/// # Errors
+/// `version_mismatch`.
+pub(crate) fn require_lineages(state: &State, action: &str) -> Result<(), ApiError> {
+    if !state.supports(Feature::DataLineage) {
+        return Err(outdated(action));
+    }
+    Ok(())
+}
+
 pub(super) fn outdated(action: &str) -> ApiError {
     let message = format!("some nodes run a version that cannot {action}");
     ApiError::new(ErrorCode::VersionMismatch, message).with("hint", OUTDATED_NODES_HINT)

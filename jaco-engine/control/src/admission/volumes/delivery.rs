@@ -140,6 +140,14 @@ impl<'a> StorageChoice<'a> {
                 self.warn_undelivered(mount, "the files", &format!("it is {directory} on {node}"));
                 return;
             }
+
+            if matches!(mount.proposal, PathProposal::Host(..))
+                && self.state.is_replaced_path(&store.name())
+            {
+                let reason = format!("a transfer has replaced {directory} with a volume");
+                self.warn_undelivered(mount, "the files", &reason);
+                return;
+            }
         }
     }
 

@@ -15,6 +15,7 @@ mod protection;
 mod recovery;
 mod stores;
 pub(super) mod transfer_options;
+pub(super) mod transfer_review;
 pub(super) mod transfers;
 pub(super) mod writers;
 

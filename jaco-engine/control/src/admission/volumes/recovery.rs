@@ -187,7 +187,16 @@ impl<'a> TransferPlanner<'a> {
     /// Returns whether another volume of a backup still belongs together with the requested one.
     fn is_restored_with(&self, other: &VolumeRef, requested: &VolumeRef) -> bool {
         match (self.find_record(&other.name), self.find_record(&requested.name)) {
-            (Some(_), Some(requested)) => self.state.data_group(requested).volumes.contains(other),
+            (Some(_), Some(requested)) => {
+                // Volumes that change their node must take along all that is placed with them.
+                let node = self.state.node_name(requested.volume.node);
+                let moves = self.state.is_down(&node) || self.to.is_some_and(|to| to.name != node);
+                if moves || !requested.confirmed {
+                    self.state.data_group(requested).volumes.contains(other)
+                } else {
+                    self.state.instant_group(requested).volumes.contains(other)
+                }
+            }
             (None, None) => true,
             _ => self.state.is_awaited_volume(&other.name),
         }

@@ -31,6 +31,9 @@ pub(crate) fn check_transfer_options(
         volume: _,
         dry_run: _,
         request_id: _,
+        allow: _,
+        only,
+        group,
         from,
         to,
         destination,
@@ -43,6 +46,8 @@ pub(crate) fn check_transfer_options(
     check("to", names_node(to), &[Move, Import, Clone, Restore])?;
     check("destination", destination.is_some(), &[Clone, Restore])?;
     check("copy", copy.is_some(), &[Clone])?;
+    check("only", *only, &[Clone])?;
+    check("group", *group, &[Export])?;
     check("at", at.is_some(), &[Restore])?;
     check("partial", *partial, &[Restore])
 }

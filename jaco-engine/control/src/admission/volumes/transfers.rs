@@ -9,12 +9,12 @@ use jaco_api::{
     },
 };
 
-use super::commands::{find_changeable, find_planned, outdated};
+use super::commands::{find_changeable, find_planned, outdated, require_lineages};
 use crate::{
     admission::{permit_change, permit_unlimited},
     command::{Command, RemoveCopy},
     scheduler::transfers::{rank_targets, refuse_new_target},
-    state::{DataGroup, State, VolumeRecord, is_host_path},
+    state::{DataGroup, State, StorageCondition, VolumeRecord, is_host_path},
 };
 
 pub(super) fn refuse(subcode: ErrorSubcode, message: String, hint: impl ToString) -> ApiError {
@@ -95,6 +95,11 @@ pub(crate) fn remove_copy(
         )
         .with("hint", "remove a copy by its ID, which `jaco volume copies` shows")),
     }
+}
+
+/// Returns the name of a volume within its deployment.
+fn find_key(volume: &VolumeRef) -> &str {
+    volume.id.split_once('/').map_or("", |(_deployment, key)| key)
 }
 
 /// The option of a request that selects a volume's node, if several nodes have the volume.
@@ -179,6 +184,13 @@ impl<'a> TransferPlanner<'a> {
 
         let volume = self.state.volume_ref(record);
         permit_volumes(self.state, self.who, [&volume])?;
+        if record.condition == StorageCondition::Uncopyable {
+            return Err(refuse(
+                ErrorSubcode::VolumeNotCopyable,
+                format!("{id} is not a directory that its node can read"),
+                "only directories and local volumes without a `device` are copied; use `jaco cp`",
+            ));
+        }
         Ok((volume, self.state.node_name(record.volume.node)))
     }
 
@@ -351,6 +363,80 @@ impl<'a> TransferPlanner<'a> {
         transfer.destination = import.destination;
         transfer.services = import.services;
         Ok(transfer)
+    }
+
+    /// Lists the other volumes that an export or a clone could read at the same instant.
+    fn list_companions(&self, transfer: &VolumeTransfer) -> Vec<VolumeRef> {
+        let state = self.state;
+        let named = &transfer.volumes[0];
+        let copy = transfer.source_copy.as_ref().and_then(|id| state.copy(id));
+        let record = match copy {
+            Some(_) => state.used_volume(&named.name),
+            None => state.live_volume(&named.name, &transfer.from),
+        };
+
+        let mut others = record.map(|own| state.instant_group(own).volumes).unwrap_or_default();
+        others.retain(|other| {
+            let record = state.used_volume(&other.name);
+            let is_readable = match copy {
+                Some(copy) => copy.find_volume(&other.name).is_some(),
+                None => record.is_some_and(VolumeRecord::has_data),
+            };
+            let is_file = record.is_some_and(|own| state.volume_kind(own) == VolumeKind::File);
+            other.name != named.name && is_readable && !is_file
+        });
+        others
+    }
+
+    /// Adds the volumes to an export that must be of one instant with its own.
+    pub(crate) fn extend_export(&self, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
+        require_lineages(self.state, "export several volumes at once")?;
+        let companions = self.list_companions(transfer);
+        permit_volumes(self.state, self.who, &companions)?;
+
+        transfer.volumes.extend(companions);
+        transfer.consistency = self.state.copy_policy(&transfer.volumes).consistency;
+        Ok(())
+    }
+
+    /// Adds the volumes to a clone that must be of one instant with its own. Each goes into the
+    /// volume with its key, so the clone itself must keep its key.
+    pub(crate) fn extend_clone(&self, transfer: &mut VolumeTransfer) {
+        let state = self.state;
+        let Some(first) = transfer.destination.clone() else { return };
+        let keeps_key = find_key(&first) == find_key(&transfer.volumes[0]);
+        if !keeps_key || !state.supports(Feature::DataLineage) {
+            return;
+        }
+
+        let to = state.node_named(&transfer.to).map(|node| &**node);
+        let planner = TransferPlanner { to, ..*self };
+        let mut destinations = vec![first.clone()];
+        for companion in self.list_companions(transfer) {
+            let id = format!("{}/{}", first.deployment, find_key(&companion));
+            let import = permit_volumes(state, self.who, [&companion])
+                .and_then(|()| planner.plan_import(&id, &transfer.to));
+            match import {
+                Ok(import) => {
+                    transfer.volumes.push(companion);
+                    transfer.services.extend(import.services);
+                    destinations.extend(import.destination);
+                }
+                Err(error) => transfer.warnings.push(format!(
+                    "the clone leaves out {}, to which the same container writes: {}",
+                    companion.id, error.message
+                )),
+            }
+        }
+
+        if destinations.len() > 1 {
+            transfer.destinations = destinations;
+            transfer.services.sort();
+            transfer.services.dedup();
+            if transfer.source_copy.is_none() {
+                transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
+            }
+        }
     }
 
     /// Plans an import. A volume that does not exist yet is created on `nearest`, unless the

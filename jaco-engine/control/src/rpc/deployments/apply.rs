@@ -36,9 +36,18 @@ impl AllowedHazards {
 
     /// Fails with `confirmation_required` if the warnings include another hazard.
     pub(in crate::rpc) fn check(&self, warnings: &[Diagnostic]) -> Result<(), ApiError> {
+        self.check_action("apply it", warnings)
+    }
+
+    /// Does the same for another command than an apply. `action` completes "to … anyway".
+    pub(in crate::rpc) fn check_action(
+        &self,
+        action: &str,
+        warnings: &[Diagnostic],
+    ) -> Result<(), ApiError> {
         let is_refused =
             |warning: &&_| Hazard::from_warning(warning).is_some_and(|h| !self.0.contains(&h));
-        Hazard::to_error(warnings.iter().filter(is_refused)).map_or(Ok(()), Err)
+        Hazard::refuse(action, warnings.iter().filter(is_refused)).map_or(Ok(()), Err)
     }
 }
 

@@ -15,8 +15,8 @@ use jaco_api::pb::{
     registries_server::RegistriesServer, relay_server::RelayServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
     token_server::TokenServer, transfer_progress_server::TransferProgressServer,
-    upgrades_server::UpgradesServer, volume_transfers_server::VolumeTransfersServer,
-    watch_server::WatchServer,
+    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
@@ -86,6 +86,9 @@ impl Server {
             .add_service(WatchServer::new(status::WatchService(Arc::clone(&api))))
             .add_service(LogsServer::new(logs::LogService(Arc::clone(&api), Arc::default())))
             .add_service(VolumeTransfersServer::new(volumes::transfers::TransferService(
+                Arc::clone(&api),
+            )))
+            .add_service(VolumeRecoveryServer::new(volumes::transfers::TransferService(
                 Arc::clone(&api),
             )))
             .add_service(TransferProgressServer::new(volumes::transfers::TransferService(

@@ -52,11 +52,21 @@ impl TransferService {
             }
             TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?,
             TransferKind::Failover => planner.plan_promotion(id)?,
-            TransferKind::Export => planner.plan_export(id, None)?,
+            TransferKind::Export => {
+                let mut export = planner.plan_export(id, None)?;
+                if request.group {
+                    planner.extend_export(&mut export)?;
+                }
+                export
+            }
             TransferKind::Import => planner.plan_import(id, &self.0.node)?,
             TransferKind::Clone => {
                 let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;
-                planner.plan_clone(id, request.copy.as_deref(), destination)?
+                let mut clone = planner.plan_clone(id, request.copy.as_deref(), destination)?;
+                if !request.only {
+                    planner.extend_clone(&mut clone);
+                }
+                clone
             }
             _ => return Err(refuse_volumes()),
         };

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::{TryStreamExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
+    manifest::Diagnostic,
     model::{
         AuditType, CopyRole, DeletionCause, Principal, Timestamp, TransferPhase, VolumeCopy,
         VolumeRef, VolumeTransfer,
@@ -21,10 +22,12 @@ use super::{
 use crate::{
     admission::{
         TransferPlanner, VisibleDeployments, find_copied, permit_unlimited, permit_volumes,
+        review_transfer,
     },
     command::{AdvanceTransfer, Command, RecordAudit, RemoveCopy, StartTransfer, TransferEvent},
     rpc::{
         Api, Membership,
+        deployments::apply::AllowedHazards,
         transport::{gate::caller, stream::Answers},
     },
     state::State,
@@ -65,7 +68,16 @@ impl VolumeTransfers for TransferService {
             from: from.as_deref(),
             to: to.as_deref(),
         };
-        let transfers = self.plan(&planner, &request).await?;
+        let allowed = AllowedHazards::parse(&request.allow)?;
+        let mut transfers = self.plan(&planner, &request).await?;
+
+        for transfer in &mut transfers {
+            let found = review_transfer(&state, transfer);
+            if !request.dry_run {
+                allowed.check_action("continue", &found)?;
+            }
+            transfer.warnings.extend(found.into_iter().map(describe_warning));
+        }
 
         if !request.dry_run {
             for transfer in &transfers {
@@ -77,8 +89,9 @@ impl VolumeTransfers for TransferService {
         let state = membership.state.newest();
         let transfers = transfers.into_iter().map(|planned| {
             let mut started = state.transfer(&planned.id).unwrap_or(&planned).clone();
-            // The state does not keep the warning of a plan.
+            // The state does not keep the warnings of a plan.
             started.reason = started.reason.or(planned.reason);
+            started.warnings = planned.warnings;
             started.into()
         });
         Ok(Response::new(pb::StartTransfersResponse { transfers: transfers.collect() }))
@@ -144,7 +157,8 @@ impl VolumeTransfers for TransferService {
         let holder = reach_volume_data(&self.0, &copy.node)?;
         let archive = holder.pack_volume(&copy.id, &volume.name).await?;
 
-        if copy.role == CopyRole::Temporary {
+        // The client removes the copy of a group after its last download.
+        if copy.role == CopyRole::Temporary && copy.volumes.len() == 1 {
             // The node keeps its files while they are open.
             let command = Command::RemoveCopy(RemoveCopy {
                 id: copy.id.clone(),
@@ -216,6 +230,13 @@ impl VolumeTransfers for TransferService {
 
         let targets = backups::test_targets(&self.0, &state).await?;
         Ok(Response::new(pb::TestTargetsResponse { targets }))
+    }
+}
+
+fn describe_warning(Diagnostic { message, hint, .. }: Diagnostic) -> String {
+    match hint {
+        Some(hint) => format!("{message}; {hint}"),
+        None => message,
     }
 }
 

@@ -20,7 +20,7 @@ impl State {
     }
 
     /// Returns whether the backups of a volume's group include its files.
-    pub(crate) fn has_file_backups(&self, volume: &VolumeRef) -> bool {
+    pub fn has_file_backups(&self, volume: &VolumeRef) -> bool {
         let policy = self.backup_policy(volume);
         !policy.is_off && !policy.is_dump
     }
@@ -30,6 +30,9 @@ impl State {
         transfer
             .volumes
             .iter()
+            .filter(|volume| {
+                transfer.archived.is_empty() || transfer.archived.contains(&volume.name)
+            })
             .filter(|volume| transfer.kind == TransferKind::Dump || self.has_file_backups(volume))
             .collect()
     }

@@ -3,6 +3,7 @@
 mod backups;
 pub(super) mod copies;
 mod failover;
+pub(super) mod instant;
 pub(super) mod of_replicas;
 pub(super) mod protection;
 pub(super) mod transfers;

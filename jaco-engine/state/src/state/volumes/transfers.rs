@@ -110,11 +110,15 @@ impl State {
         }
     }
 
-    /// Finds the group of a volume, without the volumes of other deployments. A manifest must not pause or stop the writers of a
-    /// volume that it only borrows.
+    /// Finds the volumes in the group of a volume that its copies contain. Those of other deployments are left out: a
+    /// manifest must not pause or stop the writers of a volume that it only borrows.
     pub(crate) fn owned_group<'a>(&'a self, seed: &'a VolumeRecord) -> DataGroup<'a> {
         let mut group = self.data_group(seed);
-        group.volumes.retain(|volume| volume.deployment == seed.volume.deployment);
+        group.volumes.retain(|volume| {
+            // The copy of a volume that cannot be copied fails, and says why.
+            let is_copied = volume.name == seed.volume.name || !self.is_uncopyable(volume);
+            volume.deployment == seed.volume.deployment && is_copied
+        });
         group
     }
 

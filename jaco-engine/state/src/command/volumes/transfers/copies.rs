@@ -18,6 +18,8 @@ use crate::{
 
 /// The time in which the download of an export must begin.
 const EXPORT_LIFETIME: Duration = Duration::from_mins(10);
+/// The same for the last download of several volumes, which waits for the others.
+const GROUP_EXPORT_LIFETIME: Duration = Duration::from_hours(24);
 
 /// Deletes a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +116,8 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
     own.error = None;
     own.fails_over = tx.view().failover_policy(&own).is_some();
     own.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
-    own.expires_at = (transfer.kind == TransferKind::Export).then(|| now.after(EXPORT_LIFETIME));
+    let lifetime = if own.volumes.len() > 1 { GROUP_EXPORT_LIFETIME } else { EXPORT_LIFETIME };
+    own.expires_at = (transfer.kind == TransferKind::Export).then(|| now.after(lifetime));
 
     let superseded = tx.select_copies(|other| {
         let overlaps = transfer.volumes.iter().any(|v| other.find_volume(&v.name).is_some());

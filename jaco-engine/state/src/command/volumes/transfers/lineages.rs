@@ -11,9 +11,9 @@ pub(super) fn choose_lineages(tx: &Transaction<'_>, transfer: &VolumeTransfer) -
         return lineages;
     }
 
-    let installed = match &transfer.destination {
-        Some(destination) => std::slice::from_ref(destination),
-        None => &transfer.volumes[..],
+    let installed = match transfer.filled_volumes() {
+        [] => &transfer.volumes[..],
+        filled => filled,
     };
     for (at, volume) in installed.iter().enumerate() {
         lineages.0.insert(volume.name.clone(), choose_lineage(tx, transfer, at, volume));

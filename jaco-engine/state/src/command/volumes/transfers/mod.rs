@@ -95,6 +95,7 @@ impl StartTransfer {
         transfer.started_at = tx.at();
         transfer.changed_at = tx.at();
         transfer.reason = None;
+        transfer.warnings.clear();
         note_lost_source(tx.view(), &mut transfer);
         audit(tx, &transfer, "started");
         tx.put_transfer(transfer);

@@ -132,7 +132,7 @@ fn switch_to_copy(
             Ok(TransferPhase::Retiring)
         }
         _ => {
-            let filled = transfer.destination.as_slice();
+            let filled = transfer.filled_volumes();
             let judge =
                 |volume: &VolumeRef| switch::judge_former_data(tx.view(), transfer, &volume.name);
             let former: Vec<_> = filled.iter().map(judge).collect();

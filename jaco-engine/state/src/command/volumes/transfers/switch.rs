@@ -81,13 +81,12 @@ fn is_elsewhere(state: &State, volume: &VolumeRef, node: &NodeName) -> bool {
     state.volume(&volume.name).is_some() && state.live_volume(&volume.name, node).is_none()
 }
 
-/// Checks that the volume which a transfer replaces has not appeared elsewhere.
+/// Checks that the volumes which a transfer replaces have not appeared elsewhere.
 pub(super) fn check_destination(state: &State, transfer: &VolumeTransfer) -> Result<(), Rejection> {
-    match &transfer.destination {
-        Some(volume) if is_elsewhere(state, volume, &transfer.to) => {
-            Err(reject(format!("{} is no longer on {}", volume.id, transfer.to)))
-        }
-        _ => Ok(()),
+    let mut filled = transfer.filled_volumes().iter();
+    match filled.find(|volume| is_elsewhere(state, volume, &transfer.to)) {
+        Some(volume) => Err(reject(format!("{} is no longer on {}", volume.id, transfer.to))),
+        None => Ok(()),
     }
 }
 

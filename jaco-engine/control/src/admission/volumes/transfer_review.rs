@@ -1,0 +1,151 @@
+//! Finds the hazards of a planned transfer, and what only needs a warning. Pure.
+
+use jaco_api::{
+    manifest::Diagnostic,
+    model::{CopyRole, Hazard, TransferKind, VolumeRef, VolumeTransfer},
+};
+
+use crate::state::{InstantGroup, State};
+
+/// Returns the warnings and hazards of a plan.
+pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<Diagnostic> {
+    let mut review = TransferReview { state, transfer, warnings: Vec::new() };
+    match transfer.kind {
+        TransferKind::Backup => review.name_uncopyable(),
+        TransferKind::Export => review.check_export(),
+        TransferKind::Clone | TransferKind::Import => {
+            review.check_filled();
+            review.check_directories(transfer.filled_volumes());
+        }
+        TransferKind::Restore => {
+            review.check_restored();
+            review.check_newer_copy();
+            review.check_directories(&transfer.volumes);
+        }
+        _ => {}
+    }
+    review.warnings
+}
+
+struct TransferReview<'a> {
+    state: &'a State,
+    transfer: &'a VolumeTransfer,
+    warnings: Vec<Diagnostic>,
+}
+
+impl TransferReview<'_> {
+    fn warn(&mut self, message: String, hint: impl Into<String>) {
+        self.warnings.push(Diagnostic::of_data(message, Some(hint.into())));
+    }
+
+    fn find_group(&self, volumes: &[VolumeRef]) -> InstantGroup {
+        let record = volumes.iter().find_map(|volume| self.state.used_volume(&volume.name));
+        record.map(|record| self.state.instant_group(record)).unwrap_or_default()
+    }
+
+    /// Lists the volumes with data that belong with these, and are not among them. The owner of a
+    /// volume with `backup: off` has said that it does not matter.
+    fn list_left_out(&self, volumes: &[VolumeRef]) -> Vec<VolumeRef> {
+        let mut others = self.find_group(volumes).volumes;
+        others.retain(|other| {
+            volumes.iter().all(|volume| volume.name != other.name)
+                && !self.state.backup_policy(other).is_off
+                && self.state.used_volume(&other.name).is_some_and(|record| record.confirmed)
+        });
+        others
+    }
+
+    fn name_uncopyable(&mut self) {
+        let archived: Vec<_> =
+            self.state.archived_volumes(self.transfer).into_iter().cloned().collect();
+        let mut uncopyable = self.find_group(&archived).uncopyable;
+        uncopyable.retain(|volume| self.state.has_file_backups(volume));
+
+        if !uncopyable.is_empty() {
+            let message = format!("the backup leaves out {}", VolumeRef::join(&uncopyable));
+            self.warn(message, "only directories and local volumes without a `device` are copied");
+        }
+    }
+
+    fn check_export(&mut self) {
+        let others = self.list_left_out(&self.transfer.volumes);
+        if !others.is_empty() {
+            let message = format!("the same container also writes to {}", VolumeRef::join(&others));
+            self.warn(message, "`--group DIRECTORY` exports one instant of all of them");
+        }
+    }
+
+    fn check_filled(&mut self) {
+        let filled = self.transfer.filled_volumes();
+        let others = self.list_left_out(filled);
+        if !others.is_empty() {
+            let hint =
+                "if these must be of one instant, stop the deployment until all are replaced";
+            self.warn(describe_left_out(filled, &others), hint);
+        }
+    }
+
+    fn check_restored(&mut self) {
+        let restored = &self.transfer.volumes;
+        let others = self.list_left_out(restored);
+        if others.is_empty() {
+            return;
+        }
+
+        let message = describe_left_out(restored, &others);
+        let mut stored = self.transfer.backup.iter().flat_map(|backup| &backup.volumes);
+        if stored.next().is_some_and(|stored| stored.volume.id != restored[0].id) {
+            // The caller has asked for one volume under another name.
+            return self.warn(message, "restore these too before the data is used");
+        }
+
+        let hint = "a database may not start on volumes of different instants; choose data that \
+                    has all of them";
+        self.warnings.push(Hazard::VolumeLeftOut.to_warning(message, hint.to_owned()));
+    }
+
+    /// Names a standing copy that has more of the lost data than the backup.
+    fn check_newer_copy(&mut self) {
+        let Some(backup) = &self.transfer.backup else { return };
+        let Some(volume) = self.transfer.volumes.first() else { return };
+        let is_at_hand = self.state.used_volume(&volume.name).is_some_and(|own| own.has_data());
+        if is_at_hand && !self.state.is_down(&self.transfer.from) {
+            return;
+        }
+
+        if let Some(copy) = self.state.find_newest_copy(&volume.name)
+            && copy.role != CopyRole::Diverged
+            && let Some(taken_at) = copy.taken_at.filter(|at| *at > backup.taken_at)
+        {
+            let id = &volume.id;
+            let message = format!("{} has a newer copy of {id}, from {taken_at}", copy.node);
+            let hint =
+                format!("it stays, and `jaco volume restore {id} --copy {}` uses it", copy.id);
+            self.warn(message, hint);
+        }
+    }
+
+    /// Names the directories of a host that services stop using.
+    fn check_directories(&mut self, replaced: &[VolumeRef]) {
+        for volume in replaced {
+            let Some(record) = self.state.used_volume(&volume.name) else { continue };
+            let location = record.location();
+            if location.starts_with('/') {
+                let node = self.state.node_name(record.volume.node);
+                let message = format!(
+                    "{} becomes a volume, and its services no longer read {location} on {node}",
+                    volume.id
+                );
+                self.warn(message, "the directory stays as it is; `jaco cp` changes the volume");
+            }
+        }
+    }
+}
+
+fn describe_left_out(replaced: &[VolumeRef], others: &[VolumeRef]) -> String {
+    format!(
+        "this replaces {}, but not {}, to which the same container writes",
+        VolumeRef::join(replaced),
+        VolumeRef::join(others)
+    )
+}
