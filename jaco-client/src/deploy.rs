@@ -271,7 +271,7 @@ impl Client {
         Ok((rolled_back, decode_warnings(answer.warnings).map_err(Error::answer)?))
     }
 
-    /// Deletes a deployment. Its volumes are deleted only when `volumes` is set.
+    /// Deletes a deployment. Its volumes go to the [trash](Self::trash) if `volumes` is set, and otherwise stay.
     ///
     /// # Errors
     /// `deployment_not_found`.

@@ -21,6 +21,6 @@ pub use archive::write_tar;
 pub use error::CopyError;
 pub use mirror::Mirror;
 pub use source::{CopyMessage, CopySource, PassKind};
-pub use space::{TreeSize, measure, usable_bytes};
+pub use space::{TreeSize, is_short_of_space, measure, usable_bytes};
 pub use walk::Roots;
 pub use worker::{Cancellation, LowPriorityThread};

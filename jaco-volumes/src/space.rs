@@ -66,11 +66,33 @@ pub fn measure(roots: Roots, scratch: &Path, limit: Duration) -> Result<TreeSize
 /// # Errors
 /// Fails if the path does not exist.
 pub fn usable_bytes(path: &Path) -> io::Result<u64> {
-    let disk = rustix::fs::statvfs(path)?;
-    let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-    let total = disk.f_blocks.saturating_mul(disk.f_frsize);
-    let reserved = MAX_RESERVED_BYTES.min(total / 20);
+    let DiskSpace { free, reserved } = DiskSpace::measure(path)?;
     Ok(free.saturating_sub(reserved))
+}
+
+/// Returns whether the disk with this path is about to run out of [usable](usable_bytes) space.
+///
+/// # Errors
+/// Fails if the path does not exist.
+#[doc(hidden)]
+pub fn is_short_of_space(path: &Path) -> io::Result<bool> {
+    let DiskSpace { free, reserved } = DiskSpace::measure(path)?;
+    Ok(free < 2 * reserved)
+}
+
+struct DiskSpace {
+    free: u64,
+    /// The bytes that copies leave to the applications.
+    reserved: u64,
+}
+
+impl DiskSpace {
+    fn measure(path: &Path) -> io::Result<Self> {
+        let disk = rustix::fs::statvfs(path)?;
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let total = disk.f_blocks.saturating_mul(disk.f_frsize);
+        Ok(Self { free, reserved: MAX_RESERVED_BYTES.min(total / 20) })
+    }
 }
 
 /// Fails unless the disk with this path has more than `bytes` of usable space.

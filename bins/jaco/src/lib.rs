@@ -190,7 +190,7 @@ fn changes_cluster(command: &Command) -> bool {
         Command::Node(c) => !matches!(c, node::Command::List | node::Command::Inspect(_)),
         Command::Volume(c) => !matches!(
             c,
-            volume::Command::List
+            volume::Command::List { .. }
                 | volume::Command::Inspect { .. }
                 | volume::Command::Copies
                 | volume::Command::Transfers(_)

@@ -281,7 +281,9 @@ fn lose_host(cluster: &Cluster) -> Result<()> {
 fn delete_stacks(cluster: &Cluster) -> Result<()> {
     say::step("Deleting both stacks");
     for stack in ["shop", "hello"] {
-        say::data(&cluster.cli(0).run(&["delete", stack, "--volumes", "--wait"])?.stdout);
+        say::data(
+            &cluster.cli(0).run(&["delete", stack, "--volumes", "--purge", "--wait"])?.stdout,
+        );
     }
     for host in cluster.rig().hosts() {
         let engine = host.engine();

@@ -27,6 +27,8 @@ pub struct TransferTables {
     pub transfers: Vec<pb::VolumeTransfer>,
     /// Copies.
     pub copies: Vec<pb::VolumeCopy>,
+    /// The trash.
+    pub trash: Vec<pb::VolumeCopy>,
     /// Backups, the oldest first. Every backup and restore reports the last one.
     pub backups: Vec<pb::VolumeBackup>,
     /// The gaps in the protection of volumes.

@@ -12,6 +12,7 @@ mod removal;
 mod transfer_handle;
 mod transfer_updates;
 mod transfers;
+mod trash;
 
 use jaco_api::{
     model::{NodeName, VolumeCopy, VolumeDetails, VolumeSummary},

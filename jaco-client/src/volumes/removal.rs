@@ -26,10 +26,19 @@ fn find_by_derived_id(
     Ok(names.pop())
 }
 
+pub(super) fn build_removal(name: &str, options: &RemoveVolumeOptions) -> pb::RemoveVolumeRequest {
+    pb::RemoveVolumeRequest {
+        name: name.to_owned(),
+        force: options.force,
+        request_id: request_id(),
+        node: options.node.as_ref().map(NodeName::to_string).unwrap_or_default(),
+    }
+}
+
 /// # Remove
 impl VolumeHandle {
-    /// Removes the volume with its data, if no service uses it. Nodes that are down remove it
-    /// later.
+    /// Removes the volume if no service uses it, and moves its data to the [trash](Client::trash).
+    /// Nodes that are down remove it later.
     ///
     /// # Errors
     /// `conflict` with the reason why it is needed. `version_mismatch` if the options select a
@@ -87,7 +96,7 @@ impl VolumeHandle {
 
 /// # Copies of volumes
 impl Client {
-    /// Removes a copy with its data.
+    /// Removes a copy. One that may be the last of its data goes to the [trash](Self::trash).
     ///
     /// # Errors
     /// The subcode `copy_not_found`, or `conflict` while a transfer uses the copy.
@@ -105,12 +114,7 @@ impl Client {
     }
 
     async fn send_removal(&self, name: &str, options: &RemoveVolumeOptions) -> Result<(), Error> {
-        let request = pb::RemoveVolumeRequest {
-            name: name.to_owned(),
-            force: options.force,
-            request_id: request_id(),
-            node: options.node.as_ref().map(NodeName::to_string).unwrap_or_default(),
-        };
+        let request = build_removal(name, options);
         self.call(
             Idempotent::Yes,
             &request,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, VolumeDetails, VolumeOrigin};
+use jaco_api::model::{CopyRole, DeploymentName, VolumeDetails, VolumeOrigin};
 use jaco_client::{Client, Goal};
 use serde::Serialize;
 
@@ -22,10 +22,13 @@ pub struct DeleteArgs {
     /// Deployment to delete.
     #[arg(add = complete::deployments())]
     pub deployment: DeploymentName,
-    /// Also delete the deployment's volumes and their data, except adopted and external volumes.
-    /// This also works if the deployment has already been deleted.
+    /// Also move the deployment's volumes to the trash, except adopted and external volumes. This
+    /// also works if the deployment has already been deleted.
     #[arg(long)]
     pub volumes: bool,
+    /// Delete the volumes immediately, and empty the deployment's trash. Needs the role admin.
+    #[arg(long, requires = "volumes")]
+    pub purge: bool,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -46,7 +49,11 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     // The deletion removes the records of external volumes. The list is only for a notice, so its failure is no error.
     let mut volumes = client.volume_details(false).await.unwrap_or_default();
     volumes.retain(|volume| volume.summary.deployment == args.deployment);
-    let deleted = client.delete(&args.deployment, args.volumes).await?;
+    let deleted = if args.purge {
+        client.purge(&args.deployment).await?
+    } else {
+        client.delete(&args.deployment, args.volumes).await?
+    };
     let report = DeletionReport {
         deployment: &args.deployment,
         volumes: &deleted.volumes,
@@ -70,6 +77,9 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
             )
         });
     }
+    if args.volumes && !names.is_empty() {
+        report_remaining_data(args, &volumes, client, out).await;
+    }
     report_remaining_volumes(&volumes, out);
     let created =
         volumes.iter().filter(|volume| args.volumes && volume.origin == VolumeOrigin::Created);
@@ -87,6 +97,44 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
             let goal = change::build_wait(&args.deployment, Goal::Removed, None, limit);
             change::wait(&goal, client, out).await
         }
+    }
+}
+
+/// Prints what is left of the volumes that `--volumes` deletes.
+async fn report_remaining_data(
+    args: &DeleteArgs,
+    volumes: &[VolumeDetails],
+    client: &Client,
+    out: &Output,
+) {
+    let name = &args.deployment;
+    if !args.purge && client.trash().await.is_ok() {
+        out.say(&format!(
+            "They stay in the trash for a week, unless they belong to a preview; \
+             `jaco volume undelete {name}` brings them back."
+        ));
+    }
+
+    let mut deleted = volumes.to_vec();
+    deleted.retain(|volume| volume.origin == VolumeOrigin::Created);
+    let backed_up = deleted.iter().filter(|v| v.backup.as_ref().is_some_and(|own| own.count > 0));
+    let ids: BTreeSet<_> = backed_up.map(|volume| one_line(&volume.id)).collect();
+    if !ids.is_empty() {
+        out.say(&format!(
+            "Backups are kept: {}; `jaco volume remove <volume> --backup all` deletes them",
+            Vec::from_iter(ids).join(", ")
+        ));
+    }
+
+    let copies = deleted.iter().flat_map(|volume| &volume.copies);
+    let lasting =
+        copies.filter(|copy| copy.role != CopyRole::Standing && copy.expires_at.is_none());
+    let ids: BTreeSet<_> = lasting.map(|copy| copy.id.as_str()).collect();
+    if !ids.is_empty() {
+        out.say(&format!(
+            "Copies with writes of their own are kept: {}; `jaco volume remove <copy>` deletes one",
+            Vec::from_iter(ids).join(", ")
+        ));
     }
 }
 

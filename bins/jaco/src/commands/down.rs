@@ -59,7 +59,8 @@ pub async fn run(
     let wait = WaitFlag { wait: Some(DEFAULT_WAIT) };
     let result = if args.volumes {
         confirm_deletion(&deployment, client, out).await?;
-        delete::run(&DeleteArgs { deployment, volumes: true, wait }, client, out).await
+        delete::run(&DeleteArgs { deployment, volumes: true, purge: false, wait }, client, out)
+            .await
     } else {
         let stopped = stop::stop_deployment(&deployment, &wait, client, out).await;
         if stopped.is_ok() {

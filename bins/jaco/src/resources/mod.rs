@@ -10,5 +10,6 @@ pub(crate) mod replicas;
 pub(crate) mod route_options;
 pub(crate) mod routes;
 pub mod runs;
+pub(crate) mod trash;
 pub(crate) mod usage;
 pub(crate) mod volumes;

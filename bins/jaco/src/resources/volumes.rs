@@ -8,7 +8,7 @@ use jaco_api::model::{
 };
 use jaco_client::{ApiError, Client, ErrorCode};
 
-use super::{backups, copies};
+use super::{backups, copies, trash};
 use crate::{
     error::Error,
     output::{
@@ -36,6 +36,7 @@ pub(crate) async fn run(client: &Client, out: &mut Output) -> Result<(), Error> 
     })?;
     out.flush()?;
     print_hints(&volumes, out);
+    trash::mention(client, out).await;
     backups::warn_of_gaps(|_| true, client, out).await
 }
 
@@ -229,9 +230,11 @@ fn print_hints(volumes: &[VolumeDetails], out: &Output) {
     use VolumeState::{Kept, Missing, Spare, Unused};
     let hint = |volume: &VolumeDetails| match (volume.state, volume.origin) {
         (Missing, _) => Some(
-            "A missing volume is no longer on its node, and its services wait. \
-             Put it back, or run\n`jaco volume adopt <volume> --node <node>` if another node has \
-             it, or\n`jaco volume forget <volume> --node <node>` to start with an empty volume.",
+            "A missing volume is no longer on its node, and its services wait. Run\n\
+             `jaco volume adopt <volume> --node <node>` if it is back or another node has it,\n\
+             `jaco volume promote <volume>` or `jaco volume restore <volume>` for a copy or a \
+             backup, or\n\
+             `jaco volume forget <volume> --node <node>` to start with an empty volume.",
         ),
         (Spare, _) => Some(
             "A spare volume is a copy that no service uses. `jaco volume adopt <volume> --node \

@@ -144,6 +144,7 @@ impl From<VolumeCopy> for pb::VolumeCopy {
             expires_at: millis(v.expires_at),
             error: v.error,
             fails_over: v.fails_over,
+            deleted_by: v.deleted_by.map(|identity| identity.to_string()),
             reason: v.reason,
             lineages: write_lineages(v.lineages),
         }
@@ -164,6 +165,7 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
             expires_at: m.expires_at.map(Timestamp),
             error: m.error,
             fails_over: m.fails_over,
+            deleted_by: m.deleted_by.map(|identity| parse("deleted_by", &identity)).transpose()?,
             reason: m.reason,
             lineages: read_lineages(m.lineages)?,
         })

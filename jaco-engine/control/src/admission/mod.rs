@@ -60,13 +60,15 @@ pub use token::{TokenRequest, issue, revoke};
 pub use visible::{VisibleDeployments, permit_read};
 pub use volumes::commands::remove_volume;
 pub(crate) use volumes::commands::{
-    adopt_volumes, forget_volume, remove_volume_from, require_identity,
+    adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,
 };
+pub(crate) use volumes::owners::may_read_backup;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;
 pub(crate) use volumes::transfers::{
     NodeOption, TransferPlanner, find_copied, permit_volumes, remove_copy,
 };
+pub(crate) use volumes::trash::{list_trash, permit_purge, purge_volume};
 pub(crate) use volumes::writers::data_warnings;
 pub use volumes::{
     ForeignContainer, FoundVolume, NodeInventory, VolumeCreator, VolumeQuery, pinned_host_paths,

@@ -134,7 +134,8 @@ impl NodeTransfers {
             planned.total_bytes.div_ceil(1 << 20),
             usable >> 20
         );
-        let hint = "free some space; `jaco volume copies` lists the copies that take some";
+        let hint = "free some space; `jaco volume copies` and `jaco volume list --trash` show what \
+                    takes some";
         Err(TransferError::Fail(ApiError::new(ErrorCode::DiskFull, message).with("hint", hint)))
     }
 

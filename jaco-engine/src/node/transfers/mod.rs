@@ -9,7 +9,7 @@
 //! | decide | [`operation`], [`step`], [`retry`] |
 //! | loop | [`driver`], [`schedule`], [`phase_log`] |
 //! | carry out a step | [`send`], [`recovery`], [`backups`], [`install`], [`retire`] |
-//! | compare the disk with the state | [`marks`], [`sweep`] |
+//! | compare the disk with the state | [`marks`], [`sweep`], [`trash`] |
 //! | serve other nodes | [`calls`], [`checks`], [`receive`], [`dumps`], [`repositories`] |
 
 mod backups;
@@ -38,6 +38,7 @@ mod streams;
 mod sweep;
 #[cfg(test)]
 mod test_rows;
+mod trash;
 mod writers;
 
 use std::{

@@ -5,10 +5,12 @@ use std::{fs, path::PathBuf, time::Duration};
 
 use jaco_api::model::VolumeTransfer;
 use jaco_runtime::container::RuntimeError;
+use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    NodeTransfers, error::TransferError, store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
+    NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy,
+    writers::STOP_POLL_INTERVAL,
 };
 use crate::durable;
 
@@ -34,18 +36,27 @@ impl NodeTransfers {
                 continue;
             };
 
-            let root = name.clone();
-            previous
-                .run(move |previous| {
-                    previous.take_over(&root, &directory)?;
-                    // The engine expects the directory when it removes the volume.
-                    Ok(fs::create_dir_all(directory)?)
-                })
-                .await?;
-            self.remove_mark(&name).await?;
+            self.set_aside(&name, directory, &previous).await?;
             self.remove_emptied_volume(&name).await;
         }
         Ok(())
+    }
+
+    /// Moves the directory of a volume into a copy, and leaves the volume empty and unmarked.
+    pub(super) async fn set_aside(
+        &self,
+        name: &str,
+        directory: PathBuf,
+        copy: &FileWorker<Mirror>,
+    ) -> Result<(), TransferError> {
+        let root = name.to_owned();
+        copy.run(move |copy| {
+            copy.take_over(&root, &directory)?;
+            // The engine expects the directory when it removes the volume.
+            Ok(fs::create_dir_all(directory)?)
+        })
+        .await?;
+        self.remove_mark(name).await
     }
 
     /// Returns the directory of a volume, or `None` if there is neither a volume nor retired data.

@@ -12,12 +12,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::NodeTransfers;
 use crate::{
+    assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
     state::{State, Tombstone, VolumeRecord},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest wait for a scheduled backup, so that a change of the clock is noticed.
 const MAX_SLEEP_TIME: Duration = Duration::from_secs(30);
 
@@ -67,6 +69,14 @@ impl SweepTrigger {
     }
 }
 
+/// What a node remembers between two passes over its trash.
+#[derive(Default)]
+struct TrashUpkeep {
+    /// The trash that could not be filled. Each failure is logged once.
+    failed: BTreeSet<String>,
+    measured_at: Option<Instant>,
+}
+
 /// The volumes that this process has examined, each with the lineage and the mark of its row.
 type ExaminedVolumes = BTreeSet<(String, String, bool)>;
 
@@ -76,6 +86,7 @@ impl NodeTransfers {
         let mut states = self.membership.state.subscribe();
         let mut outages = OutageTimers::default();
         let mut swept = None;
+        let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
         loop {
             // The first backup must know which volumes cannot be copied.
@@ -96,6 +107,7 @@ impl NodeTransfers {
                 self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;
             }
 
+            let is_trashed = self.keep_trash(&state, &mut trash).await;
             let trigger = SweepTrigger::from_state(&state, own);
             let is_swept = swept.as_ref() == Some(&trigger) || self.try_sweep(now).await;
             if is_swept {
@@ -103,7 +115,7 @@ impl NodeTransfers {
             }
 
             sleep(CHECK_INTERVAL).await;
-            if upkeep.has_timers || !is_swept || !is_examined {
+            if upkeep.has_timers || !is_swept || !is_examined || !is_trashed {
                 continue;
             }
 
@@ -134,6 +146,31 @@ impl NodeTransfers {
         }
         *examined = current;
         true
+    }
+
+    /// Fills the trash, and empties it if necessary. Returns false if a volume is left to move.
+    async fn keep_trash(&self, state: &State, upkeep: &mut TrashUpkeep) -> bool {
+        let mut failed = BTreeSet::new();
+        for id in trash_to_fill(state, self.membership.id) {
+            let Err(error) = self.fill_trash(state, id).await else { continue };
+            if !upkeep.failed.contains(id) {
+                tracing::warn!(
+                    %error,
+                    "cannot move deleted volumes to the trash; trying again, unless `--purge` \
+                     deletes them"
+                );
+            }
+            failed.insert(id.to_owned());
+        }
+        upkeep.failed = failed;
+
+        if upkeep.measured_at.is_none_or(|at| at.elapsed() >= SPACE_CHECK_INTERVAL) {
+            upkeep.measured_at = Some(Instant::now());
+            if let Err(error) = self.make_room(state).await {
+                tracing::debug!(%error, "cannot make room in the trash");
+            }
+        }
+        upkeep.failed.is_empty()
     }
 
     /// Removes a copy, unless a look at its volumes shows that it is all that is left of them.

@@ -13,7 +13,6 @@ use jaco_api::model::{
     CopyRole, DeletionCause, DeploymentName, Digest, Feature, NodeName, Timestamp, VolumeCopy,
     VolumeRef, transferred_volume_name,
 };
-use jaco_runtime::container::Capability;
 use jaco_volumes::{CopyError, Mirror};
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, store::CACHE_SUFFIX};
@@ -67,7 +66,8 @@ fn judge<'a>(state: &'a State, node: &NodeName, name: &str) -> Verdict<'a> {
     }
 
     // The data that is being set aside gets its row only afterwards.
-    if state.transfer(name).is_some_and(|transfer| !transfer.has_ended()) {
+    let is_of_transfer = state.transfer(name).is_some_and(|transfer| !transfer.has_ended());
+    if is_of_transfer || state.volumes_bound_for(name).next().is_some() {
         return Verdict::Keep;
     }
     if state.supports(Feature::DataLineage) {
@@ -247,14 +247,9 @@ impl NodeTransfers {
         let tombstones: Vec<_> =
             self.state().tombstones_on(&node).map(|row| row.directory.clone()).collect();
 
-        let mut store = None;
-        if self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
-            store = self.find_volume(&self.name_store()).await?.and_then(|store| store.path);
-        }
-
         let mut report = ReportStore { node, deleted: tombstones, found: Vec::new() };
         let mut is_done = true;
-        if let Some(store) = store {
+        if let Some(store) = self.find_store().await? {
             let states = self.membership.state.clone();
             let sweep = move |(): &mut ()| {
                 // Listing comes first, because a directory is created only after its row.

@@ -20,13 +20,16 @@ mod start_check;
 mod tests;
 mod volumes;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
     NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, StartCheck, Subnet,
-    SubnetKey, Volume,
+    SubnetKey, TransferPhase, Volume,
 };
 
 pub(crate) use backends::BackendFinder;
@@ -44,7 +47,7 @@ pub use network_config::node_network_config;
 
 use crate::{
     command::has_other_user,
-    state::{State, covers},
+    state::{State, VolumeRecord, covers},
 };
 
 /// Provides decrypted container documents.
@@ -110,10 +113,27 @@ pub fn volumes_to_remove(
     let volumes = state
         .volume_records()
         .filter(move |record| (record.adopted || record.is_replaced_path()) == adopted)
+        .filter(|record| record.disposal.trash.is_none())
         .map(|record| &record.volume);
     volumes
         .filter(move |v| v.node == node && v.removing && !v.external && !in_use(state, v))
         .map(|v| &v.name)
+}
+
+/// Lists the ids of the trash into which a node must move volumes now.
+pub fn trash_to_fill(state: &State, node: NodeId) -> BTreeSet<&str> {
+    let is_free = |record: &VolumeRecord| {
+        let is_installed = state.transfers().any(|transfer| {
+            transfer.phase == TransferPhase::Installing
+                && transfer.all_volumes().any(|volume| volume.name == record.volume.name)
+        });
+        !is_installed && !in_use(state, &record.volume)
+    };
+
+    let own = state.volume_records().filter(|record| record.volume.node == node);
+    let mut ids: BTreeSet<_> = own.filter_map(|record| record.disposal.trash.as_deref()).collect();
+    ids.retain(|id| state.volumes_bound_for(id).all(is_free));
+    ids
 }
 
 /// Lists what a replica waits for before the first start of its current generation.

@@ -14,9 +14,11 @@ use jaco_model::{
 use super::{
     Outcome, content,
     rejection::Rejection,
-    volumes::{leftovers, records::name_volumes, removal::user_in},
+    volumes::{leftovers, records::name_volumes, removal::user_in, trash},
 };
-use crate::state::{RevisionContent, State, StoredRevision, Transaction, payload, row::Row};
+use crate::state::{
+    RevisionContent, State, StoredRevision, Transaction, VolumeRecord, payload, row::Row,
+};
 
 /// Deletes a deployment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +46,11 @@ impl DeleteDeployment {
             .map(|v| v.name.clone())
             .collect();
         volumes.dedup();
+        if self.volumes {
+            for volume in tx.view().volumes_of(&self.deployment).cloned().collect::<Vec<_>>() {
+                trash::note_deleter(tx, &volume);
+            }
+        }
         let asked = deployment.phase == DeploymentPhase::Deleting { volumes: true };
         let phase = DeploymentPhase::Deleting { volumes: self.volumes || asked };
         if deployment.phase != phase {
@@ -89,9 +96,11 @@ fn restore_for_volumes(tx: &mut Transaction<'_>, name: &DeploymentName) {
 
 /// Keeps the volumes whose removal has not ended. Deployments that are being deleted are still deleted.
 pub fn keep_volumes(tx: &mut Transaction<'_>) {
-    let volumes: Vec<_> = tx.view().volumes().filter(|v| v.removing).cloned().collect();
-    for volume in volumes {
-        tx.put_volume(Volume { removing: false, ..Volume::clone(&volume) });
+    let is_deleted =
+        |record: &&Arc<VolumeRecord>| record.volume.removing || record.disposal.is_purged;
+    let records: Vec<_> = tx.view().volume_records().filter(is_deleted).cloned().collect();
+    for record in records {
+        trash::cancel_removal(tx, &record.volume);
     }
     let with_volumes = |d: &Deployment| d.phase == DeploymentPhase::Deleting { volumes: true };
     let deleting: Vec<_> = tx.view().deployments().filter(|d| with_volumes(d)).cloned().collect();
@@ -182,13 +191,11 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
         for (volume, user) in rows.into_iter().zip(users) {
             if let Some(user) = user {
                 let external = volume.external || is_external(tx.view(), &user, &volume.name);
-                let volume = Volume::clone(&volume);
-                tx.put_volume(Volume {
-                    deployment: user.clone(),
-                    external,
-                    removing: false,
-                    ..volume
-                });
+                let deployment = user.clone();
+                trash::cancel_removal(
+                    tx,
+                    &Volume { deployment, external, ..Volume::clone(&volume) },
+                );
                 name_volumes(tx, &user);
                 continue;
             }
@@ -201,7 +208,7 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
             }
             waits = true;
             if !volume.removing {
-                tx.put_volume(Volume { removing: true, ..Volume::clone(&volume) });
+                trash::begin_removal(tx, &volume);
             }
         }
         if waits {

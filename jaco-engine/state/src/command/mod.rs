@@ -80,6 +80,7 @@ pub use volumes::records::STORAGE_CHANGED;
 pub use volumes::records::{AdoptVolumes, ApplyWithVolumes, ForgetVolume, RecordVolumes};
 pub use volumes::removal::VolumeRemoval;
 pub use volumes::transfers::{AdvanceTransfer, StartTransfer, TransferEvent, copies::RemoveCopy};
+pub use volumes::trash::{PurgeVolumes, RecordTrash};
 
 use crate::state::{State, Transaction, row::Row};
 use rejection::Rejection;
@@ -226,6 +227,10 @@ commands! {
     ExamineVolumes(ExamineVolumes),
     /// Records what a node has done and found in the directory of its copies.
     ReportStore(ReportStore),
+    /// Records that a node has moved deleted volumes into its trash.
+    RecordTrash(RecordTrash),
+    /// Deletes the trash of volumes, and lets those that are being deleted skip it.
+    PurgeVolumes(PurgeVolumes),
 }
 
 /// The result of applying a command.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, Node, NodeId, NodeStatus, Placement, ServiceDefinition,
-    Timestamp, TransferKind, Volume, VolumeCopy, VolumeRef, VolumeTransfer,
+    CopyRole, DeletionCause, Feature, Node, NodeId, NodeName, NodeStatus, Placement,
+    ServiceDefinition, Timestamp, TransferKind, Volume, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
@@ -249,6 +249,17 @@ fn is_in_use(state: &State, copy: &VolumeCopy) -> bool {
         !transfer.has_ended()
             && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
     })
+}
+
+/// Returns the trash that a node deletes next if it is running out of space. There is none while
+/// earlier deletions may still free enough.
+pub fn find_oldest_trash<'a>(state: &'a State, node: &NodeName) -> Option<&'a VolumeCopy> {
+    if state.tombstones_on(node).next().is_some() {
+        return None;
+    }
+
+    let trash = state.copies().filter(|copy| copy.role == CopyRole::Trash && copy.node == *node);
+    trash.filter(|copy| !is_in_use(state, copy)).min_by_key(|copy| copy.expires_at)
 }
 
 /// The work that keeps the copies and backups of one node current.

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    CopyRole, PortSummary, Volume, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary,
-    VolumeUser,
+    PortSummary, Volume, VolumeDetails, VolumeOrigin, VolumeState, VolumeSummary, VolumeUser,
 };
 
 use crate::state::{ServiceInForce, State, StorageCondition, VolumeRecord};
@@ -44,9 +43,9 @@ pub fn volume_details(state: &State) -> Vec<(Arc<VolumeRecord>, VolumeDetails)> 
         details.id = state.volume_id(record);
         details.kind = state.volume_kind(record);
         details.users = list_users(state, record).map(user).collect();
-        let copies = state.copies().filter(|copy| {
-            !record.spare && copy.role != CopyRole::Temporary && copy.find_volume(name).is_some()
-        });
+        let copies = state
+            .copies()
+            .filter(|copy| !record.spare && copy.is_listed() && copy.find_volume(name).is_some());
         details.copies = copies.cloned().collect();
         details.backup = state.backup_status(name).filter(|_| !record.spare).cloned();
         if record.adopted && !record.volume.external {

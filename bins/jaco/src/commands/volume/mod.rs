@@ -4,27 +4,32 @@ mod archives;
 mod backups;
 mod compat;
 pub(crate) mod follow;
+mod removal;
 mod report;
 pub(crate) mod transfers;
 
 use clap::Subcommand;
 use jaco_api::model::NodeName;
-use jaco_client::{Client, ForgetVolumeOptions, RemoveVolumeOptions};
+use jaco_client::{Client, ForgetVolumeOptions};
 use serde::Serialize;
 
 use crate::{
     args::complete,
     error::Error,
     output::Output,
-    resources::{copies, volumes},
+    resources::{copies, trash, volumes},
 };
 
 /// The subcommands of `jaco volume`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// List volumes, including volumes left by deleted deployments.
+    /// List volumes, including volumes left by deleted deployments, and the trash.
     #[command(visible_alias = "ls")]
-    List,
+    List {
+        /// List only the deleted volumes that can still be brought back.
+        #[arg(long)]
+        trash: bool,
+    },
     /// Show the details of volumes, including their copies on each node.
     Inspect {
         /// Volume IDs (such as shop/data) or volume names in the container engine.
@@ -103,19 +108,9 @@ pub enum Command {
         #[arg(long, value_name = "NODE", add = complete::nodes())]
         node: Option<NodeName>,
     },
-    /// Remove unused volumes and delete their data.
+    /// Remove unused volumes or copies. Their data stays in the trash for a week.
     #[command(visible_alias = "rm")]
-    Remove {
-        /// Volume IDs (such as shop/data), volume names in the container engine, or IDs of copies.
-        #[arg(required = true, value_name = "VOLUME", add = complete::volumes())]
-        volumes: Vec<String>,
-        /// Remove the volumes even if a rollback could need them.
-        #[arg(long)]
-        force: bool,
-        /// Remove the volumes only from this node (default: all nodes).
-        #[arg(long, value_name = "NODE", add = complete::nodes())]
-        node: Option<NodeName>,
-    },
+    Remove(removal::RemoveVolumeArgs),
 }
 
 #[derive(Serialize)]
@@ -133,21 +128,14 @@ struct ForgottenVolumeReport<'a> {
     forgotten: bool,
 }
 
-#[derive(Serialize)]
-struct VolumeRemovalReport<'a> {
-    volume: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<&'a NodeName>,
-    removed: bool,
-}
-
 /// Runs a subcommand.
 ///
 /// # Errors
 /// `volume_not_found`, or `conflict` with the reason why a volume is needed. Earlier volumes are removed then.
 pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<(), Error> {
     match command {
-        Command::List => volumes::run(client, out).await,
+        Command::List { trash: false } => volumes::run(client, out).await,
+        Command::List { trash: true } => trash::run(client, out).await,
         Command::Inspect { volumes } => volumes::inspect(&volumes, client, out).await,
         Command::Move(args) => transfers::run_move(args, client, out).await,
         Command::Export(args) => archives::export(args, client, out).await,
@@ -164,12 +152,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Cancel { transfer } => transfers::cancel(&transfer, client, out).await,
         Command::Adopt { volumes, node } => adopt(&volumes, &node, client, out).await,
         Command::Forget { volume, node } => forget(&volume, node.as_ref(), client, out).await,
-        Command::Remove { volumes, force, node } => {
-            for volume in &volumes {
-                remove(volume, node.as_ref(), force, client, out).await?;
-            }
-            Ok(())
-        }
+        Command::Remove(args) => removal::run(&args, client, out).await,
     }
 }
 
@@ -211,20 +194,4 @@ async fn forget(
         "No data was deleted. A service that waits for this volume starts with an empty volume.",
     );
     Ok(())
-}
-
-async fn remove(
-    volume: &str,
-    node: Option<&NodeName>,
-    force: bool,
-    client: &Client,
-    out: &mut Output,
-) -> Result<(), Error> {
-    // The cluster also removes a copy by this request, if no volume has the name.
-    let options = RemoveVolumeOptions::new().with_node(node.cloned()).with_force(force);
-    client.volume(volume).remove(&options).await?;
-
-    let place = node.map(|node| format!(" from {node}")).unwrap_or_default();
-    let report = VolumeRemovalReport { volume, node, removed: true };
-    out.item(&report, |out| out.line(&format!("Removing volume {volume}{place}")))
 }

@@ -78,6 +78,7 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::VolumeForget, Kind::SettingsChanged, &[VOLUME, Is("action", "forget")]),
         form(Type::VolumeCopyFound, Kind::SettingsChanged, &[VOLUME, Is("action", "find_copy")]),
         form(Type::VolumeDownload, Kind::Exec, &[Is("action", "download_volume")]),
+        form(Type::VolumePurge, Kind::Delete, &[Is("action", "purge")]),
         // The removal of a copy also names the volume, so it comes first.
         form(Type::VolumeCopyRemove, Kind::Delete, &[Has("copy")]),
         form(Type::VolumeRemove, Kind::Delete, &[Has("volume")]),

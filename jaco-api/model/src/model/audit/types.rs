@@ -217,6 +217,8 @@ audit_types! {
         VolumeCopyRemove = "volume_copy_remove",
         /// A node has found a copy of a volume that the cluster did not know.
         VolumeCopyFound = "volume_copy_found",
+        /// A deleted volume has skipped the trash, or was deleted from it.
+        VolumePurge = "volume_purge",
         /// A volume was deleted.
         VolumeRemove = "volume_remove",
         /// An operator token was replaced.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
 };
-use crate::model::{DeploymentName, Digest, NodeName, Span, Timestamp};
+use crate::model::{DeploymentName, Digest, Identity, NodeName, Span, Timestamp};
 
 /// Prefix of the engine volumes that have replaced a directory of a host.
 pub const PATH_VOLUME_PREFIX: &str = "jaco-path_";
@@ -100,6 +100,8 @@ named_enum! {
         Previous = "previous",
         /// It has the data that a node had when its services failed over. Only a person deletes it.
         Diverged = "diverged",
+        /// It has deleted data for a week, or until its node runs out of space. Only the list of the trash has such copies.
+        Trash = "trash",
     }
 }
 
@@ -122,6 +124,10 @@ named_enum! {
         Installed = "installed",
         /// Its volumes were deleted.
         VolumeDeleted = "volume_deleted",
+        /// An administrator has asked to skip the trash, or to empty it.
+        Purged = "purged",
+        /// It is the oldest trash of a node that is running out of space.
+        OutOfSpace = "out_of_space",
     }
 }
 
@@ -336,6 +342,9 @@ pub struct VolumeCopy {
     /// The reason why it is kept, if its role does not say so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The operator who has put it into the trash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_by: Option<Identity>,
     /// The lineages of its volumes.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Lineages::is_empty")]
@@ -358,8 +367,16 @@ impl VolumeCopy {
             error: None,
             fails_over: false,
             reason: None,
+            deleted_by: None,
             lineages: Lineages::default(),
         }
+    }
+
+    /// Returns whether it is shown with its volumes, unlike temporary copies and the trash.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_listed(&self) -> bool {
+        !matches!(self.role, CopyRole::Temporary | CopyRole::Trash)
     }
 
     /// Finds a volume by its id or its name.

@@ -5975,6 +5975,15 @@ pub struct VolumeRow {
     pub marked: bool,
     #[prost(enumeration = "StorageCondition", tag = "12")]
     pub condition: i32,
+    /// The operator who has asked for its deletion.
+    #[prost(string, optional, tag = "13")]
+    pub deleted_by: ::core::option::Option<::prost::alloc::string::String>,
+    /// It skips the trash.
+    #[prost(bool, tag = "14")]
+    pub purged: bool,
+    /// The copy into which its node must move the data before it removes the volume.
+    #[prost(string, optional, tag = "15")]
+    pub trash: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Data of a service that an operator has given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6182,7 +6191,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6286,6 +6295,10 @@ pub mod log_entry {
         ExamineVolumes(super::ExamineVolumes),
         #[prost(message, tag = "62")]
         ReportStore(super::ReportStore),
+        #[prost(message, tag = "63")]
+        RecordTrash(super::RecordTrash),
+        #[prost(message, tag = "64")]
+        PurgeVolumes(super::PurgeVolumes),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6964,6 +6977,27 @@ pub struct UpdateMode {
     /// As JSON.
     #[prost(bytes = "vec", tag = "1")]
     pub change: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecordTrash {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    /// The copy that the rows of the volumes name.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The names of the volumes that had a directory to move.
+    #[prost(string, repeated, tag = "3")]
+    pub moved: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PurgeVolumes {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    /// The id or the name of one volume; absent for all.
+    #[prost(string, optional, tag = "2")]
+    pub volume: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -11,12 +11,14 @@ mod inventory;
 mod locate;
 mod mounts;
 mod named;
+pub(super) mod owners;
 mod protection;
 mod recovery;
 mod stores;
 pub(super) mod transfer_options;
 pub(super) mod transfer_review;
 pub(super) mod transfers;
+pub(super) mod trash;
 pub(super) mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,13 +3,16 @@
 use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        CopyConsistency, DeletionCause, DeploymentName, Feature, Node, NodeName, Principal,
-        TransferKind, VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec, VolumeTransfer,
-        key_of_directory, shares_data,
+        CopyConsistency, CopyRole, DeletionCause, DeploymentName, Feature, Node, NodeName,
+        Principal, TransferKind, VolumeCopy, VolumeKind, VolumeName, VolumeRef, VolumeSpec,
+        VolumeTransfer, key_of_directory, shares_data,
     },
 };
 
-use super::commands::{find_changeable, find_planned, outdated, require_lineages};
+use super::{
+    commands::{find_changeable, find_planned, outdated, require_lineages},
+    owners::may_read_copy,
+};
 use crate::{
     admission::{permit_change, permit_unlimited},
     command::{Command, RemoveCopy},
@@ -61,6 +64,9 @@ pub(crate) fn find_copied<'a>(
     let copied = complete.find_volume(volume).ok_or_else(unknown)?;
 
     permit_volumes(state, who, [copied])?;
+    if !may_read_copy(state, who, complete) {
+        return Err(unknown());
+    }
     Ok((complete, copied))
 }
 
@@ -71,21 +77,25 @@ pub(crate) fn remove_copy(
     who: &Principal,
     name: &str,
     node: Option<&Node>,
+    cause: DeletionCause,
 ) -> Result<Option<Command>, ApiError> {
     let is_meant = |copy: &&VolumeCopy| {
+        let is_there = node.is_some_and(|node| node.name == copy.node);
         copy.id == name
-            || (node.is_some_and(|node| node.name == copy.node) && copy.find_volume(name).is_some())
+            || (is_there && copy.role != CopyRole::Trash && copy.find_volume(name).is_some())
     };
-    let copies: Vec<_> = state.copies().filter(is_meant).collect();
+    let mut copies: Vec<_> = state.copies().filter(is_meant).collect();
     permit_volumes(state, who, copies.iter().flat_map(|copy| &copy.volumes))?;
+    copies.retain(|copy| may_read_copy(state, who, copy));
 
     match copies[..] {
         [] => Ok(None),
+        [copy] if copy.role == CopyRole::Trash && cause != DeletionCause::Purged => {
+            Err(ApiError::new(ErrorCode::Conflict, format!("{name} is in the trash already"))
+                .with("hint", "`--purge` deletes it immediately"))
+        }
         [copy] if copy.id == name || copy.volumes.len() == 1 => {
-            Ok(Some(Command::RemoveCopy(RemoveCopy {
-                id: copy.id.clone(),
-                cause: DeletionCause::Requested,
-            })))
+            Ok(Some(Command::RemoveCopy(RemoveCopy { id: copy.id.clone(), cause })))
         }
         _ => Err(ApiError::new(
             ErrorCode::Conflict,

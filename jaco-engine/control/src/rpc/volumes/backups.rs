@@ -14,7 +14,7 @@ use jaco_api::{
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
-    admission::{VisibleDeployments, permit_change, permit_volumes},
+    admission::{VisibleDeployments, may_read_backup, permit_change, permit_volumes},
     rpc::{Api, nodes::ask::with_time_limit},
     state::State,
 };
@@ -79,10 +79,20 @@ pub(super) async fn list(
     who: &Principal,
     volume: Option<&str>,
 ) -> Result<VolumeBackupList, ApiError> {
-    let Some(id) = volume else {
-        return Ok(read_repositories(api, state, &who.deployments).await);
+    let mut found = match volume {
+        Some(id) => list_of_volume(api, state, who, id).await?,
+        None => read_repositories(api, state, &who.deployments).await,
     };
+    found.backups.retain(|backup| may_read_backup(state, who, backup));
+    Ok(found)
+}
 
+async fn list_of_volume(
+    api: &Arc<Api>,
+    state: &State,
+    who: &Principal,
+    id: &str,
+) -> Result<VolumeBackupList, ApiError> {
     let BackupSubject { owner, name } = identify(state, id)?;
     if !VisibleDeployments::of(who).includes(&owner) {
         return Ok(VolumeBackupList::default());

@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Feature, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState},
+    model::{
+        DeletionCause, Feature, Node, NodeId, PortSummary, Principal, VolumeDetails, VolumeState,
+    },
     pb::{self, resources_server},
 };
 use tonic::{Request, Response, Status};
@@ -77,7 +79,8 @@ impl resources_server::Resources for ResourceService {
         match admission::remove_volume_from(&state, &who, &name, node.as_deref(), force) {
             // The name may be that of a copy.
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
-                let removal = admission::remove_copy(&state, &who, &name, node.as_deref())?;
+                let cause = DeletionCause::Requested;
+                let removal = admission::remove_copy(&state, &who, &name, node.as_deref(), cause)?;
                 membership.submit(&who, &request_id, removal.ok_or(error)?).await?;
             }
             commands => submit_for_nodes(&membership, &who, &request_id, commands?).await?,

@@ -108,7 +108,9 @@ impl VolumeTransfers for TransferService {
             state.transfers().filter(|transfer| is_visible(transfer, &visible)).cloned().collect();
         transfers.sort_by_key(|transfer| transfer.started_at);
 
-        let mut copies = state.copies().cloned().collect();
+        // Released clients cannot read the role of the trash, which has a list of its own.
+        let copies = state.copies().filter(|copy| copy.role != CopyRole::Trash);
+        let mut copies = copies.cloned().collect();
         hide_copies(&mut copies, &visible);
 
         // Clients poll for progress, and the gaps are too costly to compute that often.

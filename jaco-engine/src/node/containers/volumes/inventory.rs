@@ -186,6 +186,6 @@ impl NodeVolumes {
 }
 
 /// Returns whether the engine has chosen the name of a volume.
-pub(in crate::node::containers) fn has_random_name(name: &str) -> bool {
+pub(in crate::node) fn has_random_name(name: &str) -> bool {
     name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

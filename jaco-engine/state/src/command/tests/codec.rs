@@ -226,6 +226,16 @@ fn commands() -> Vec<Command> {
                 &[],
             )],
         }),
+        Command::RecordTrash(crate::command::RecordTrash {
+            node: NodeId(2),
+            id: "c1".into(),
+            moved: vec!["jaco_shop_data".into()],
+        }),
+        Command::PurgeVolumes(crate::command::PurgeVolumes {
+            deployment: "shop".parse().unwrap(),
+            volume: Some("shop/data".into()),
+            node: Some("b".parse().unwrap()),
+        }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -399,10 +409,12 @@ fn commands() -> Vec<Command> {
             Command::UpdateMode(_) => 42,
             Command::ExamineVolumes(_) => 61,
             Command::ReportStore(_) => 62,
+            Command::RecordTrash(_) => 63,
+            Command::PurgeVolumes(_) => 64,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 46, "one of each command");
+    assert_eq!(kinds.len(), 48, "one of each command");
     all
 }
 

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use jaco_model::model::{CopyRole, DeletionCause, Feature, NodeId, VolumeCopy};
 
+use super::trash::{move_to_trash, trash_standing_copies};
 use crate::state::{Transaction, VolumeRecord};
 
-/// The time for which replaced data stays.
+/// The time for which replaced and deleted data stays.
 pub(in crate::command) const RETENTION_TIME: Duration = Duration::from_hours(7 * 24);
 
 /// Removes the row of a volume. Its data was deleted if the row says so, and is otherwise given up.
@@ -19,6 +20,10 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
 
     if old.volume.removing {
         tx.remove_backup_status(name);
+        if old.disposal.trash.is_some() {
+            // Its node has left the cluster with the data.
+            trash_standing_copies(tx, &old);
+        }
         delete_copies(tx, &old);
     } else if old.confirmed || !tx.view().supports(Feature::DataLineage) {
         for copy in list_lasting_copies(tx, name) {
@@ -28,18 +33,27 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
 }
 
 fn list_lasting_copies(tx: &Transaction<'_>, name: &str) -> Vec<VolumeCopy> {
-    tx.select_copies(|copy| copy.role != CopyRole::Temporary && copy.find_volume(name).is_some())
+    tx.select_copies(|copy| copy.is_listed() && copy.find_volume(name).is_some())
 }
 
-/// Takes a deleted volume out of its copies. Those that may have writes of their own stay.
+/// Takes a deleted volume out of its standing copies. Its previous data goes to the trash, and what
+/// was kept for good stays.
 fn delete_copies(tx: &mut Transaction<'_>, deleted: &VolumeRecord) {
     let name = &deleted.volume.name;
-    let spares_lasting = tx.view().supports(Feature::DataLineage);
+    let has_trash = tx.view().supports(Feature::DataLineage);
 
     for mut copy in list_lasting_copies(tx, name) {
-        let is_lasting = copy.role != CopyRole::Standing && copy.expires_at.is_none();
-        if is_lasting && spares_lasting {
-            continue;
+        if has_trash && copy.role != CopyRole::Standing {
+            if copy.expires_at.is_none() {
+                continue;
+            }
+            if !deleted.disposal.is_purged {
+                let mut volumes = copy.volumes.iter();
+                if volumes.all(|volume| tx.view().used_volume(&volume.name).is_none()) {
+                    move_to_trash(tx, copy, deleted.disposal.deleted_by.clone());
+                }
+                continue;
+            }
         }
 
         copy.volumes.retain(|volume| volume.name != *name);

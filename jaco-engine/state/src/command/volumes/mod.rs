@@ -7,6 +7,7 @@ pub(super) mod leftovers;
 pub(super) mod records;
 pub(super) mod removal;
 pub(super) mod transfers;
+pub(super) mod trash;
 
 use std::{collections::BTreeMap, sync::Arc};
 

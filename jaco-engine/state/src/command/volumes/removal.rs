@@ -5,6 +5,7 @@ use jaco_model::{
     model::{AuditType, Deployment, Intent, NodeId, Volume, volume_location},
 };
 
+use super::trash;
 use crate::{
     command::rejection::Rejection,
     state::{State, StoredRevision, Transaction, is_host_path, payload},
@@ -40,9 +41,10 @@ impl VolumeRemoval {
             ("node", tx.view().node_name(node).to_string()),
         ]);
         tx.audit(AuditType::VolumeRemove, facts);
+        trash::note_deleter(tx, &volume);
+        trash::begin_removal(tx, &volume);
         // The next replica of the service must not get it.
         tx.forget_anonymous_volume(name, node);
-        tx.put_volume(Volume { removing: true, ..volume });
         Ok(())
     }
 

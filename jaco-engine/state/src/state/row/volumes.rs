@@ -13,7 +13,7 @@ use jaco_model::{
 
 use super::{Row, digest, enumeration, from_json, json};
 use crate::state::{
-    DataLoss, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
+    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
 };
 
 impl Row for ReplicaVolume {
@@ -48,6 +48,9 @@ impl Row for VolumeRecord {
             lineage: self.lineage.clone().map(Into::into),
             marked: self.is_marked,
             condition: self.condition.write(),
+            deleted_by: self.disposal.deleted_by.as_ref().map(ToString::to_string),
+            purged: self.disposal.is_purged,
+            trash: self.disposal.trash.clone(),
         }
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
@@ -67,6 +70,14 @@ impl Row for VolumeRecord {
             lineage: m.lineage.map(TryInto::try_into).transpose()?,
             is_marked: m.marked,
             condition: Row::read(m.condition)?,
+            disposal: Disposal {
+                deleted_by: m
+                    .deleted_by
+                    .map(|identity| parse("deleted_by", &identity))
+                    .transpose()?,
+                is_purged: m.purged,
+                trash: m.trash,
+            },
         })
     }
 }

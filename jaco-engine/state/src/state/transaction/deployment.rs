@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{DeletionCause, Deployment, DeploymentName};
+use jaco_model::model::{CopyRole, DeletionCause, Deployment, DeploymentName};
 
 use super::Transaction;
 use crate::state::{DeploymentMode, InactiveServices, StoredRevision, index::Claims};
@@ -75,7 +75,10 @@ impl Transaction<'_> {
     pub(crate) fn end_preview(&mut self, name: &DeploymentName) {
         if self.state.preview(name).is_some() {
             self.edit_mode(name, |mode| mode.preview = None);
-            let own = self.select_copies(|copy| copy.volumes.iter().all(|v| v.deployment == *name));
+            let own = self.select_copies(|copy| {
+                // The trash may be from an ordinary deployment of the same name.
+                copy.role != CopyRole::Trash && copy.volumes.iter().all(|v| v.deployment == *name)
+            });
             for copy in own {
                 self.discard_copy(&copy.id, DeletionCause::VolumeDeleted);
             }

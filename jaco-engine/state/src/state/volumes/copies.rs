@@ -86,6 +86,12 @@ impl State {
         copies.max_by_key(|copy| copy.taken_at)
     }
 
+    /// Lists the deleted volumes that their node must still move into the trash with this id.
+    pub fn volumes_bound_for<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a VolumeRecord> {
+        let records = self.volume_records().map(|record| &**record);
+        records.filter(move |record| record.disposal.trash.as_deref() == Some(id))
+    }
+
     /// Lists the tombstones of a node.
     pub fn tombstones_on<'a>(&'a self, node: &'a NodeName) -> impl Iterator<Item = &'a Tombstone> {
         self.tombstones.iter().map(|(_, row)| &**row).filter(move |row| row.node == *node)

@@ -11,8 +11,8 @@ pub(super) mod transfers;
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Lineage, NodeId, NodeName,
-    Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
+    DeploymentName, DeploymentPhase, Digest, FILE_VOLUME_PREFIX, Identity, Lineage, NodeId,
+    NodeName, Replica, ResourceName, ServiceName, Timestamp, Volume, VolumeKind, VolumeName,
     directory_of_key, transferred_volume_name, volume_location,
 };
 
@@ -38,6 +38,19 @@ pub struct VolumeRecord {
     pub is_marked: bool,
     /// What its node has last found on disk.
     pub condition: StorageCondition,
+    /// The way in which its data is deleted, once that was requested.
+    pub disposal: Disposal,
+}
+
+/// The way in which the data of a volume is deleted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Disposal {
+    /// The operator who has asked for the deletion.
+    pub deleted_by: Option<Identity>,
+    /// True if the data skips the trash.
+    pub is_purged: bool,
+    /// The id of the copy into which the node must move the data. Until then, the volume stays.
+    pub trash: Option<String>,
 }
 
 /// The state of a volume's storage.
@@ -109,6 +122,7 @@ impl From<Volume> for VolumeRecord {
             lineage: None,
             is_marked: false,
             condition: StorageCondition::Present,
+            disposal: Disposal::default(),
         }
     }
 }

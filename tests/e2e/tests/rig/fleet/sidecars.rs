@@ -140,7 +140,7 @@ pub(crate) fn sidecars_follow_their_main_containers(fleet: &mut Fleet) -> Outcom
     let after = together(fleet, "the pairs to have left the host", "3")?;
     assert_eq!(after[emptied], 0, "{after:?}");
 
-    fleet.cli(0).run(&["delete", "beside", "--volumes", "--wait=60s"])?;
+    fleet.cli(0).run(&["delete", "beside", "--volumes", "--purge", "--wait=60s"])?;
     fleet.cluster().until(Timeout::NORMAL, "nothing to be left", || {
         let left: Vec<_> = fleet.engines().iter().map(Engine::everything).collect();
         let left: Result<Vec<_>, _> = left.into_iter().collect();

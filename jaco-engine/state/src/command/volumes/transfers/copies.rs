@@ -11,7 +11,10 @@ use crate::{
     command::{
         Outcome,
         rejection::Rejection,
-        volumes::leftovers::{RETENTION_TIME, keep_for_good},
+        volumes::{
+            leftovers::{RETENTION_TIME, keep_for_good},
+            trash::move_to_trash,
+        },
     },
     state::{State, Transaction, VolumeRecord, payload},
 };
@@ -40,9 +43,16 @@ impl RemoveCopy {
             return Err(super::refuse_busy(transfer));
         }
 
+        let Some(mut copy) = tx.view().copy(&self.id).cloned() else { return Ok(Outcome::Done) };
+
         // A node may have decided on an older state.
-        let is_last = tx.view().copy(&self.id).is_some_and(|copy| tx.view().is_last_copy(copy));
-        if is_last && matches!(self.cause, DeletionCause::Expired | DeletionCause::Unwanted) {
+        let is_last = tx.view().is_last_copy(&copy);
+        let is_outdated = match self.cause {
+            DeletionCause::Expired | DeletionCause::Unwanted => is_last,
+            DeletionCause::OutOfSpace => copy.role != CopyRole::Trash,
+            _ => false,
+        };
+        if is_outdated {
             return Err(Rejection::conflict(format!(
                 "{} may be the last copy of its data",
                 self.id
@@ -50,10 +60,8 @@ impl RemoveCopy {
         }
 
         // A temporary copy is a detail of its transfer, which is audited itself.
-        let audited = match tx.view().copy(&self.id) {
-            Some(copy) if copy.role != CopyRole::Temporary => copy.volumes.clone(),
-            _ => Vec::new(),
-        };
+        let audited =
+            if copy.role == CopyRole::Temporary { Vec::new() } else { copy.volumes.clone() };
         for VolumeRef { id, deployment, .. } in audited {
             let mut facts = payload([
                 ("deployment", deployment.to_string()),
@@ -66,7 +74,15 @@ impl RemoveCopy {
             tx.audit(AuditType::VolumeCopyRemove, facts);
         }
 
-        tx.discard_copy(&self.id, self.cause);
+        // What may exist nowhere else gets the same week as a deleted volume.
+        let has_trash = tx.view().supports(Feature::DataLineage);
+        if is_last && has_trash && self.cause == DeletionCause::Requested {
+            let deleted_by = Some(tx.actor().identity.clone());
+            copy.expires_at = None;
+            move_to_trash(tx, copy, deleted_by);
+        } else {
+            tx.discard_copy(&self.id, self.cause);
+        }
         Ok(Outcome::Done)
     }
 }

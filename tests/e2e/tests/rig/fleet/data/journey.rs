@@ -50,7 +50,7 @@ pub(crate) fn a_database_moves_from_compose_and_keeps_its_rows(fleet: &mut Fleet
     journey.verify("failed update")?;
     journey.roll_back()?;
     journey.verify("rollback")?;
-    journey.laptop.run(&["delete", "staging", "--volumes", WAIT])?;
+    journey.laptop.run(&["delete", "staging", "--volumes", "--purge", WAIT])?;
     journey.verify("deletion of staging")?;
     journey.delete_production()
 }
@@ -224,7 +224,7 @@ impl<'a> Journey<'a> {
         database.check_integrity()?;
         run_compose(fleet, &self.on_host, &["down"])?;
 
-        self.laptop.run(&["volume", "remove", "orders/pgdata"])?;
+        self.laptop.run(&["volume", "remove", "orders/pgdata", "--purge"])?;
         // The anonymous volume of Compose's Redis does not belong to JACO.
         let is_left = |name: &String| name == COMPOSE_VOLUME || name.starts_with("jaco");
         Ok(until(Timeout::NORMAL, "the volumes of both deployments to be deleted", || {

@@ -1,0 +1,79 @@
+//! Lists and empties the trash.
+
+use jaco_api::{
+    error::ErrorCode,
+    model::{DeploymentName, VolumeCopy},
+    pb::{self, volume_recovery_client::VolumeRecoveryClient},
+};
+
+use super::{RemoveVolumeOptions, VolumeHandle, decode_all, removal::build_removal};
+use crate::{Client, Deleted, Error, call::request_id, retry::Idempotent};
+
+/// # The trash
+///
+/// Deleted volumes stay on their node for a week, or until it runs out of space.
+impl Client {
+    /// Lists the deleted data that nodes still have, the oldest first.
+    ///
+    /// # Errors
+    /// `version_mismatch` while some nodes are older than 0.1.3. Deletions are final then.
+    pub async fn trash(&self) -> Result<Vec<VolumeCopy>, Error> {
+        let response = self
+            .call(Idempotent::Yes, &pb::ListTrashRequest {}, |c, r| async move {
+                VolumeRecoveryClient::new(c).list_trash(r).await
+            })
+            .await?;
+        decode_all(response.copies)
+    }
+
+    /// Deletes a deployment with its volumes **and its trash, for good**. Its backups stay.
+    ///
+    /// # Errors
+    /// `deployment_not_found`, or `permission_denied` unless the caller is an administrator.
+    pub async fn purge(&self, deployment: &DeploymentName) -> Result<Deleted, Error> {
+        let request = pb::DeleteRequest {
+            deployment: deployment.to_string(),
+            volumes: true,
+            request_id: request_id(),
+        };
+        let response = self
+            .call(Idempotent::Yes, &request, |c, r| async move {
+                VolumeRecoveryClient::new(c).purge_deployment(r).await
+            })
+            .await;
+
+        match response {
+            // A cluster with an older node has no trash.
+            Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => {
+                self.delete(deployment, true).await
+            }
+            response => Ok(Deleted { volumes: response?.volumes }),
+        }
+    }
+}
+
+/// # Purge
+impl VolumeHandle {
+    /// Removes the volume like [`remove`](Self::remove), and deletes **its data and its trash for
+    /// good**. The handle's id may also be that of a copy.
+    ///
+    /// # Errors
+    /// Those of `remove`, or `permission_denied` unless the caller is an administrator.
+    pub async fn purge(&self, options: &RemoveVolumeOptions) -> Result<(), Error> {
+        let request = build_removal(self.id.as_str(), options);
+        let response = self
+            .client
+            .call(Idempotent::Yes, &request, |c, r| async move {
+                VolumeRecoveryClient::new(c).purge_volume(r).await
+            })
+            .await;
+
+        match response {
+            // A cluster with an older node has no trash.
+            Err(error) if error.code() == Some(ErrorCode::VersionMismatch) => {
+                self.remove(options).await
+            }
+            response => response.map(drop),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Moves deleted volumes into this node's trash, and empties that when the disk is filling up.
+//! Each step may be repeated after a crash.
+
+use jaco_api::model::DeletionCause;
+use jaco_runtime::container::{Capability, EngineVolume, label};
+
+use super::{NodeTransfers, error::TransferError, store::locate_data_in_copy};
+use crate::{
+    command::{Command, RecordTrash, RemoveCopy},
+    node::containers::volumes::inventory::has_random_name,
+    scheduler::transfers::find_oldest_trash,
+    state::{State, VolumeRecord},
+};
+
+impl NodeTransfers {
+    /// Moves the volumes that are bound for the trash with this id, and reports that.
+    pub(super) async fn fill_trash(&self, state: &State, id: &str) -> Result<(), TransferError> {
+        let records: Vec<_> = state.volumes_bound_for(id).collect();
+        let mut moved = Vec::new();
+
+        if self.runtime.capabilities().contains(&Capability::ExposeVolumes) {
+            // The engine would refuse to remove a volume to which a foreign container writes.
+            let volumes: Vec<_> = records.iter().map(|record| state.volume_ref(record)).collect();
+            if let Some(writer) = self.list_writers(&volumes).await?.first() {
+                return Err(TransferError::fail(format!("{} still writes to it", writer.name)));
+            }
+
+            for record in records {
+                if self.move_into_trash(record, id).await? {
+                    tracing::info!(volume = state.volume_id(record), id, "moved to the trash");
+                    moved.push(record.volume.name.clone());
+                }
+            }
+        }
+
+        let node = self.membership.id;
+        self.submit(Command::RecordTrash(RecordTrash { node, id: id.to_owned(), moved })).await
+    }
+
+    /// Moves one volume. Returns false if it has no directory that belongs to the cluster.
+    async fn move_into_trash(
+        &self,
+        record: &VolumeRecord,
+        id: &str,
+    ) -> Result<bool, TransferError> {
+        let name = record.location();
+        let volume = self.find_volume(&name).await?.filter(|volume| self.owns(record, volume));
+        let directory = volume.and_then(|volume| volume.path);
+
+        // The store is not created for this question: the engine's files may be out of reach.
+        let store = self.find_store().await?;
+        let is_moved =
+            store.is_some_and(|store| locate_data_in_copy(&store, id).join(&name).exists());
+        if directory.is_none() && !is_moved {
+            return Ok(false);
+        }
+
+        let trash = self.open_mirror(id).await?;
+        self.set_aside(&name, directory.unwrap_or_default(), &trash).await?;
+        Ok(true)
+    }
+
+    /// Returns whether the removal of a row removes this volume, and not just a namesake's record.
+    fn owns(&self, record: &VolumeRecord, volume: &EngineVolume) -> bool {
+        let is_own = match volume.labels.get(label::CLUSTER) {
+            Some(cluster) => *cluster == self.membership.cluster.to_string(),
+            None => has_random_name(&volume.name),
+        };
+        is_own || record.adopted || record.is_replaced_path()
+    }
+
+    /// Deletes the oldest trash if the disk is running out of space.
+    pub(super) async fn make_room(&self, state: &State) -> Result<(), TransferError> {
+        let node = &self.api.node;
+        let Some(oldest) = find_oldest_trash(state, node) else { return Ok(()) };
+
+        let Some(store) = self.find_store().await? else { return Ok(()) };
+        let is_short = jaco_volumes::is_short_of_space(&store)
+            .map_err(|error| TransferError::from_copy(node, error.into()))?;
+        if !is_short {
+            return Ok(());
+        }
+
+        tracing::warn!(copy = oldest.id, "the disk is almost full; deleting the oldest trash");
+        let removal = RemoveCopy { id: oldest.id.clone(), cause: DeletionCause::OutOfSpace };
+        self.submit(Command::RemoveCopy(removal)).await
+    }
+}

@@ -1,0 +1,233 @@
+//! Sends deleted data to the trash, and empties that.
+//!
+//! The row of a deleted volume first names a copy. Its node moves the data there and reports that,
+//! and only then does its assignment tell it to remove the empty volume.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use jaco_model::{
+    convert::{InvalidMessage, parse},
+    model::{
+        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, Digest, Feature,
+        Identity, NodeId, NodeName, Volume, VolumeCopy, VolumeRef,
+    },
+    pb,
+};
+
+use super::{leftovers::RETENTION_TIME, records::check_node};
+use crate::{
+    command::{Outcome, rejection::Rejection},
+    state::{Disposal, State, Transaction, VolumeRecord, payload, row::Row},
+};
+
+/// Records that a node has moved deleted volumes into its trash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordTrash {
+    /// The node.
+    pub node: NodeId,
+    /// The copy that the rows of the volumes name.
+    pub id: String,
+    /// The names of the volumes that had a directory to move.
+    pub moved: Vec<String>,
+}
+
+/// Deletes the trash of volumes, and lets those that are being deleted skip it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PurgeVolumes {
+    /// Their owner.
+    pub deployment: DeploymentName,
+    /// The id or the name of one volume; absent for all.
+    pub volume: Option<String>,
+    /// Limits it to one node.
+    pub node: Option<NodeName>,
+}
+
+fn edit_disposal(tx: &mut Transaction<'_>, volume: &Volume, edit: impl FnOnce(&mut Disposal)) {
+    let Some(old) = tx.view().volume_record(&volume.name, volume.node) else { return };
+    let mut record = VolumeRecord::clone(old);
+    edit(&mut record.disposal);
+    tx.put_volume_record(record);
+}
+
+/// Remembers the operator who deletes a volume. Its removal may begin only with a later entry.
+pub(in crate::command) fn note_deleter(tx: &mut Transaction<'_>, volume: &Volume) {
+    if tx.view().supports(Feature::DataLineage) {
+        let identity = tx.actor().identity.clone();
+        edit_disposal(tx, volume, |disposal| disposal.deleted_by = Some(identity));
+    }
+}
+
+/// Marks a volume for removal. The volumes of a node that one entry marks share their trash.
+pub(in crate::command) fn begin_removal(tx: &mut Transaction<'_>, volume: &Volume) {
+    let state = tx.view();
+    let Some(old) = state.volume_record(&volume.name, volume.node) else { return };
+    let mut record = VolumeRecord::clone(old);
+    record.volume = Arc::new(Volume { removing: true, ..volume.clone() });
+
+    if state.supports(Feature::DataLineage) {
+        // The trash needs the key, which may derive from rows that are about to go.
+        record.key = state.volume_key(old);
+        record.disposal.is_purged |= state.preview(&volume.deployment).is_some();
+        if !record.disposal.is_purged {
+            let seed = format!("trash {} {} {}", state.index(), volume.node, volume.deployment);
+            record.disposal.trash = Some(Digest::of(seed.as_bytes()).short());
+        }
+    }
+    tx.put_volume_record(record);
+}
+
+/// Takes the deletion of a volume back. `volume` may have another owner.
+pub(in crate::command) fn cancel_removal(tx: &mut Transaction<'_>, volume: &Volume) {
+    tx.put_volume(Volume { removing: false, ..volume.clone() });
+    edit_disposal(tx, volume, |disposal| *disposal = Disposal::default());
+}
+
+/// Turns a copy into trash. One that expires earlier keeps its time.
+pub(super) fn move_to_trash(
+    tx: &mut Transaction<'_>,
+    mut copy: VolumeCopy,
+    deleted_by: Option<Identity>,
+) {
+    copy.reason.get_or_insert(format!("it was a {} copy", copy.role));
+    copy.role = CopyRole::Trash;
+    copy.expires_at.get_or_insert(tx.at().after(RETENTION_TIME));
+    copy.error = None;
+    copy.deleted_by = deleted_by;
+    tx.put_copy(copy);
+}
+
+/// Puts the standing copies of a volume into the trash, because its own data does not get there.
+pub(super) fn trash_standing_copies(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+    let standing = tx.select_copies(|copy| {
+        copy.role == CopyRole::Standing
+            && copy.taken_at.is_some()
+            && copy.find_volume(&record.volume.name).is_some()
+    });
+    for copy in standing {
+        move_to_trash(tx, copy, record.disposal.deleted_by.clone());
+    }
+}
+
+impl RecordTrash {
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        check_node(tx.view(), self.node)?;
+        let state = tx.view().clone();
+        let mut trash =
+            VolumeCopy::new(&self.id, CopyRole::Trash, &state.node_name(self.node), &[]);
+        trash.taken_at = Some(tx.at());
+        trash.attempted_at = tx.at();
+        trash.expires_at = Some(tx.at().after(RETENTION_TIME));
+
+        let mut has_used_volume = false;
+        for record in state.volumes_bound_for(&self.id) {
+            let name = &record.volume.name;
+            let is_moved = self.moved.contains(name);
+            if is_moved {
+                trash.volumes.push(state.volume_ref(record));
+                trash.lineages.0.insert(name.clone(), record.data_lineage());
+                trash.deleted_by.clone_from(&record.disposal.deleted_by);
+                has_used_volume |= !record.spare;
+            }
+            let is_saved = is_moved && record.has_data();
+            if !record.spare && !is_saved {
+                trash_standing_copies(tx, record);
+            }
+            edit_disposal(tx, &record.volume, |disposal| disposal.trash = None);
+        }
+
+        if !has_used_volume {
+            trash.reason = Some("it was a spare".to_owned());
+        }
+        if !trash.volumes.is_empty() {
+            tx.put_copy(trash);
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl PurgeVolumes {
+    /// Returns whether it names a volume on a node.
+    #[must_use]
+    pub fn selects(&self, volume: &VolumeRef, node: &NodeName) -> bool {
+        let is_named = |name: &String| *name == volume.id || *name == volume.name;
+        volume.deployment == self.deployment
+            && self.volume.as_ref().is_none_or(is_named)
+            && self.node.as_ref().is_none_or(|own| own == node)
+    }
+
+    /// Returns whether it deletes a copy. A copy is deleted whole, so it must name all its volumes.
+    #[must_use]
+    pub fn empties(&self, copy: &VolumeCopy) -> bool {
+        copy.role == CopyRole::Trash
+            && copy.volumes.iter().all(|volume| self.selects(volume, &copy.node))
+    }
+
+    fn skips_trash(&self, state: &State, record: &VolumeRecord) -> bool {
+        let selects = |record: &VolumeRecord| {
+            self.selects(&state.volume_ref(record), &state.node_name(record.volume.node))
+        };
+        let phase = state.deployment(&self.deployment).map(|deployment| &deployment.phase);
+        let is_next = phase == Some(&DeploymentPhase::Deleting { volumes: true })
+            && !record.adopted
+            && !record.volume.external;
+
+        // The node may have moved the volumes that share its trash already.
+        let mut sharing = record.disposal.trash.iter().flat_map(|id| state.volumes_bound_for(id));
+        (record.volume.removing || is_next) && selects(record) && sharing.all(selects)
+    }
+
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        let state = tx.view().clone();
+        let mut purged = BTreeSet::new();
+
+        for record in state.volume_records().filter(|record| self.skips_trash(&state, record)) {
+            if let Some(id) = &record.disposal.trash {
+                tx.put_tombstone(&state.node_name(record.volume.node), id, DeletionCause::Purged);
+            }
+            edit_disposal(tx, &record.volume, |disposal| {
+                disposal.is_purged = true;
+                disposal.trash = None;
+            });
+            purged.insert(state.volume_id(record));
+        }
+
+        for copy in state.copies().filter(|copy| self.empties(copy)) {
+            tx.discard_copy(&copy.id, DeletionCause::Purged);
+            purged.extend(copy.volumes.iter().map(|volume| volume.id.clone()));
+        }
+
+        for id in purged {
+            let facts = payload([("deployment", self.deployment.to_string()), ("volume", id)]);
+            tx.audit(AuditType::VolumePurge, facts);
+        }
+        Ok(Outcome::Done)
+    }
+}
+
+impl Row for RecordTrash {
+    type Message = pb::RecordTrash;
+    fn write(&self) -> pb::RecordTrash {
+        pb::RecordTrash { node: self.node.0, id: self.id.clone(), moved: self.moved.clone() }
+    }
+    fn read(m: pb::RecordTrash) -> Result<Self, InvalidMessage> {
+        Ok(Self { node: NodeId(m.node), id: m.id, moved: m.moved })
+    }
+}
+
+impl Row for PurgeVolumes {
+    type Message = pb::PurgeVolumes;
+    fn write(&self) -> pb::PurgeVolumes {
+        pb::PurgeVolumes {
+            deployment: self.deployment.to_string(),
+            volume: self.volume.clone(),
+            node: self.node.as_ref().map(ToString::to_string),
+        }
+    }
+    fn read(m: pb::PurgeVolumes) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            deployment: parse("deployment", &m.deployment)?,
+            volume: m.volume,
+            node: m.node.map(|node| parse("node", &node)).transpose()?,
+        })
+    }
+}
