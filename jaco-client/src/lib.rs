@@ -97,7 +97,7 @@ pub use volumes::compat::TransferOptions;
 pub use volumes::{
     CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions, ImportOptions,
     MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions, StartedTransfer,
-    TransferHandle, VolumeBackupOptions, VolumeExport, VolumeHandle,
+    TransferHandle, UndeleteOptions, VolumeBackupOptions, VolumeExport, VolumeHandle,
 };
 pub use wait::{Goal, NodeGoal, Verdict, Wait, WaitResult};
 pub use watch::{EventQuery, StatusBatch, StatusQuery};

@@ -91,8 +91,8 @@ impl VolumeHandle {
         Ok(read_to_end(chunks))
     }
 
-    /// Starts the volume's services on its standing copy, because its node is down. The transfer's
-    /// `reason` states what is lost.
+    /// Starts the volume's services on its standing copy, because its node is down, or on its
+    /// newest copy if it is missing or was given up. The transfer's `reason` states what is lost.
     ///
     /// # Errors
     /// The subcodes `source_not_down` and `copy_not_promotable`.
@@ -112,7 +112,8 @@ impl VolumeHandle {
     }
 
     fn build_restore(&self, options: &RestoreOptions) -> pb::StartTransfersRequest {
-        let RestoreOptions { target_node, latest_time, backup_of, partial, allowed } = options;
+        let RestoreOptions { target_node, latest_time, backup_of, partial, allowed, copy } =
+            options;
 
         // A request names the volume in the backup, and the replaced volume as its destination.
         let backed_up = backup_of.as_ref().unwrap_or(&self.id);
@@ -123,6 +124,7 @@ impl VolumeHandle {
             destination,
             at: latest_time.map(|time| time.0),
             partial: *partial,
+            copy: copy.as_ref().map(ToString::to_string),
             allow: name_hazards(allowed),
             ..new_request(TransferKind::Restore, Some(backed_up))
         }

@@ -26,7 +26,7 @@ pub use self::{
     options::{
         CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions,
         ImportOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions,
-        VolumeBackupOptions,
+        UndeleteOptions, VolumeBackupOptions,
     },
     transfer_handle::{StartedTransfer, TransferHandle},
 };

@@ -174,6 +174,7 @@ pub struct RestoreOptions {
     pub(super) backup_of: Option<VolumeId>,
     pub(super) partial: bool,
     pub(super) allowed: Vec<Hazard>,
+    pub(super) copy: Option<CopyId>,
 }
 
 impl RestoreOptions {
@@ -208,6 +209,43 @@ impl RestoreOptions {
     #[must_use]
     pub fn with_partial(mut self, partial: bool) -> Self {
         self.partial = partial;
+        self
+    }
+
+    /// Accepts these hazards, for which the call would fail with `confirmation_required`.
+    #[must_use]
+    pub fn with_allowed(mut self, hazards: impl IntoIterator<Item = Hazard>) -> Self {
+        self.allowed.extend(hazards);
+        self
+    }
+
+    /// Turns this copy into the volume instead of a backup, on the copy's node.
+    #[must_use]
+    pub fn with_copy(mut self, copy: impl Into<Option<CopyId>>) -> Self {
+        self.copy = copy.into();
+        self
+    }
+}
+
+/// The options of [`VolumeHandle::start_undelete`](crate::VolumeHandle::start_undelete).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct UndeleteOptions {
+    pub(super) copy: Option<CopyId>,
+    pub(super) allowed: Vec<Hazard>,
+}
+
+impl UndeleteOptions {
+    /// Returns the default options.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Selects an entry of the trash. By default, the volume's last deletion is undone.
+    #[must_use]
+    pub fn with_copy(mut self, copy: impl Into<Option<CopyId>>) -> Self {
+        self.copy = copy.into();
         self
     }
 

@@ -37,7 +37,8 @@ fn build_evacuation(node: &NodeName, options: &EvacuateOptions) -> pb::StartTran
 /// Returns whether a node of 0.1.2 would do something else than a request asks for, because it
 /// ignores an option. Such a node lacks the service to which these requests go.
 fn needs_current_node(request: &pb::StartTransfersRequest) -> bool {
-    request.group
+    let restores_copy = request.kind == TransferKind::Restore.as_str() && request.copy.is_some();
+    request.group || request.trash || restores_copy
 }
 
 pub(crate) fn name_hazards(hazards: &[Hazard]) -> Vec<String> {

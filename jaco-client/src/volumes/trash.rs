@@ -1,12 +1,16 @@
-//! Lists and empties the trash.
+//! Lists the trash, brings volumes back from it, and empties it.
 
 use jaco_api::{
     error::ErrorCode,
-    model::{DeploymentName, VolumeCopy},
+    model::{DeploymentName, TransferKind, VolumeCopy},
     pb::{self, volume_recovery_client::VolumeRecoveryClient},
 };
 
-use super::{RemoveVolumeOptions, VolumeHandle, decode_all, removal::build_removal};
+use super::{
+    RemoveVolumeOptions, StartedTransfer, UndeleteOptions, VolumeHandle, decode_all,
+    removal::build_removal,
+    transfers::{name_hazards, new_request},
+};
 use crate::{Client, Deleted, Error, call::request_id, retry::Idempotent};
 
 /// # The trash
@@ -52,8 +56,27 @@ impl Client {
     }
 }
 
-/// # Purge
+/// # Undelete and purge
 impl VolumeHandle {
+    /// Starts to bring the volume back from the trash, with the others that were deleted with it on
+    /// its node. The next deploy mounts them.
+    ///
+    /// # Errors
+    /// The subcode `copy_not_found`, or `confirmation_required` if the volume exists again.
+    pub async fn start_undelete(
+        &self,
+        options: &UndeleteOptions,
+    ) -> Result<StartedTransfer, Error> {
+        let UndeleteOptions { copy, allowed } = options;
+        let request = pb::StartTransfersRequest {
+            trash: true,
+            copy: copy.as_ref().map(ToString::to_string),
+            allow: name_hazards(allowed),
+            ..new_request(TransferKind::Restore, Some(&self.id))
+        };
+        self.client.start_transfer(request).await
+    }
+
     /// Removes the volume like [`remove`](Self::remove), and deletes **its data and its trash for
     /// good**. The handle's id may also be that of a copy.
     ///

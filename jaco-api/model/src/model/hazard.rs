@@ -35,6 +35,8 @@ pub enum Hazard {
     ProtectionWeakened,
     /// A restore would leave out a volume to which the same container writes.
     VolumeLeftOut,
+    /// A volume from the trash would replace one that was created since.
+    VolumeReplaced,
 }
 
 impl Hazard {
@@ -48,6 +50,7 @@ impl Hazard {
         Self::PortClosed,
         Self::ProtectionWeakened,
         Self::VolumeLeftOut,
+        Self::VolumeReplaced,
     ];
 
     /// Returns the stable name, as `--allow` takes it.
@@ -62,6 +65,7 @@ impl Hazard {
             Self::PortClosed => "port-closed",
             Self::ProtectionWeakened => "protection-weakened",
             Self::VolumeLeftOut => "volume-left-out",
+            Self::VolumeReplaced => "volume-replaced",
         }
     }
 

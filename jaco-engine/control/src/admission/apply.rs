@@ -155,6 +155,15 @@ impl<'a> RequestedManifest<'a> {
         (may_store || has_stored || !volumes.is_empty()) && state.supports(Feature::VolumeIdentity)
     }
 
+    /// Returns whether it declares a volume that its deployment does not have yet.
+    pub(crate) fn creates_volumes(&self, state: &State) -> bool {
+        let own = state.volume_records().filter(|own| own.volume.deployment == *self.deployment());
+        let keys: BTreeSet<_> = own.map(|record| state.volume_key(record)).collect();
+        let mut declared = self.storage.volumes.iter().filter(|(_, own)| !own.spec.external);
+        state.supports(Feature::DataLineage)
+            && declared.any(|(key, _)| !keys.contains(key.as_str()))
+    }
+
     /// Lists the sent directories whose files the choice of storage compares, without those that the caller may not read.
     pub(crate) fn compared_contents(
         &self,

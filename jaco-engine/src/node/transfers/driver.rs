@@ -151,8 +151,8 @@ impl TransferDriver {
                 return Ok(());
             }
             TransferStep::Report(event) => event,
-            TransferStep::CheckStandingCopy => {
-                node.check_standing_copy(transfer).await?;
+            TransferStep::CheckCopy => {
+                node.check_copy(transfer).await?;
                 TransferEvent::Begin
             }
             TransferStep::Send(plan) => node.send(transfer, &plan).await?,

@@ -50,6 +50,16 @@ impl DataExchange {
     }
 }
 
+/// Returns the name of the link to a volume's directory. A copy that outlives its transfer must not
+/// pass that link on to the next one.
+fn name_link(transfer: &VolumeTransfer, root: &str) -> String {
+    if transfer.source_copy.as_ref() == Some(&transfer.copy) {
+        format!("{root}.{}.target", transfer.id)
+    } else {
+        format!("{root}.target")
+    }
+}
+
 impl NodeTransfers {
     /// Turns the copy of a transfer into volumes. The data that they had goes into a copy with the
     /// id of the transfer.
@@ -81,7 +91,7 @@ impl NodeTransfers {
 
         for installed in &plan.volumes {
             let root = installed.root.clone();
-            let link = store.join(&transfer.copy).join(format!("{root}.target"));
+            let link = store.join(&transfer.copy).join(name_link(transfer, &root));
             let staged = mirror.run(move |mirror| mirror.root(&root)).await?;
 
             // The link shows that an earlier attempt has passed the checks.

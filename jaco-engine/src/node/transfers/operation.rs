@@ -26,6 +26,8 @@ pub(super) enum TransferOperation {
     Dump,
     /// Gives volumes the content of a backup, which lists them in the same order.
     Restore { backup: Box<VolumeBackup>, is_partial: bool },
+    /// Turns a copy or the trash on the target into volumes.
+    Reinstate,
     /// Starts the services of a lost node on their standing copy.
     Failover,
 }
@@ -92,6 +94,7 @@ impl TransferOperation {
             TransferKind::Import => Self::Import { destination: read_destination(row)? },
             TransferKind::Backup => Self::Backup { consistency },
             TransferKind::Dump => Self::Dump,
+            TransferKind::Restore if row.source_copy.is_some() => Self::Reinstate,
             TransferKind::Restore => {
                 Self::Restore { backup: read_backup(row)?, is_partial: row.is_partial }
             }
@@ -108,14 +111,18 @@ impl TransferOperation {
                 Some(CopyOrigin::Volumes(*consistency))
             }
             Self::Export { origin } | Self::Clone { origin, .. } => Some(origin.clone()),
-            Self::Import { .. } | Self::Dump | Self::Restore { .. } | Self::Failover => None,
+            Self::Import { .. }
+            | Self::Dump
+            | Self::Restore { .. }
+            | Self::Reinstate
+            | Self::Failover => None,
         }
     }
 
     /// Returns whether it must work without its source, so that its target leads it.
     pub(super) fn is_recovery(&self) -> bool {
         match self {
-            Self::Restore { .. } | Self::Failover => true,
+            Self::Restore { .. } | Self::Reinstate | Self::Failover => true,
             Self::Move
             | Self::StandingCopy { .. }
             | Self::Export { .. }
@@ -136,6 +143,7 @@ impl TransferOperation {
             | Self::Clone { .. }
             | Self::Import { .. }
             | Self::Restore { .. }
+            | Self::Reinstate
             | Self::Failover => false,
         }
     }
@@ -143,7 +151,7 @@ impl TransferOperation {
     /// Lists the volumes that get new data on the target, one for each of the `copied` volumes.
     pub(super) fn list_installed<'a>(&'a self, copied: &'a [VolumeRef]) -> &'a [VolumeRef] {
         match self {
-            Self::Move | Self::Restore { .. } | Self::Failover => copied,
+            Self::Move | Self::Restore { .. } | Self::Reinstate | Self::Failover => copied,
             Self::Clone { destinations, .. } => destinations,
             Self::Import { destination } => slice::from_ref(destination),
             Self::StandingCopy { .. } | Self::Export { .. } | Self::Backup { .. } | Self::Dump => {
@@ -154,7 +162,7 @@ impl TransferOperation {
 
     pub(super) fn space_need(&self) -> SpaceNeed {
         match self {
-            Self::Dump | Self::Failover => SpaceNeed::Nothing,
+            Self::Dump | Self::Reinstate | Self::Failover => SpaceNeed::Nothing,
             Self::Move | Self::Backup { .. } => SpaceNeed::UnlessStandingCopy,
             Self::StandingCopy { .. }
             | Self::Export { .. }

@@ -47,11 +47,8 @@ impl NodeTransfers {
         }
     }
 
-    /// Checks that the copy of a failover can be installed.
-    pub(super) async fn check_standing_copy(
-        &self,
-        transfer: &VolumeTransfer,
-    ) -> Result<(), TransferError> {
+    /// Checks that an existing copy can be installed.
+    pub(super) async fn check_copy(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;
 
         let roots = name_roots(&transfer.volumes);

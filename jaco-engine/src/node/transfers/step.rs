@@ -95,8 +95,8 @@ pub(super) enum TransferStep {
     WaitFor(String),
     /// Report an event that needs no work.
     Report(TransferEvent),
-    /// Check that the standing copy can be installed, and report `Begin`.
-    CheckStandingCopy,
+    /// Check that an existing copy can be installed, and report `Begin`.
+    CheckCopy,
     /// Fill the copy on the target, and report `Copied`.
     Send(SendPlan),
     /// Fill the copy from a backup, and report `Extracted`.
@@ -214,8 +214,8 @@ fn wait_for_obstacle(facts: &TransferFacts, afterwards: TransferStep) -> Transfe
 
 fn begin(operation: &TransferOperation, facts: &TransferFacts) -> TransferStep {
     let step = match operation {
-        // A failover cannot be undone once it has begun.
-        TransferOperation::Failover => TransferStep::CheckStandingCopy,
+        // A failover cannot be undone once it has begun, and no service should stop in vain.
+        TransferOperation::Failover | TransferOperation::Reinstate => TransferStep::CheckCopy,
         _ => TransferStep::Report(TransferEvent::Begin),
     };
     wait_for_obstacle(facts, step)

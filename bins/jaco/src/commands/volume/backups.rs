@@ -1,7 +1,7 @@
 //! Implements `jaco volume backup`, `restore` and `promote`.
 
 use clap::Args;
-use jaco_api::model::{CopyConsistency, NodeName, VolumeId, VolumeRef, VolumeTransfer};
+use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
 use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
 use super::{
@@ -51,6 +51,10 @@ pub struct RestoreVolumeArgs {
     /// Restore only this volume, into the volume with this ID.
     #[arg(long = "as", value_name = "DEPLOYMENT/NAME", add = complete::volumes())]
     destination: Option<VolumeId>,
+    /// Use this copy instead of a backup, on the copy's node; see `jaco volume copies`.
+    #[arg(long, value_name = "ID")]
+    #[arg(conflicts_with_all = ["at", "to", "node", "destination", "partial"])]
+    copy: Option<CopyId>,
     /// Leave out the files that are damaged in the backup, instead of failing.
     #[arg(long)]
     partial: bool,
@@ -87,6 +91,7 @@ pub(super) async fn restore(
     let mut options = RestoreOptions::new()
         .with_target_node(args.to.or(args.deprecated.read(out)))
         .with_latest_time(latest_time)
+        .with_copy(args.copy)
         .with_partial(args.partial);
 
     let replaced = if let Some(destination) = args.destination {
@@ -125,12 +130,15 @@ fn warn_about_backup(restore: &VolumeTransfer, out: &Output) {
 
 fn describe_restore(restore: &VolumeTransfer) -> String {
     let volumes = VolumeRef::join(&restore.volumes);
-    let size = style::bytes(restore.total_bytes);
-    let target = format!("{volumes} ({size}) on {}", restore.to);
+    let to = &restore.to;
 
-    match &restore.backup {
-        Some(backup) => format!("{target} from the backup of {}", backup.taken_at),
-        None => target,
+    match (&restore.backup, &restore.source_copy) {
+        (Some(backup), _) => {
+            let size = style::bytes(restore.total_bytes);
+            format!("{volumes} ({size}) on {to} from the backup of {}", backup.taken_at)
+        }
+        (None, Some(copy)) => format!("{volumes} on {to} from the copy {copy}"),
+        (None, None) => format!("{volumes} on {to}"),
     }
 }
 

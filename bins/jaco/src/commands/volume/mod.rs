@@ -7,6 +7,7 @@ pub(crate) mod follow;
 mod removal;
 mod report;
 pub(crate) mod transfers;
+mod undelete;
 
 use clap::Subcommand;
 use jaco_api::model::NodeName;
@@ -63,13 +64,13 @@ pub enum Command {
         #[arg(value_name = "VOLUME", add = complete::volumes())]
         volume: Option<String>,
     },
-    /// Replace a volume with a backup, and restart its services.
+    /// Replace a volume with a backup or a copy, and restart its services.
     #[command(
         after_help = "Without --as, the other volumes to which the same container writes are \
                       restored too. The previous data stays for a week."
     )]
     Restore(backups::RestoreVolumeArgs),
-    /// Start the services of a volume on its standing copy, because its node is down.
+    /// Start the services of a volume on its newest copy, because its node is down or its data is lost.
     #[command(
         after_help = "Writes since the copy are lost. If the node returns, its data is kept as a \
                       diverged copy."
@@ -111,6 +112,12 @@ pub enum Command {
     /// Remove unused volumes or copies. Their data stays in the trash for a week.
     #[command(visible_alias = "rm")]
     Remove(removal::RemoveVolumeArgs),
+    /// Bring deleted volumes back from the trash.
+    #[command(
+        after_help = "The volumes that were deleted together on one node come back together. The \
+                      command always waits."
+    )]
+    Undelete(undelete::UndeleteArgs),
 }
 
 #[derive(Serialize)]
@@ -152,6 +159,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Cancel { transfer } => transfers::cancel(&transfer, client, out).await,
         Command::Adopt { volumes, node } => adopt(&volumes, &node, client, out).await,
         Command::Forget { volume, node } => forget(&volume, node.as_ref(), client, out).await,
+        Command::Undelete(args) => undelete::run(&args, client, out).await,
         Command::Remove(args) => removal::run(&args, client, out).await,
     }
 }

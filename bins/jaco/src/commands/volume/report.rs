@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use jaco_api::model::{TransferKind, VolumeRef, VolumeTransfer};
+use jaco_api::model::{TransferKind, VolumeCopy, VolumeRef, VolumeTransfer};
 use jaco_client::Client;
 
 use super::follow::follow;
@@ -136,9 +136,11 @@ pub(super) async fn finish(
     if let Some(copy) = previous
         && copy.expires_at.is_some()
     {
+        let VolumeCopy { id, node, volumes, .. } = copy;
+        let volume = volumes.first().map_or("", |volume| &volume.id);
         out.say(&format!(
-            "The previous data stays on {} for a week; `jaco volume remove {}` deletes it.",
-            copy.node, copy.id
+            "The previous data stays on {node} for a week; `jaco volume remove {id}` deletes it, \
+             and `jaco volume restore {volume} --copy {id}` returns to it."
         ));
     }
     Ok(())

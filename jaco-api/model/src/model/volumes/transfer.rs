@@ -42,7 +42,7 @@ named_enum! {
         Backup = "backup",
         /// Writes the output of a command into a repository of backups.
         Dump = "dump",
-        /// Gives volumes the content of a backup.
+        /// Gives volumes the content of a backup, of a copy or of the trash.
         Restore = "restore",
         /// Starts the services of a lost node on their standing copy.
         Failover = "failover",
@@ -168,7 +168,7 @@ pub struct VolumeTransfer {
     pub volumes: Vec<VolumeRef>,
     /// The volume that a clone or an import replaces; the first one if there are several.
     pub destination: Option<VolumeRef>,
-    /// The copy that a clone reads instead of the volume.
+    /// The copy that a clone reads instead of the volume, or that a restore turns into volumes.
     pub source_copy: Option<String>,
     /// The copy that it writes.
     pub copy: String,

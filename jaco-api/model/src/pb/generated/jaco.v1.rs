@@ -10681,7 +10681,7 @@ pub struct StartTransfersRequest {
     /// The id of the volume that a clone or a restore replaces or creates.
     #[prost(string, optional, tag = "5")]
     pub destination: ::core::option::Option<::prost::alloc::string::String>,
-    /// The copy that a clone reads instead of the volume itself.
+    /// The copy that a clone reads instead of the volume itself. Since 0.1.3, a restore may read one too.
     #[prost(string, optional, tag = "6")]
     pub copy: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, tag = "7")]
@@ -10703,6 +10703,9 @@ pub struct StartTransfersRequest {
     /// Extends an export to the volumes that must be of one instant with the named one.
     #[prost(bool, tag = "13")]
     pub group: bool,
+    /// Makes a restore read the trash.
+    #[prost(bool, tag = "14")]
+    pub trash: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartTransfersResponse {

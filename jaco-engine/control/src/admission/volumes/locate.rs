@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName, ServiceDefinition,
-        ServiceName, network_address,
+        CopyRole, DeploymentDefinition, FILE_VOLUME_PREFIX, MountSource, NodeId, NodeName,
+        ServiceDefinition, ServiceName, network_address,
     },
 };
 
@@ -141,6 +141,7 @@ impl StorageChoice<'_> {
         }
 
         if found.is_empty() {
+            self.mention_earlier_data(wanted);
             return self.check_absent(wanted);
         }
         let Some(chosen) = self.choose_node(wanted, &found)? else { return Ok(()) };
@@ -241,6 +242,25 @@ impl StorageChoice<'_> {
             spare,
             ..record
         });
+    }
+
+    /// Warns if a volume starts empty although the cluster has data of a namesake.
+    fn mention_earlier_data(&mut self, WantedVolume { name, id, .. }: &WantedVolume<'_>) {
+        if self.state.volume(name).is_some() || self.state.is_awaited_volume(name) {
+            return;
+        }
+
+        let copies = || self.state.copies().filter(|copy| copy.find_volume(id).is_some());
+        let hint = if copies().any(|copy| copy.role == CopyRole::Trash) {
+            format!("`jaco volume undelete {id}` brings it back from the trash")
+        } else if let Some(copy) = copies().find(|copy| copy.is_listed()) {
+            format!("`jaco volume restore {id} --copy {}` brings it back", copy.id)
+        } else if self.facts.backed_up.contains(id) {
+            format!("`jaco volume restore {id}` brings its last backup back")
+        } else {
+            return;
+        };
+        self.warn(format!("{id} starts empty, although there is earlier data of that name"), hint);
     }
 
     /// Checks a volume that no node has reported.

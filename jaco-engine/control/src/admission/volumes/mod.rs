@@ -14,6 +14,7 @@ mod named;
 pub(super) mod owners;
 mod protection;
 mod recovery;
+mod reinstate;
 mod stores;
 pub(super) mod transfer_options;
 pub(super) mod transfer_review;
@@ -51,6 +52,8 @@ pub(crate) struct StorageFacts {
     pub(crate) listings: BTreeMap<Digest, Listing>,
     /// The sent files that the caller may name; `None` if it may name any.
     pub(crate) sent_files: Option<BTreeSet<Digest>>,
+    /// The ids of the deployment's volumes that have backups, if the apply may create volumes.
+    pub(crate) backed_up: BTreeSet<String>,
     /// The name of the project in Docker Compose, in the form of a deployment's name; empty if it is unknown.
     pub(crate) compose_project: String,
     /// True if the deployment has its name only from a directory.

@@ -6,7 +6,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
         CopyRole, Feature, Node, NodeId, NodeName, Timestamp, TransferKind, VolumeBackup,
-        VolumeRef, VolumeTransfer,
+        VolumeCopy, VolumeRef, VolumeTransfer,
     },
 };
 
@@ -17,7 +17,7 @@ use crate::{
         failover::plan_failover,
         transfers::{rank_targets, refuse_target},
     },
-    state::{DataGroup, VolumeRecord},
+    state::{DataGroup, StorageCondition, VolumeRecord},
 };
 
 impl<'a> TransferPlanner<'a> {
@@ -49,6 +49,12 @@ impl<'a> TransferPlanner<'a> {
 
     pub(crate) fn plan_promotion(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
+        if let Some(copy) = self.find_copy_of_lost(id) {
+            let mut transfer = self.plan_reinstatement(id, &copy.id)?;
+            transfer.reason = copy.taken_at.map(|at| format!("its data is from {at}"));
+            return Ok(transfer);
+        }
+
         let record = self.find(id, NodeOption::Absent)?;
         let from = state.node_name(record.volume.node);
         if !state.is_down(&from) {
@@ -76,6 +82,18 @@ impl<'a> TransferPlanner<'a> {
 
         permit_volumes(state, self.who, &transfer.volumes)?;
         Ok(transfer)
+    }
+
+    /// Returns the newest copy of a volume that is missing or was given up. There is no node to
+    /// fence then, so its promotion is a restore.
+    fn find_copy_of_lost(&self, id: &str) -> Option<&'a VolumeCopy> {
+        let state = self.state;
+        let copy = state.find_newest_copy(id)?;
+        let name = &copy.find_volume(id)?.name;
+
+        let is_lost = state.find_placeholder(name).is_some()
+            || state.used_volume(name).is_none_or(|own| own.condition == StorageCondition::Missing);
+        (is_lost && state.supports(Feature::DataLineage)).then_some(copy)
     }
 
     /// Plans the restore of all volumes of a backup, or only of the volume `id` into a
@@ -160,7 +178,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     fn find_record(&self, name: &str) -> Option<&'a VolumeRecord> {
-        self.state.volume_records_named(name).map(|record| &**record).find(|record| !record.spare)
+        self.state.used_volume(name)
     }
 
     fn find_destination(&self, id: &str, nearest: &NodeName) -> Result<VolumeRef, ApiError> {
@@ -203,7 +221,7 @@ impl<'a> TransferPlanner<'a> {
     }
 
     /// Finds the services that use volumes or wait for them. The volumes need not exist.
-    fn gather_group(&self, volumes: &[VolumeRef]) -> DataGroup<'a> {
+    pub(super) fn gather_group(&self, volumes: &[VolumeRef]) -> DataGroup<'a> {
         let mut ids = BTreeSet::new();
         for VolumeRef { name, .. } in volumes {
             if let Some(record) = self.find_record(name) {

@@ -33,6 +33,7 @@ pub(crate) fn check_transfer_options(
         request_id: _,
         allow: _,
         only,
+        trash,
         group,
         from,
         to,
@@ -45,11 +46,20 @@ pub(crate) fn check_transfer_options(
     check("from", names_node(from), &[Move, Export, Clone])?;
     check("to", names_node(to), &[Move, Import, Clone, Restore])?;
     check("destination", destination.is_some(), &[Clone, Restore])?;
-    check("copy", copy.is_some(), &[Clone])?;
+    check("copy", copy.is_some(), &[Clone, Restore])?;
+    check("trash", *trash, &[Restore])?;
     check("only", *only, &[Clone])?;
     check("group", *group, &[Export])?;
     check("at", at.is_some(), &[Restore])?;
-    check("partial", *partial, &[Restore])
+    check("partial", *partial, &[Restore])?;
+
+    // The restore of a copy renames directories on the copy's node, and reads no backup.
+    let is_of_backup = names_node(to) || destination.is_some() || at.is_some() || *partial;
+    if kind == Restore && (copy.is_some() || *trash) && is_of_backup {
+        let message = "the restore of a copy takes none of the options for a backup";
+        return Err(ApiError::new(ErrorCode::ValidationFailed, message));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

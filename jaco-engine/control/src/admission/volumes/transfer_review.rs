@@ -19,6 +19,7 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
         }
         TransferKind::Restore => {
             review.check_restored();
+            review.check_undeleted();
             review.check_newer_copy();
             review.check_directories(&transfer.volumes);
         }
@@ -102,6 +103,26 @@ impl TransferReview<'_> {
         let hint = "a database may not start on volumes of different instants; choose data that \
                     has all of them";
         self.warnings.push(Hazard::VolumeLeftOut.to_warning(message, hint.to_owned()));
+    }
+
+    /// Asks before the trash replaces volumes. Unlike a restore, its command does not say so.
+    fn check_undeleted(&mut self) {
+        let source = self.transfer.source_copy.as_ref().and_then(|id| self.state.copy(id));
+        if source.is_none_or(|copy| copy.role != CopyRole::Trash) {
+            return;
+        }
+
+        let mut replaced = self.transfer.volumes.clone();
+        replaced
+            .retain(|volume| self.state.used_volume(&volume.name).is_some_and(|v| v.has_data()));
+        if !replaced.is_empty() {
+            let message = format!(
+                "the trash would replace the current data of {}",
+                VolumeRef::join(&replaced)
+            );
+            let hint = "the replaced data stays for a week".to_owned();
+            self.warnings.push(Hazard::VolumeReplaced.to_warning(message, hint));
+        }
     }
 
     /// Names a standing copy that has more of the lost data than the backup.

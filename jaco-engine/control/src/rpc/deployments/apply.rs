@@ -18,7 +18,12 @@ use crate::{
         VolumeQuery,
     },
     command::STORAGE_CHANGED,
-    rpc::{Api, Membership, files::contents, images, volumes::inventories},
+    rpc::{
+        Api, Membership,
+        files::contents,
+        images,
+        volumes::{backups::list_backed_up, inventories},
+    },
     state::State,
 };
 
@@ -85,6 +90,10 @@ async fn try_apply(
         named_after_directory: message.named_after_directory,
         ..collect_facts(api, membership, who, &requested).await
     };
+    let state = membership.state.newest();
+    if requested.creates_volumes(&state) {
+        facts.backed_up = list_backed_up(api, &state, who, requested.deployment()).boxed().await;
+    }
     // A dry run has not sent its files.
     if message.dry_run {
         facts.sent_files = None;

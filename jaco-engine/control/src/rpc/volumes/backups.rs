@@ -2,7 +2,7 @@
 //!
 //! The repositories are the only list of them, because a restored state lacks the newer ones.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use jaco_api::{
@@ -11,6 +11,7 @@ use jaco_api::{
         BackupTarget, DeploymentName, Node, Principal, Timestamp, VolumeBackup, VolumeBackupList,
     },
 };
+use tokio::time::timeout;
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
@@ -21,9 +22,10 @@ use crate::{
 
 /// The time in which a node has reached a store, or has given up.
 const STORE_TIMEOUT: Duration = Duration::from_secs(120);
+const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the data of a node, unless the node is known to be down.
-fn reach(api: &Arc<Api>, state: &State, node: &Node) -> Result<Arc<dyn VolumeData>, ApiError> {
+fn reach(api: &Api, state: &State, node: &Node) -> Result<Arc<dyn VolumeData>, ApiError> {
     if state.is_down(&node.name) {
         return Err(ApiError::new(ErrorCode::NodeUnreachable, format!("{} is down", node.name)));
     }
@@ -31,7 +33,7 @@ fn reach(api: &Arc<Api>, state: &State, node: &Node) -> Result<Arc<dyn VolumeDat
 }
 
 async fn list_on_node(
-    api: &Arc<Api>,
+    api: &Api,
     state: &State,
     node: &Node,
     query: &BackupListQuery,
@@ -40,7 +42,7 @@ async fn list_on_node(
     with_time_limit(STORE_TIMEOUT, node, data.list_backups(query)).await
 }
 
-async fn test_on_node(api: &Arc<Api>, state: &State, node: &Node) -> Result<Vec<String>, ApiError> {
+async fn test_on_node(api: &Api, state: &State, node: &Node) -> Result<Vec<String>, ApiError> {
     let data = reach(api, state, node)?;
     with_time_limit(STORE_TIMEOUT, node, data.test_targets()).await
 }
@@ -74,7 +76,7 @@ fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
 
 /// Lists the backups of one volume, or all that the caller may see.
 pub(super) async fn list(
-    api: &Arc<Api>,
+    api: &Api,
     state: &State,
     who: &Principal,
     volume: Option<&str>,
@@ -88,7 +90,7 @@ pub(super) async fn list(
 }
 
 async fn list_of_volume(
-    api: &Arc<Api>,
+    api: &Api,
     state: &State,
     who: &Principal,
     id: &str,
@@ -105,12 +107,28 @@ async fn list_of_volume(
     Ok(found)
 }
 
-/// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
-async fn read_repositories(
-    api: &Arc<Api>,
+/// Returns the ids of a deployment's volumes that have backups. It is only for a warning, so a slow
+/// repository does not hold the caller up.
+pub(in crate::rpc) async fn list_backed_up(
+    api: &Api,
     state: &State,
-    deployments: &[String],
-) -> VolumeBackupList {
+    who: &Principal,
+    deployment: &DeploymentName,
+) -> BTreeSet<String> {
+    // Nothing is backed up without a recovery key.
+    if state.backup_settings().recipients.is_empty() {
+        return BTreeSet::new();
+    }
+
+    let patterns = [deployment.to_string()];
+    let found = timeout(WARNING_TIMEOUT, read_repositories(api, state, &patterns)).await;
+    let mut backups = found.unwrap_or_default().backups;
+    backups.retain(|backup| may_read_backup(state, who, backup));
+    backups.into_iter().flat_map(|backup| backup.volumes).map(|stored| stored.volume.id).collect()
+}
+
+/// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
+async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> VolumeBackupList {
     let has_bucket = matches!(state.backup_settings().volume_target, Some(BackupTarget::Bucket(_)));
     let on_disks = BackupListQuery { deployments: deployments.to_vec(), in_bucket: false };
     let in_bucket = BackupListQuery { deployments: deployments.to_vec(), in_bucket: true };
@@ -174,7 +192,7 @@ pub(super) struct ChosenBackup {
 /// Finds the backup that a query selects. It never takes an older backup in place of one that is
 /// out of reach, or of the other kind.
 pub(super) async fn choose(
-    api: &Arc<Api>,
+    api: &Api,
     state: &State,
     who: &Principal,
     query: &BackupQuery<'_>,
@@ -231,7 +249,7 @@ pub(super) async fn choose(
 }
 
 /// Makes all nodes that are up try the targets, and returns these.
-pub(super) async fn test_targets(api: &Arc<Api>, state: &State) -> Result<Vec<String>, ApiError> {
+pub(super) async fn test_targets(api: &Api, state: &State) -> Result<Vec<String>, ApiError> {
     let nodes = state.nodes().filter(|node| !state.is_down(&node.name));
     let requests: Vec<_> = nodes.map(|node| test_on_node(api, state, node)).collect();
 

@@ -1,6 +1,6 @@
 //! `jaco.v1.Resources`.
 
-mod backups;
+pub(super) mod backups;
 pub(super) mod data;
 pub(super) mod inventories;
 mod planning;

@@ -47,9 +47,11 @@ impl TransferService {
                 let record = planner.find(id, NodeOption::From)?;
                 return Ok(vec![self.plan_move(planner, record).await?]);
             }
-            TransferKind::Restore => {
-                return Ok(vec![self.plan_restore(planner, id, request).await?]);
-            }
+            TransferKind::Restore => match request.copy.as_deref() {
+                copy if request.trash => planner.plan_undelete(id, copy)?,
+                Some(copy) => planner.plan_reinstatement(id, copy)?,
+                None => return Ok(vec![self.plan_restore(planner, id, request).await?]),
+            },
             TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?,
             TransferKind::Failover => planner.plan_promotion(id)?,
             TransferKind::Export => {

@@ -91,7 +91,7 @@ fn name_step(row: &VolumeTransfer, role: TransferRole) -> String {
         TransferStep::Report(TransferEvent::Begin) => "begin",
         TransferStep::Report(TransferEvent::Stop) => "stop",
         TransferStep::Report(TransferEvent::Resume) => "resume",
-        TransferStep::CheckStandingCopy => "check copy",
+        TransferStep::CheckCopy => "check copy",
         TransferStep::Send(_) => "send",
         TransferStep::Extract { .. } => "extract",
         TransferStep::Archive(BackupContent::Files) => "archive files",

@@ -108,6 +108,19 @@ pub(super) fn describe_awaited(state: &State, volume: &VolumeRef) -> String {
         );
     }
 
+    let backed_up_at = state.backup_status(&volume.name).and_then(|status| status.taken_at);
+    if let Some(copy) = state.find_newest_copy(&volume.name)
+        && state.supports(Feature::DataLineage)
+        && copy.taken_at >= backed_up_at
+    {
+        return format!(
+            "its lost data: run `jaco volume promote {id}` for the copy on {}, \
+             `jaco volume restore {id}` for the last backup, or `jaco volume forget {id}` to \
+             start empty",
+            copy.node
+        );
+    }
+
     format!(
         "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
     )

@@ -288,6 +288,18 @@ fn remove_with_main(tx: &mut Transaction<'_>, replica: &Replica) {
     }
 }
 
+/// Removes the replicas that need a volume of a node.
+pub(super) fn remove_users(tx: &mut Transaction<'_>, name: &str, node: NodeId) {
+    let users = tx.view().replicas_on(node).filter(|replica| {
+        replica.intent == Intent::Run
+            && !replica.is_completed()
+            && tx.view().mounts_volume(replica, name)
+    });
+    for replica in users.cloned().collect::<Vec<_>>() {
+        remove_with_main(tx, &replica);
+    }
+}
+
 /// Makes a recorded volume the one that its services use. Volumes of the same name on other nodes become spares, and their
 /// replicas stop. Global services, network volumes and files have one on each node instead.
 pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
@@ -310,13 +322,7 @@ pub(super) fn select(tx: &mut Transaction<'_>, record: &VolumeRecord) {
         if others.iter().any(is_at_hand) { FormerData::Kept } else { FormerData::OutOfReach };
 
     for other in others {
-        let there = tx.view().replicas_on(other.volume.node);
-        let users = there.filter(|r| {
-            r.intent == Intent::Run && !r.is_completed() && tx.view().mounts_volume(r, name)
-        });
-        for replica in users.cloned().collect::<Vec<_>>() {
-            remove_with_main(tx, &replica);
-        }
+        remove_users(tx, name, other.volume.node);
         if other.confirmed {
             tx.put_volume_record(VolumeRecord { spare: true, ..VolumeRecord::clone(&other) });
         } else {

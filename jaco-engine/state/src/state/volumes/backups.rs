@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    Feature, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
 };
 
-use crate::state::State;
+use crate::state::{State, VolumeRecord};
 
 impl State {
     /// Lists the results of the backups of all volumes.
@@ -48,6 +48,12 @@ impl State {
     /// Returns whether services wait for a restore of a volume.
     pub fn is_awaited_volume(&self, name: &str) -> bool {
         self.backup_status(name).is_some_and(|status| !status.awaited_by.is_empty())
+    }
+
+    /// Returns the row that a volume has got on some node while its services wait for its data.
+    pub fn find_placeholder(&self, name: &str) -> Option<&VolumeRecord> {
+        let is_awaited = self.is_awaited_volume(name) && self.supports(Feature::DataLineage);
+        self.used_volume(name).filter(|record| is_awaited && !record.confirmed)
     }
 
     /// Returns a volume whose restore a replica waits for.

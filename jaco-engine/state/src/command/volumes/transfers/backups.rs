@@ -77,11 +77,24 @@ pub(super) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName) {
 }
 
 fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
-    if state.backup_status(&record.volume.name).is_some_and(|status| status.count > 0) {
+    let volume = state.volume_ref(record);
+    let status = state.backup_status(&volume.name).filter(|status| status.count > 0);
+
+    if state.supports(Feature::DataLineage) {
+        let mut restores = state.transfers().filter(|t| t.kind.is_recovery() && t.is_undecided());
+        if restores.any(|restore| restore.volumes.iter().any(|own| own.name == volume.name)) {
+            return true;
+        }
+
+        // Many images declare volumes that they never write to.
+        if state.is_anonymous(&volume) && status.is_some_and(|status| status.bytes == 0) {
+            return false;
+        }
+    }
+    if status.is_some() {
         return true;
     }
 
     // A restored cluster does not know the backups that are newer than its own.
-    state.is_former_member(record.volume.node)
-        && state.backup_policy(&state.volume_ref(record)).schedule.is_some()
+    state.is_former_member(record.volume.node) && state.backup_policy(&volume).schedule.is_some()
 }

@@ -231,11 +231,14 @@ pub(in crate::command) fn forget_node(tx: &mut Transaction<'_>, node: &NodeName)
     let open: Vec<_> = tx.view().transfers().filter(needs_node).cloned().collect();
 
     for mut transfer in open {
-        let is_taking_over = transfer.kind.is_recovery()
-            && transfer.phase == TransferPhase::Installing
-            && transfer.to != *node;
-        if is_taking_over {
-            // Its copy is becoming the volume, and may be all that is left.
+        // A copy that is becoming the volume may be all that is left, and a restore needs no source.
+        let is_restore =
+            transfer.kind == TransferKind::Restore && tx.view().supports(Feature::DataLineage);
+        let continues = match transfer.phase {
+            TransferPhase::Installing => transfer.kind.is_recovery(),
+            _ => is_restore && transfer.is_undecided(),
+        };
+        if continues && transfer.to != *node {
             transfer.from = transfer.to.clone();
             tx.put_transfer(transfer);
         } else if transfer.is_undecided() {

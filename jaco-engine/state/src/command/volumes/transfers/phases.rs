@@ -63,6 +63,7 @@ fn begin(
 
     match transfer.kind {
         TransferKind::Dump => Ok(TransferPhase::Archiving),
+        TransferKind::Restore if transfer.source_copy.is_some() => Ok(TransferPhase::Ready),
         TransferKind::Failover => {
             recovery::begin_failover(tx, transfer)?;
             Ok(TransferPhase::Installing)

@@ -1,10 +1,14 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Feature, NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{fail, reject, switch};
 use crate::{
-    command::{placing, rejection::Rejection},
+    command::{
+        placing,
+        rejection::Rejection,
+        volumes::{leftovers, records::remove_users},
+    },
     scheduler::{failover::plan_failover, lost::FENCE_MARGIN},
     state::{ReplicaVolume, Transaction},
 };
@@ -73,6 +77,17 @@ pub(super) fn switch(
     let judge = |volume: &VolumeRef| switch::judge_former_data(tx.view(), transfer, &volume.name);
     let former: Vec<_> = transfer.volumes.iter().map(judge).collect();
 
+    // An anonymous volume that is deleted or given up no longer belongs to its replica.
+    let is_detached = |volume: &&VolumeRef| {
+        let state = tx.view();
+        let is_new = state.supports(Feature::DataLineage) && state.volume(&volume.name).is_none();
+        is_new || state.is_awaited_volume(&volume.name)
+    };
+    let detached: Vec<_> = transfer.volumes.iter().filter(is_detached).collect();
+
+    for volume in &transfer.volumes {
+        release_placeholder(tx, transfer, volume);
+    }
     let moves = transfer.from != transfer.to;
     if moves {
         // The data is already installed, so the target must repeat its report, and not give up.
@@ -80,13 +95,36 @@ pub(super) fn switch(
             .map_err(|refusal| Rejection::conflict(refusal.error.message))?;
     }
 
-    for volume in &transfer.volumes {
-        if tx.view().is_awaited_volume(&volume.name) {
-            attach_anonymous_volume(tx, volume, to);
-        }
+    for volume in detached {
+        attach_anonymous_volume(tx, volume, to);
     }
     switch::record_filled(tx, transfer, &transfer.volumes, &former)?;
     Ok(if moves { TransferPhase::Retiring } else { TransferPhase::Done })
+}
+
+/// Takes waiting services off a node that is no part of their recovery, so that they are placed
+/// beside their data.
+fn release_placeholder(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, volume: &VolumeRef) {
+    let state = tx.view().clone();
+    let Some(placeholder) = state.find_placeholder(&volume.name) else { return };
+    let node = placeholder.volume.node;
+    if [&transfer.from, &transfer.to].contains(&&state.node_name(node)) {
+        return;
+    }
+
+    // Other data binds the services to that node, so the restored volume becomes a spare.
+    let group = state.data_group(placeholder).volumes;
+    let records = || group.iter().filter_map(|member| state.volume_record(&member.name, node));
+    if records().any(|record| record.confirmed) {
+        return;
+    }
+
+    for record in records() {
+        remove_users(tx, &record.volume.name, node);
+    }
+    for record in records() {
+        leftovers::remove_volume(tx, &record.volume.name, node);
+    }
 }
 
 /// Gives a restored volume back to its replica, if it is an anonymous one.

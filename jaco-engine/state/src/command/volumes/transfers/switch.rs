@@ -47,14 +47,18 @@ pub(super) fn check_source(state: &State, transfer: &VolumeTransfer) -> Result<(
 }
 
 fn is_on_source(state: &State, transfer: &VolumeTransfer, volume: &VolumeRef) -> bool {
-    if let Some(copy) = &transfer.source_copy {
-        return state.copy(copy).is_some();
+    if transfer.source_copy.as_ref().is_some_and(|copy| state.copy(copy).is_none()) {
+        return false;
     }
 
-    // An import reads no volume, and a restore may create one.
     match transfer.kind {
-        TransferKind::Import => true,
+        // A restore may create a volume, or fill one that only holds the place of lost data.
         TransferKind::Restore if state.volume(&volume.name).is_none() => true,
+        TransferKind::Restore if state.find_placeholder(&volume.name).is_some() => true,
+        TransferKind::Restore => state.live_volume(&volume.name, &transfer.from).is_some(),
+        // These read no volume.
+        TransferKind::Import => true,
+        _ if transfer.source_copy.is_some() => true,
         _ => state.live_volume(&volume.name, &transfer.from).is_some(),
     }
 }
@@ -324,7 +328,16 @@ fn describe_new_volume(volume: &VolumeRef, node: NodeId) -> VolumeRecord {
 /// Removes the row of an installed copy, and frees services from the hosts whose directories it has
 /// replaced.
 fn consume_copy(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
-    tx.discard_copy(&transfer.copy, DeletionCause::Installed);
+    // A restore may take only some of the volumes in an existing copy.
+    let is_left = |own: &VolumeRef| transfer.volumes.iter().all(|volume| volume.name != own.name);
+    let has_rest = transfer.source_copy.as_ref() == Some(&transfer.copy)
+        && tx.view().copy(&transfer.copy).is_some_and(|copy| copy.volumes.iter().any(is_left));
+    if has_rest {
+        tx.edit_copy(&transfer.copy, |copy| copy.volumes.retain(is_left));
+    } else {
+        tx.discard_copy(&transfer.copy, DeletionCause::Installed);
+    }
+
     if !transfer.all_volumes().any(|volume| is_host_path(&volume.name)) {
         return;
     }

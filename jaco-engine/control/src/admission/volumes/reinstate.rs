@@ -1,0 +1,198 @@
+//! Plans the restores that turn a copy or the trash into volumes. They happen on the node of that
+//! data, and only rename directories.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode, ErrorSubcode},
+    model::{DeploymentPhase, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
+};
+
+use super::{
+    commands::require_lineages,
+    transfers::{TransferPlanner, find_copied, permit_volumes, refuse},
+    trash::list_trash,
+};
+use crate::{
+    scheduler::transfers::{refuse_new_target, refuse_target},
+    state::{DataGroup, VolumeRecord},
+};
+
+impl<'a> TransferPlanner<'a> {
+    /// Plans to bring a volume back from the trash: from its last deletion, unless a copy is named.
+    pub(crate) fn plan_undelete(
+        &self,
+        id: &str,
+        copy: Option<&str>,
+    ) -> Result<VolumeTransfer, ApiError> {
+        require_lineages(self.state, "keep deleted volumes in a trash")?;
+        let mut trash = list_trash(self.state, self.who);
+        trash.retain(|own| own.find_volume(id).is_some() && copy.is_none_or(|copy| copy == own.id));
+
+        // Trash with a remark was a spare or a copy, and not the volume in use.
+        trash.sort_by_key(|own| own.reason.is_none());
+        let Some(newest) = trash.pop() else {
+            return Err(refuse(
+                ErrorSubcode::CopyNotFound,
+                format!("the trash has no volume {id}"),
+                "`jaco volume list --trash` shows the trash, and `jaco volume backups` the backups",
+            ));
+        };
+
+        let mut transfer = self.plan_reinstatement(id, &newest.id)?;
+        if !trash.is_empty() {
+            transfer.warnings.push(format!(
+                "the trash has other data of {id} too; `jaco volume list --trash` shows it, and \
+                 `--copy` selects it"
+            ));
+        }
+        Ok(transfer)
+    }
+
+    /// Plans to turn a volume in a copy into the volume, together with those that belong to it.
+    pub(crate) fn plan_reinstatement(
+        &self,
+        id: &str,
+        copy: &str,
+    ) -> Result<VolumeTransfer, ApiError> {
+        let state = self.state;
+        require_lineages(state, "restore copies")?;
+        let (copy, named) = find_copied(state, self.who, copy, id)?;
+
+        let replaced = self.find_replaced(named);
+        let from = replaced.map_or(copy.node.clone(), |record| state.node_name(record.volume.node));
+        let volumes = self.select_reinstated(copy, named, replaced);
+        permit_volumes(state, self.who, &volumes)?;
+        for volume in &volumes {
+            self.check_namesakes(copy, volume)?;
+            self.check_path(volume, &from)?;
+        }
+
+        let group = self.gather_group(&volumes);
+        if let Some(reason) = self.find_obstacle(copy, &group, replaced) {
+            let message = format!("cannot restore {} on {}: {reason}", named.id, copy.node);
+            return Err(refuse(
+                ErrorSubcode::TargetUnsuitable,
+                message,
+                suggest_clone(copy, named),
+            ));
+        }
+
+        let mut transfer =
+            VolumeTransfer::new(self.seed, TransferKind::Restore, volumes, from, copy.node.clone());
+        transfer.copy.clone_from(&copy.id);
+        transfer.source_copy = Some(copy.id.clone());
+        transfer.consistency = copy.consistency;
+        transfer.services = group.service_ids();
+        Ok(transfer)
+    }
+
+    /// Returns the row of a volume, unless it only holds the place of lost data.
+    fn find_replaced(&self, volume: &VolumeRef) -> Option<&'a VolumeRecord> {
+        if self.state.find_placeholder(&volume.name).is_some() {
+            return None;
+        }
+        self.state.used_volume(&volume.name)
+    }
+
+    /// Returns the named volume, and the others in its copy that replace nothing or belong to it.
+    fn select_reinstated(
+        &self,
+        copy: &VolumeCopy,
+        named: &VolumeRef,
+        replaced: Option<&VolumeRecord>,
+    ) -> Vec<VolumeRef> {
+        let state = self.state;
+        let companions = match replaced {
+            Some(record) if state.node_name(record.volume.node) == copy.node => {
+                state.instant_group(record).volumes
+            }
+            // Volumes that change their node must take along all that is placed with them.
+            Some(record) => state.data_group(record).volumes,
+            None => Vec::new(),
+        };
+
+        let others = copy.volumes.iter().filter(|other| {
+            let belongs = companions.iter().any(|companion| companion.name == other.name);
+            *other != named && (belongs || self.find_replaced(other).is_none())
+        });
+        std::iter::once(named).chain(others).cloned().collect()
+    }
+
+    /// Refuses a volume that is still being deleted, or whose id or name now stands for another.
+    fn check_namesakes(&self, copy: &VolumeCopy, volume: &VolumeRef) -> Result<(), ApiError> {
+        let state = self.state;
+        let VolumeRef { id, name, deployment } = volume;
+
+        let phase = state.deployment(deployment).map(|deployment| &deployment.phase);
+        if phase == Some(&DeploymentPhase::Deleting { volumes: true })
+            || state.volume_records_named(name).any(|record| record.volume.removing)
+        {
+            return Err(ApiError::new(ErrorCode::Conflict, format!("{id} is still being deleted"))
+                .with("hint", "try again when `jaco volume list` no longer shows it"));
+        }
+
+        let is_namesake = |record: &VolumeRecord| {
+            if record.volume.name == *name {
+                record.volume.deployment != *deployment
+            } else {
+                state.volume_id(record) == *id
+            }
+        };
+        if state.volume_records().any(|record| !record.spare && is_namesake(record)) {
+            let message = format!("{id} or its name {name} now stands for another volume");
+            return Err(refuse(
+                ErrorSubcode::TargetUnsuitable,
+                message,
+                suggest_clone(copy, volume),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the reason why the services of a group could not run on the node of a copy.
+    fn find_obstacle(
+        &self,
+        copy: &VolumeCopy,
+        group: &DataGroup<'_>,
+        replaced: Option<&VolumeRecord>,
+    ) -> Option<String> {
+        let state = self.state;
+        let node = state.node_named(&copy.node)?;
+        if state.is_down(&node.name) {
+            return Some("it is down".to_owned());
+        }
+        if replaced.is_some_and(|record| record.volume.node == node.id) {
+            return None;
+        }
+
+        let placed = replaced.map(|record| state.data_group(record).volumes).unwrap_or_default();
+        let mounted = group.services.iter().flat_map(|(.., own)| own.schedule.local_volumes());
+        for name in placed.iter().map(|volume| &volume.name).chain(mounted) {
+            let is_restored = group.volumes.iter().any(|volume| volume.name == *name);
+            if let Some(record) = state.used_volume(name)
+                && (record.confirmed || replaced.is_some())
+                && record.volume.node != node.id
+                && !is_restored
+            {
+                let there = state.node_name(record.volume.node);
+                return Some(format!(
+                    "its services also use {} on {there}",
+                    state.volume_id(record)
+                ));
+            }
+        }
+
+        if group.services.iter().any(|(.., own)| own.schedule.is_global()) && replaced.is_some() {
+            return Some("a global service has its own volume on each node".to_owned());
+        }
+        if replaced.is_some() {
+            refuse_new_target(state, group, node)
+        } else {
+            refuse_target(state, group, node)
+        }
+    }
+}
+
+fn suggest_clone(copy: &VolumeCopy, volume: &VolumeRef) -> String {
+    let id = &volume.id;
+    format!("`jaco volume clone {id} {id} --copy {}` copies the data instead", copy.id)
+}
