@@ -71,7 +71,7 @@ pub use images::{ClusterImages, ImageLayers, ImageTransfer, PushedImage};
 pub use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
     manifest::{ComposeFiles, Diagnostic, Severity},
-    model::{self, CopyId, Hazard, TransferId, VolumeId},
+    model::{self, CopyId, Hazard, TransferId, VolumeBackupId, VolumeId},
 };
 pub use local_file::FileError;
 // For the command line, which writes other files in the same way.

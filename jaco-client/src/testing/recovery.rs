@@ -1,8 +1,12 @@
 //! The trash and the backups of the fake cluster.
 
-use jaco_api::pb::{
-    self, deploy_server::Deploy, resources_server::Resources,
-    volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers,
+use jaco_api::{
+    error::{ApiError, ErrorSubcode},
+    model::BackupChange,
+    pb::{
+        self, deploy_server::Deploy, resources_server::Resources,
+        volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers,
+    },
 };
 use tonic::{Request, Response};
 
@@ -47,5 +51,26 @@ impl VolumeRecovery for FakeCluster {
             return Ok(Response::new(pb::RemoveVolumeResponse {}));
         }
         Resources::remove_volume(self, r).await
+    }
+
+    async fn change_backup(&self, r: Request<pb::ChangeBackupRequest>) -> Answer<pb::VolumeBackup> {
+        let pb::ChangeBackupRequest { volume, backup, change } = r.get_ref();
+        let prefix = backup.as_deref().unwrap_or_default();
+
+        self.answer(&r, format!("{change} backup of {volume} {prefix}"), |_| {
+            self.edit_transfers(|tables| {
+                let found = tables.backups.iter().rposition(|own| own.id.starts_with(prefix));
+                let at = found.ok_or_else(|| {
+                    let message = format!("{volume} has no backup {prefix:?}");
+                    ApiError::from_subcode(ErrorSubcode::BackupNotFound, message)
+                })?;
+
+                if change == BackupChange::Remove.as_str() {
+                    return Ok(tables.backups.remove(at));
+                }
+                tables.backups[at].kept = change == BackupChange::Keep.as_str();
+                Ok(tables.backups[at].clone())
+            })
+        })
     }
 }

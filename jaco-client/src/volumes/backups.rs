@@ -3,8 +3,14 @@
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use jaco_api::{
-    model::{NodeName, ProtectionGap, TransferKind, VolumeBackupList, VolumeTransfer},
-    pb::{self, volume_transfers_client::VolumeTransfersClient},
+    model::{
+        BackupChange, NodeName, ProtectionGap, TransferKind, VolumeBackup, VolumeBackupId,
+        VolumeBackupList, VolumeTransfer,
+    },
+    pb::{
+        self, volume_recovery_client::VolumeRecoveryClient,
+        volume_transfers_client::VolumeTransfersClient,
+    },
 };
 
 use super::{
@@ -39,6 +45,52 @@ impl VolumeHandle {
         self.client.volume_backups(Some(self.id.as_str())).await
     }
 
+    /// Keeps a backup for good, by default the newest one, and returns it.
+    ///
+    /// # Errors
+    /// The subcode `backup_not_found`, or `version_mismatch` before 0.1.3.
+    pub async fn keep_backup(
+        &self,
+        backup: Option<&VolumeBackupId>,
+    ) -> Result<VolumeBackup, Error> {
+        self.change_backup(backup, BackupChange::Keep).await
+    }
+
+    /// Leaves a kept backup to the retention rules again, and returns it.
+    ///
+    /// # Errors
+    /// The subcode `backup_not_found`, or `permission_denied` unless the caller is an administrator.
+    pub async fn release_backup(&self, backup: &VolumeBackupId) -> Result<VolumeBackup, Error> {
+        self.change_backup(Some(backup), BackupChange::Release).await
+    }
+
+    /// Deletes a backup **with all its volumes**, and returns it.
+    ///
+    /// # Errors
+    /// The same as [`release_backup`](Self::release_backup), or `conflict` if it is kept for good.
+    pub async fn remove_backup(&self, backup: &VolumeBackupId) -> Result<VolumeBackup, Error> {
+        self.change_backup(Some(backup), BackupChange::Remove).await
+    }
+
+    async fn change_backup(
+        &self,
+        backup: Option<&VolumeBackupId>,
+        change: BackupChange,
+    ) -> Result<VolumeBackup, Error> {
+        let request = pb::ChangeBackupRequest {
+            volume: self.id.to_string(),
+            backup: backup.map(ToString::to_string),
+            change: change.to_string(),
+        };
+        let changed = self
+            .client
+            .call(Idempotent::Yes, &request, |c, r| async move {
+                VolumeRecoveryClient::new(c).change_backup(r).await
+            })
+            .await?;
+        changed.try_into().map_err(Error::answer)
+    }
+
     /// Starts to **replace this volume** with its newest backup, and likewise the others to which
     /// its container writes. The services restart, on another node if theirs is down. The previous
     /// data stays for a week.
@@ -55,7 +107,8 @@ impl VolumeHandle {
     /// ```
     ///
     /// # Errors
-    /// The subcodes `backup_not_found`, `backup_unavailable` and `backup_is_dump`.
+    /// The subcodes `backup_not_found`, `backup_unavailable`, `backup_ambiguous` and
+    /// `backup_is_dump`, or `confirmation_required` for a hazard.
     pub async fn start_restore(&self, options: &RestoreOptions) -> Result<StartedTransfer, Error> {
         self.client.start_transfer(self.build_restore(options)).await
     }
@@ -112,7 +165,7 @@ impl VolumeHandle {
     }
 
     fn build_restore(&self, options: &RestoreOptions) -> pb::StartTransfersRequest {
-        let RestoreOptions { target_node, latest_time, backup_of, partial, allowed, copy } =
+        let RestoreOptions { target_node, latest_time, backup_of, partial, allowed, copy, backup } =
             options;
 
         // A request names the volume in the backup, and the replaced volume as its destination.
@@ -124,6 +177,7 @@ impl VolumeHandle {
             destination,
             at: latest_time.map(|time| time.0),
             partial: *partial,
+            backup: backup.as_ref().map(ToString::to_string),
             copy: copy.as_ref().map(ToString::to_string),
             allow: name_hazards(allowed),
             ..new_request(TransferKind::Restore, Some(backed_up))

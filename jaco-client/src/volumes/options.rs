@@ -1,6 +1,6 @@
 //! The options of the calls for volumes. Each type has only what its call honours.
 
-use jaco_api::model::{CopyId, Hazard, NodeName, Timestamp, VolumeId};
+use jaco_api::model::{CopyId, Hazard, NodeName, Timestamp, VolumeBackupId, VolumeId};
 
 /// The options of [`VolumeHandle::start_move`](crate::VolumeHandle::start_move).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -175,6 +175,7 @@ pub struct RestoreOptions {
     pub(super) partial: bool,
     pub(super) allowed: Vec<Hazard>,
     pub(super) copy: Option<CopyId>,
+    pub(super) backup: Option<VolumeBackupId>,
 }
 
 impl RestoreOptions {
@@ -223,6 +224,13 @@ impl RestoreOptions {
     #[must_use]
     pub fn with_copy(mut self, copy: impl Into<Option<CopyId>>) -> Self {
         self.copy = copy.into();
+        self
+    }
+
+    /// Uses this backup instead of the newest one.
+    #[must_use]
+    pub fn with_backup(mut self, backup: impl Into<Option<VolumeBackupId>>) -> Self {
+        self.backup = backup.into();
         self
     }
 }

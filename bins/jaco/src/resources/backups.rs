@@ -18,6 +18,22 @@ pub(crate) fn join_volumes(backup: &VolumeBackup) -> String {
     Vec::from_iter(backup.volumes.iter().map(|stored| &*stored.volume.id)).join(", ")
 }
 
+/// Names a backup, for the end of a sentence.
+pub(crate) fn describe_backup(backup: &VolumeBackup) -> String {
+    let VolumeBackup { id, taken_at, .. } = backup;
+    format!("backup {id:.ID_CHARS$} of {} from {taken_at}", join_volumes(backup))
+}
+
+fn describe_retention(backup: &VolumeBackup) -> &'static str {
+    if backup.is_kept {
+        "for good"
+    } else if backup.is_manual {
+        "30 days or more"
+    } else {
+        "by rule"
+    }
+}
+
 pub(crate) async fn run(
     volume: Option<&str>,
     client: &Client,
@@ -25,9 +41,11 @@ pub(crate) async fn run(
 ) -> Result<(), Error> {
     let list = client.volume_backups(volume).await?;
     out.result(&list.backups, |out| {
-        let mut table =
-            Table::new(&["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY"])
-                .with_optional(&["REPOSITORY", "ADDED"]);
+        // Scripts rely on the columns of 0.1.2.
+        let headers = ["BACKUP", "TIME", "VOLUMES", "KIND", "SIZE", "ADDED", "REPOSITORY", "KEPT"];
+        let columns = headers.len() - usize::from(out.table_width().is_none());
+        let mut table = Table::new(&headers[..columns]).with_optional(&["REPOSITORY", "ADDED"]);
+
         for backup in &list.backups {
             let kind = match backup.consistency {
                 _ if backup.is_dump => "dump",
@@ -36,18 +54,17 @@ pub(crate) async fn run(
             };
             let [size, added] = [backup.bytes(), backup.added_bytes].map(style::bytes);
             let id = backup.id.chars().take(ID_CHARS).collect();
-            table.row(
-                [
-                    id,
-                    backup.taken_at.to_string(),
-                    join_volumes(backup),
-                    kind.to_owned(),
-                    size,
-                    added,
-                    backup.location(),
-                ]
-                .map(Into::into),
-            );
+            let cells = [
+                id,
+                backup.taken_at.to_string(),
+                join_volumes(backup),
+                kind.to_owned(),
+                size,
+                added,
+                backup.location(),
+                describe_retention(backup).to_owned(),
+            ];
+            table.add_row(cells.into_iter().take(columns).map(Into::into));
         }
         let table = table.render(out);
         out.text(&table)

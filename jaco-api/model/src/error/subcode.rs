@@ -61,6 +61,8 @@ subcodes! {
     BackupNotFound = "backup_not_found" in TransferFailed;
     /// A repository that may have the requested backup cannot be read at the moment.
     BackupUnavailable = "backup_unavailable" in TransferFailed;
+    /// The request fits several backups, or the newest one may be of an empty namesake.
+    BackupAmbiguous = "backup_ambiguous" in TransferFailed;
     /// The backup is a dump, which only the database's own client can restore.
     BackupIsDump = "backup_is_dump" in TransferFailed;
     /// A standing copy cannot be promoted while the volume's node is up.

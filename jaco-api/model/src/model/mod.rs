@@ -178,12 +178,12 @@ pub(crate) use version::is_short_commit;
 pub use version::{NodeVersion, release_numbers};
 pub use virtual_address::{VirtualAddress, VirtualAddressKey};
 pub use volumes::backup::{
-    BackedUpVolume, ProtectionGap, VolumeBackup, VolumeBackupList, VolumeBackupStatus,
+    BackedUpVolume, BackupChange, ProtectionGap, VolumeBackup, VolumeBackupList, VolumeBackupStatus,
 };
 pub use volumes::copy_policy::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
 };
-pub use volumes::ids::{CopyId, TransferId, VolumeId};
+pub use volumes::ids::{CopyId, TransferId, VolumeBackupId, VolumeId};
 pub use volumes::lineage::{Lineage, Lineages};
 pub use volumes::path::{
     binds_host_directory, directory_of_key, file_volume_name, image_repository, is_system_path,

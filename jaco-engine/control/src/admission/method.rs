@@ -59,7 +59,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Images", "Missing" | "Push")
         | ("jaco.v1.Resources", "RemoveVolume" | "AdoptVolumes" | "ForgetVolume")
         | ("jaco.v1.VolumeTransfers", "Start" | "Cancel" | "Download" | "DownloadDump" | "Upload")
-        | ("jaco.v1.VolumeRecovery", "Start")
+        | ("jaco.v1.VolumeRecovery", "Start" | "ChangeBackup")
         | ("jaco.v1.DeploymentModes", "SetMaintenance" | "ReservePreview")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {

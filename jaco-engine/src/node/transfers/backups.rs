@@ -10,8 +10,8 @@ use base64::prelude::*;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackedUpVolume, BackupRecipient, DeploymentName, Feature, VolumeBackup, VolumeRef,
-        VolumeTransfer, transferred_volume_name,
+        BackedUpVolume, BackupChange, BackupRecipient, DeploymentName, Feature, VolumeBackup,
+        VolumeRef, VolumeTransfer, transferred_volume_name,
     },
     sync::LockExt as _,
 };
@@ -289,13 +289,44 @@ impl NodeTransfers {
             state: Arc::clone(&state),
             recipients: state.backup_settings().recipients.clone(),
             exchange_key: StaticSecret::from(*self.derive_secret("exchange", owner)?),
-            holder: format!("node {}", self.api.node),
+            holder: self.name_lock_holder(),
             round: state.backup_status(&first.name).map_or(0, |status| status.count),
             _turn: turn,
         })
     }
 
-    pub(super) async fn wait_for_repository(&self, owner: &DeploymentName) -> OwnedMutexGuard<()> {
+    /// Marks or deletes a backup, because an operator has named it.
+    pub(super) async fn change_snapshot(
+        &self,
+        backup: &VolumeBackup,
+        change: BackupChange,
+    ) -> Result<(), TransferError> {
+        let repository = self.open_repository(backup).await?;
+        let turn = self.wait_for_repository(&backup.volumes[0].volume.deployment).await;
+        let holder = self.name_lock_holder();
+        let id = backup.id.clone();
+
+        let work = repository.run(move |repository| {
+            let _turn = turn;
+            // Under the lock, no other node is about to prune the backup.
+            let mut writer = RepositoryWriter::lock(repository.clone(), &holder, 0)?;
+            repository.snapshot(&id)?;
+            if change == BackupChange::Remove {
+                writer.prune(std::slice::from_ref(&id))?;
+            }
+            repository.set_kept(&id, change == BackupChange::Keep)
+        });
+        work.await?;
+
+        tracing::info!(backup = backup.id, %change, "changed a backup");
+        Ok(())
+    }
+
+    fn name_lock_holder(&self) -> String {
+        format!("node {}", self.api.node)
+    }
+
+    async fn wait_for_repository(&self, owner: &DeploymentName) -> OwnedMutexGuard<()> {
         let lock =
             Arc::clone(self.repository_locks.lock_anyway().entry(owner.clone()).or_default());
         lock.lock_owned().await

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use futures::StreamExt as _;
 use jaco_api::{
     error::ApiError,
-    model::{VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -98,6 +98,14 @@ impl VolumeData for NodeTransfers {
         let path = path.to_owned();
         let content = self.use_store(repository, move |store| store.read(&path, range)).await?;
         Ok(split_into_chunks(content))
+    }
+
+    async fn change_backup(
+        &self,
+        backup: &VolumeBackup,
+        change: BackupChange,
+    ) -> Result<(), ApiError> {
+        Ok(self.change_snapshot(backup, change).await?)
     }
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {

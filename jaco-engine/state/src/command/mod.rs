@@ -74,6 +74,7 @@ pub(crate) use tasks::stop_tasks;
 pub use tasks::{CreateTask, StopTask};
 pub use token::{IssueToken, RevokeToken};
 pub use volumes::NoteVolumes;
+pub use volumes::backup_changes::RecordBackupChange;
 pub use volumes::bind_to_volumes;
 pub use volumes::findings::{ExamineVolumes, ReportStore, VolumeFinding};
 pub use volumes::records::STORAGE_CHANGED;
@@ -231,6 +232,8 @@ commands! {
     RecordTrash(RecordTrash),
     /// Deletes the trash of volumes, and lets those that are being deleted skip it.
     PurgeVolumes(PurgeVolumes),
+    /// Records that an operator has kept, released or deleted a backup.
+    RecordBackupChange(RecordBackupChange),
 }
 
 /// The result of applying a command.

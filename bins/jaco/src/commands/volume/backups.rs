@@ -1,7 +1,9 @@
-//! Implements `jaco volume backup`, `restore` and `promote`.
+//! Implements `jaco volume backup`, `keep`, `restore` and `promote`.
 
 use clap::Args;
-use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
+use jaco_api::model::{
+    CopyConsistency, CopyId, NodeName, VolumeBackupId, VolumeId, VolumeRef, VolumeTransfer,
+};
 use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
 use super::{
@@ -13,6 +15,7 @@ use crate::{
     args::{complete, hazards::AllowFlag, time},
     error::Error,
     output::{Output, style},
+    resources::backups::describe_backup,
 };
 
 /// The arguments of `jaco volume backup`.
@@ -23,6 +26,20 @@ pub struct BackupVolumeArgs {
     volume: VolumeId,
     #[command(flatten)]
     wait: TransferWait,
+}
+
+/// The arguments of `jaco volume keep`.
+#[derive(Debug, Args)]
+pub struct KeepBackupArgs {
+    /// Volume ID, such as shop/data.
+    #[arg(value_name = "VOLUME", add = complete::volumes())]
+    volume: VolumeId,
+    /// Backup to keep (default: the newest); see `jaco volume backups`.
+    #[arg(long, value_name = "ID")]
+    backup: Option<VolumeBackupId>,
+    /// Leave the backup to the retention rules again. Needs the role admin.
+    #[arg(long, requires = "backup")]
+    release: bool,
 }
 
 /// The arguments of `jaco volume promote`.
@@ -43,6 +60,9 @@ pub struct RestoreVolumeArgs {
     /// Use the newest backup up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
+    /// Use this backup instead of the newest one; see `jaco volume backups`.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["at", "copy"])]
+    backup: Option<VolumeBackupId>,
     /// Target node (default: the volume's node, or another one if that is down).
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
@@ -82,6 +102,21 @@ pub(super) async fn back_up(
     announce(backup, &line, args.wait.wait, client, out).await
 }
 
+pub(super) async fn keep(
+    args: KeepBackupArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let volume = client.volume(args.volume);
+    let backup = match &args.backup {
+        Some(id) if args.release => volume.release_backup(id).await?,
+        id => volume.keep_backup(id.as_ref()).await?,
+    };
+
+    let verb = if backup.is_kept { "Keeping" } else { "Released" };
+    out.result(&backup, |out| out.line(&format!("{verb} {}", describe_backup(&backup))))
+}
+
 pub(super) async fn restore(
     args: RestoreVolumeArgs,
     client: &Client,
@@ -91,6 +126,7 @@ pub(super) async fn restore(
     let mut options = RestoreOptions::new()
         .with_target_node(args.to.or(args.deprecated.read(out)))
         .with_latest_time(latest_time)
+        .with_backup(args.backup)
         .with_copy(args.copy)
         .with_partial(args.partial);
 

@@ -64,6 +64,8 @@ pub enum Command {
         #[arg(value_name = "VOLUME", add = complete::volumes())]
         volume: Option<String>,
     },
+    /// Keep a backup for good, so that no retention rule deletes it.
+    Keep(backups::KeepBackupArgs),
     /// Replace a volume with a backup or a copy, and restart its services.
     #[command(
         after_help = "Without --as, the other volumes to which the same container writes are \
@@ -109,7 +111,7 @@ pub enum Command {
         #[arg(long, value_name = "NODE", add = complete::nodes())]
         node: Option<NodeName>,
     },
-    /// Remove unused volumes or copies. Their data stays in the trash for a week.
+    /// Remove unused volumes, copies or backups. A volume stays in the trash for a week.
     #[command(visible_alias = "rm")]
     Remove(removal::RemoveVolumeArgs),
     /// Bring deleted volumes back from the trash.
@@ -152,6 +154,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Backups { volume } => {
             crate::resources::backups::run(volume.as_deref(), client, out).await
         }
+        Command::Keep(args) => backups::keep(args, client, out).await,
         Command::Restore(args) => backups::restore(args, client, out).await,
         Command::Promote(args) => backups::promote(args, client, out).await,
         Command::Copies => copies::run(client, out).await,

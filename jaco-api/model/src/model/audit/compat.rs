@@ -78,6 +78,9 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::VolumeForget, Kind::SettingsChanged, &[VOLUME, Is("action", "forget")]),
         form(Type::VolumeCopyFound, Kind::SettingsChanged, &[VOLUME, Is("action", "find_copy")]),
         form(Type::VolumeDownload, Kind::Exec, &[Is("action", "download_volume")]),
+        form(Type::VolumeBackupKeep, Kind::SettingsChanged, &[VOLUME, Is("action", "keep")]),
+        form(Type::VolumeBackupRelease, Kind::SettingsChanged, &[VOLUME, Is("action", "release")]),
+        form(Type::VolumeBackupRemove, Kind::Delete, &[Is("action", "remove_backup")]),
         form(Type::VolumePurge, Kind::Delete, &[Is("action", "purge")]),
         // The removal of a copy also names the volume, so it comes first.
         form(Type::VolumeCopyRemove, Kind::Delete, &[Has("copy")]),

@@ -217,6 +217,12 @@ audit_types! {
         VolumeCopyRemove = "volume_copy_remove",
         /// A node has found a copy of a volume that the cluster did not know.
         VolumeCopyFound = "volume_copy_found",
+        /// A backup of a volume was marked to be kept for good.
+        VolumeBackupKeep = "volume_backup_keep",
+        /// A kept backup of a volume was left to the retention rules again.
+        VolumeBackupRelease = "volume_backup_release",
+        /// An operator has deleted a backup of a volume.
+        VolumeBackupRemove = "volume_backup_remove",
         /// A deleted volume has skipped the trash, or was deleted from it.
         VolumePurge = "volume_purge",
         /// A volume was deleted.

@@ -1,6 +1,6 @@
 //! Backups of volumes.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +92,20 @@ impl VolumeBackup {
     #[must_use]
     pub fn location(&self) -> String {
         self.node.as_ref().map(|node| format!("{node}:")).unwrap_or_default() + &self.repository
+    }
+}
+
+named_enum! {
+    /// A change of one backup.
+    #[doc(hidden)]
+    BackupChange {
+        /// No rule deletes it any longer.
+        #[default]
+        Keep = "keep",
+        /// The rules apply to it again.
+        Release = "release",
+        /// It is deleted.
+        Remove = "remove",
     }
 }
 

@@ -1,4 +1,4 @@
-//! The ids by which requests refer to volumes, transfers and copies.
+//! The ids by which requests refer to volumes, transfers, copies and backups.
 //!
 //! Each kind of id has its own type, so that one cannot be passed for another. They accept any
 //! string: the cluster assigns ids, and only it knows whether one exists.
@@ -7,6 +7,7 @@ use std::fmt;
 
 use super::{
     VolumeDetails,
+    backup::VolumeBackup,
     transfer::{VolumeCopy, VolumeRef, VolumeTransfer},
 };
 
@@ -69,6 +70,10 @@ id! {
     /// The id of a copy of volumes.
     CopyId
 }
+id! {
+    /// The id of a backup of volumes, or an unambiguous beginning of that id.
+    VolumeBackupId
+}
 
 impl VolumeDetails {
     /// Returns the typed form of [`id`](Self::id).
@@ -83,6 +88,14 @@ impl VolumeRef {
     #[must_use]
     pub fn volume_id(&self) -> VolumeId {
         VolumeId(self.id.clone())
+    }
+}
+
+impl VolumeBackup {
+    /// Returns the typed form of [`id`](Self::id).
+    #[must_use]
+    pub fn backup_id(&self) -> VolumeBackupId {
+        VolumeBackupId(self.id.clone())
     }
 }
 

@@ -476,6 +476,16 @@ pub struct RelayDump {
     #[prost(message, optional, tag = "1")]
     pub backup: ::core::option::Option<VolumeBackup>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayBackupChange {
+    #[prost(message, optional, tag = "1")]
+    pub backup: ::core::option::Option<VolumeBackup>,
+    /// `keep`, `release` or `remove`.
+    #[prost(string, tag = "2")]
+    pub change: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayChangedBackup {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayListBackups {
     /// Patterns of deployments; empty for all.
@@ -3090,6 +3100,31 @@ pub mod relay_client {
                 .insert(GrpcMethod::new("jaco.v1.Relay", "TestBackupTargets"));
             self.inner.unary(req, path, codec).await
         }
+        /// Marks a backup in its repository, or deletes it.
+        pub async fn change_volume_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayBackupChange>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayChangedBackup>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ChangeVolumeBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ChangeVolumeBackup"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3417,6 +3452,14 @@ pub mod relay_server {
             request: tonic::Request<super::RelayTestTargets>,
         ) -> std::result::Result<
             tonic::Response<super::RelayTestedTargets>,
+            tonic::Status,
+        >;
+        /// Marks a backup in its repository, or deletes it.
+        async fn change_volume_backup(
+            &self,
+            request: tonic::Request<super::RelayBackupChange>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayChangedBackup>,
             tonic::Status,
         >;
     }
@@ -5235,6 +5278,49 @@ pub mod relay_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.Relay/ChangeVolumeBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeVolumeBackupSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayBackupChange>
+                    for ChangeVolumeBackupSvc<T> {
+                        type Response = super::RelayChangedBackup;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayBackupChange>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::change_volume_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeVolumeBackupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -6191,7 +6277,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6299,6 +6385,8 @@ pub mod log_entry {
         RecordTrash(super::RecordTrash),
         #[prost(message, tag = "64")]
         PurgeVolumes(super::PurgeVolumes),
+        #[prost(message, tag = "65")]
+        RecordBackupChange(super::RecordBackupChange),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6998,6 +7086,17 @@ pub struct PurgeVolumes {
     pub volume: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "3")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RecordBackupChange {
+    #[prost(message, optional, tag = "1")]
+    pub backup: ::core::option::Option<VolumeBackup>,
+    /// `keep`, `release` or `remove`.
+    #[prost(string, tag = "2")]
+    pub change: ::prost::alloc::string::String,
+    /// The newest backup that is left of each of its volumes.
+    #[prost(message, repeated, tag = "3")]
+    pub newest: ::prost::alloc::vec::Vec<VolumeBackup>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

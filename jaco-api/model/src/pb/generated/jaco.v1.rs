@@ -10706,6 +10706,9 @@ pub struct StartTransfersRequest {
     /// Makes a restore read the trash.
     #[prost(bool, tag = "14")]
     pub trash: bool,
+    /// The id of the backup that a restore takes, or its beginning.
+    #[prost(string, optional, tag = "15")]
+    pub backup: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartTransfersResponse {
@@ -12890,6 +12893,18 @@ pub struct ListTrashResponse {
     #[prost(message, repeated, tag = "1")]
     pub copies: ::prost::alloc::vec::Vec<VolumeCopy>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeBackupRequest {
+    /// The id of a volume in the backup.
+    #[prost(string, tag = "1")]
+    pub volume: ::prost::alloc::string::String,
+    /// The id of the backup or its beginning; absent for the newest.
+    #[prost(string, optional, tag = "2")]
+    pub backup: ::core::option::Option<::prost::alloc::string::String>,
+    /// `keep`, `release` or `remove`.
+    #[prost(string, tag = "3")]
+    pub change: ::prost::alloc::string::String,
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod volume_recovery_client {
@@ -13068,6 +13083,28 @@ pub mod volume_recovery_client {
                 .insert(GrpcMethod::new("jaco.v1.VolumeRecovery", "PurgeVolume"));
             self.inner.unary(req, path, codec).await
         }
+        /// Keeps a backup for good, leaves it to the rules again, or deletes it.
+        pub async fn change_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeBackupRequest>,
+        ) -> std::result::Result<tonic::Response<super::VolumeBackup>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.VolumeRecovery/ChangeBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.VolumeRecovery", "ChangeBackup"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13113,6 +13150,11 @@ pub mod volume_recovery_server {
             tonic::Response<super::RemoveVolumeResponse>,
             tonic::Status,
         >;
+        /// Keeps a backup for good, leaves it to the rules again, or deletes it.
+        async fn change_backup(
+            &self,
+            request: tonic::Request<super::ChangeBackupRequest>,
+        ) -> std::result::Result<tonic::Response<super::VolumeBackup>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct VolumeRecoveryServer<T> {
@@ -13356,6 +13398,51 @@ pub mod volume_recovery_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = PurgeVolumeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.VolumeRecovery/ChangeBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeBackupSvc<T: VolumeRecovery>(pub Arc<T>);
+                    impl<
+                        T: VolumeRecovery,
+                    > tonic::server::UnaryService<super::ChangeBackupRequest>
+                    for ChangeBackupSvc<T> {
+                        type Response = super::VolumeBackup;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as VolumeRecovery>::change_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeBackupSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -60,6 +60,7 @@ pub(crate) fn permit_command(
         // The owners of the volumes are checked when a transfer is planned.
         Command::StartTransfer(_) | Command::AdvanceTransfer(_) | Command::RemoveCopy(_) => Ok(()),
         Command::InitCluster(_)
+        | Command::RecordBackupChange(_)
         | Command::PurgeVolumes(_)
         | Command::RecordTrash(_)
         | Command::ReportStore(_)

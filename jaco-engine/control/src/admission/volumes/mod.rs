@@ -4,6 +4,7 @@
 //! rows for the volumes that were found, warnings and hazards. `docs/design/volumes.md` has the rules.
 
 mod access;
+pub(super) mod backup_choice;
 pub(super) mod commands;
 mod delivery;
 mod hazards;

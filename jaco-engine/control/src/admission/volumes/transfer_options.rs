@@ -33,6 +33,7 @@ pub(crate) fn check_transfer_options(
         request_id: _,
         allow: _,
         only,
+        backup,
         trash,
         group,
         from,
@@ -50,11 +51,13 @@ pub(crate) fn check_transfer_options(
     check("trash", *trash, &[Restore])?;
     check("only", *only, &[Clone])?;
     check("group", *group, &[Export])?;
+    check("backup", backup.is_some(), &[Restore])?;
     check("at", at.is_some(), &[Restore])?;
     check("partial", *partial, &[Restore])?;
 
     // The restore of a copy renames directories on the copy's node, and reads no backup.
-    let is_of_backup = names_node(to) || destination.is_some() || at.is_some() || *partial;
+    let is_of_backup =
+        names_node(to) || destination.is_some() || at.is_some() || backup.is_some() || *partial;
     if kind == Restore && (copy.is_some() || *trash) && is_of_backup {
         let message = "the restore of a copy takes none of the options for a backup";
         return Err(ApiError::new(ErrorCode::ValidationFailed, message));

@@ -379,6 +379,13 @@ impl relay_server::Relay for RelayService {
         Ok(self.admit_to_volumes(&request)?.read_repository(request.into_inner()).await?)
     }
 
+    async fn change_volume_backup(
+        &self,
+        request: Request<pb::RelayBackupChange>,
+    ) -> Result<Response<pb::RelayChangedBackup>, Status> {
+        Ok(self.admit_to_volumes(&request)?.change_backup(request.into_inner()).await?)
+    }
+
     async fn test_backup_targets(
         &self,
         request: Request<pb::RelayTestTargets>,

@@ -1,4 +1,4 @@
-//! Finds backups of volumes.
+//! Finds, keeps and deletes backups of volumes.
 //!
 //! The repositories are the only list of them, because a restored state lacks the newer ones.
 
@@ -6,16 +6,23 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
 use jaco_api::{
+    convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupTarget, DeploymentName, Node, Principal, Timestamp, VolumeBackup, VolumeBackupList,
+        BackupChange, BackupTarget, DeploymentName, Lineage, Node, Principal, Timestamp,
+        VolumeBackup, VolumeBackupList,
     },
+    pb,
 };
 use tokio::time::timeout;
 
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
-    admission::{VisibleDeployments, may_read_backup, permit_change, permit_volumes},
+    admission::{
+        BackupHistory, VisibleDeployments, may_read_backup, permit_change, permit_purge,
+        permit_volumes, require_lineages,
+    },
+    command::RecordBackupChange,
     rpc::{Api, nodes::ask::with_time_limit},
     state::State,
 };
@@ -161,10 +168,12 @@ async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> 
     all
 }
 
-/// Selects the newest backup of a volume.
+/// Selects a backup of a volume, by default the newest.
 pub(super) struct BackupQuery<'a> {
     /// The volume's id or name.
     pub(super) volume: &'a str,
+    /// The id of one backup, or its beginning.
+    pub(super) backup: Option<&'a str>,
     /// Leaves out later backups.
     pub(super) at: Option<Timestamp>,
     /// True for a dump, false for files.
@@ -187,6 +196,8 @@ pub(super) struct ChosenBackup {
     pub(super) backup: VolumeBackup,
     /// The name of the requested volume in the backup.
     pub(super) volume_name: String,
+    /// A doubt whether it is the backup that the caller means.
+    pub(super) warning: Option<String>,
 }
 
 /// Finds the backup that a query selects. It never takes an older backup in place of one that is
@@ -209,10 +220,11 @@ pub(super) async fn choose(
     };
 
     // A search for files finds dumps too, so that it does not skip them for outdated files.
-    let newest = backups
-        .into_iter()
-        .rfind(|backup| query.includes(backup.taken_at) && (backup.is_dump || !query.is_dump));
-    let Some(backup) = newest else {
+    let fitting = backups
+        .iter()
+        .filter(|backup| query.includes(backup.taken_at) && (backup.is_dump || !query.is_dump));
+    let history = BackupHistory { id, name: &name, backups: fitting.collect() };
+    let Some(newest) = history.backups.last() else {
         let noun = if query.is_dump { "dump" } else { "backup" };
         let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
         // It may be in a repository that was not read.
@@ -230,12 +242,24 @@ pub(super) async fn choose(
         .filter_map(|status| status.taken_at)
         .max();
     if let Some(recorded) = recorded
+        && query.backup.is_none()
         && query.includes(recorded)
-        && recorded > backup.taken_at
+        && recorded > newest.taken_at
     {
         let message = format!("the newest backup of {id}, from {recorded}, is not available");
         return Err(refuse(ErrorSubcode::BackupUnavailable, message));
     }
+
+    let mut warning = None;
+    let backup = match (query.backup, query.at) {
+        (Some(prefix), _) => history.find(prefix)?,
+        (None, Some(_)) => newest,
+        (None, None) => {
+            let chosen = history.find_newest(find_current(state, &name).as_ref()).unwrap_or(newest);
+            warning = history.check_namesake(chosen)?;
+            chosen
+        }
+    };
 
     if backup.is_dump && !query.is_dump {
         let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
@@ -244,8 +268,84 @@ pub(super) async fn choose(
     }
 
     permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
-    let volume_name = backup.find_volume(id).map_or(name, |stored| stored.volume.name.clone());
-    Ok(ChosenBackup { backup, volume_name })
+    let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();
+    Ok(ChosenBackup { backup: backup.clone(), volume_name, warning })
+}
+
+/// Returns the data that a volume has, or for which its services wait.
+fn find_current(state: &State, name: &str) -> Option<Lineage> {
+    if state.is_awaited_volume(name) {
+        return state.backup_status(name)?.lineage.clone();
+    }
+    Some(state.used_volume(name)?.data_lineage())
+}
+
+/// Keeps, releases or deletes a backup, by default the newest. Returns the record of that.
+pub(super) async fn change(
+    api: &Api,
+    state: &State,
+    who: &Principal,
+    request: &pb::ChangeBackupRequest,
+) -> Result<RecordBackupChange, ApiError> {
+    require_lineages(state, "keep or delete single backups")?;
+    let change = parse("change", &request.change)?;
+    let id = request.volume.as_str();
+    let BackupSubject { owner, name } = identify(state, id)?;
+    if change == BackupChange::Keep {
+        permit_change(who, &owner)?;
+    } else {
+        permit_purge(who, &owner)?;
+    }
+
+    let mut all = read_repositories(api, state, &[owner.to_string()]).await.backups;
+    all.retain(|backup| may_read_backup(state, who, backup));
+    let has_volume =
+        |backup: &&VolumeBackup| backup.find_volume(id).or(backup.find_volume(&name)).is_some();
+    let history =
+        BackupHistory { id, name: &name, backups: all.iter().filter(has_volume).collect() };
+    let backup = match &request.backup {
+        Some(prefix) => history.find(prefix)?,
+        None => history.find_newest(None).ok_or_else(|| {
+            ApiError::from_subcode(ErrorSubcode::BackupNotFound, format!("{id} has no backup"))
+        })?,
+    };
+
+    if change == BackupChange::Remove {
+        refuse_if_needed(state, id, backup)?;
+    }
+    // A backup without a node is in the bucket, which every node can reach.
+    let node = backup.node.as_ref().unwrap_or(&api.node);
+    reach_volume_data(api, node)?.change_backup(backup, change).await?;
+
+    let mut newest = Vec::new();
+    for stored in &backup.volumes {
+        let is_left = |other: &&VolumeBackup| {
+            other.id != backup.id && other.find_volume(&stored.volume.name).is_some()
+        };
+        newest.extend(all.iter().rfind(is_left).cloned());
+    }
+    newest.sort_by(|a, b| b.compare_age(a));
+
+    let mut backup = Box::new(backup.clone());
+    backup.is_kept = change == BackupChange::Keep;
+    Ok(RecordBackupChange { backup, change, newest })
+}
+
+/// Refuses to delete a backup that is kept for good, or that a restore is reading.
+fn refuse_if_needed(state: &State, id: &str, backup: &VolumeBackup) -> Result<(), ApiError> {
+    let subject = format!("the backup of {}", backup.taken_at);
+    if backup.is_kept {
+        let hint = format!("first run `jaco volume keep {id} --backup {:.8} --release`", backup.id);
+        let error = ApiError::new(ErrorCode::Conflict, format!("{subject} is kept for good"));
+        return Err(error.with("hint", hint));
+    }
+
+    let mut open = state.transfers().filter(|transfer| transfer.is_undecided());
+    if open.any(|transfer| transfer.backup.as_ref().is_some_and(|read| read.id == backup.id)) {
+        let error = ApiError::new(ErrorCode::Conflict, format!("a restore is reading {subject}"));
+        return Err(error.with("hint", "wait for it with `jaco volume transfers --wait`"));
+    }
+    Ok(())
 }
 
 /// Makes all nodes that are up try the targets, and returns these.

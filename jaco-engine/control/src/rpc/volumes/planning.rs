@@ -81,7 +81,12 @@ impl TransferService {
         id: &str,
         request: &pb::StartTransfersRequest,
     ) -> Result<VolumeTransfer, ApiError> {
-        let query = BackupQuery { volume: id, at: request.at.map(Timestamp), is_dump: false };
+        let query = BackupQuery {
+            volume: id,
+            backup: request.backup.as_deref(),
+            at: request.at.map(Timestamp),
+            is_dump: false,
+        };
         let chosen = backups::choose(&self.0, planner.state, planner.who, &query).await?;
 
         let destination = request.destination.as_deref();
@@ -90,6 +95,7 @@ impl TransferService {
 
         let mut restore = self.check_nodes(alternatives).await?;
         restore.is_partial = request.partial;
+        restore.warnings.extend(chosen.warning);
         Ok(restore)
     }
 

@@ -3,12 +3,12 @@
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{DeletionCause, DeploymentName, Feature, Principal},
+    model::{DeletionCause, DeploymentName, Feature, Principal, VolumeBackup},
     pb::{self, volume_recovery_server::VolumeRecovery, volume_transfers_server::VolumeTransfers},
 };
 use tonic::{Request, Response, Status};
 
-use super::{find_optional, submit_for_nodes, transfers::TransferService};
+use super::{backups, find_optional, submit_for_nodes, transfers::TransferService};
 use crate::{
     admission,
     command::{Command, Outcome, PurgeVolumes},
@@ -97,6 +97,19 @@ impl VolumeRecovery for TransferService {
             submit_purge(&membership, &who, purge).await?;
         }
         Ok(Response::new(pb::RemoveVolumeResponse {}))
+    }
+
+    async fn change_backup(
+        &self,
+        request: Request<pb::ChangeBackupRequest>,
+    ) -> Result<Response<pb::VolumeBackup>, Status> {
+        let who = caller(&request)?;
+        let (membership, state) = self.0.state()?;
+
+        let record = backups::change(&self.0, &state, &who, request.get_ref()).await?;
+        let backup = VolumeBackup::clone(&record.backup);
+        membership.submit(&who, "", Command::RecordBackupChange(record)).await?;
+        Ok(Response::new(backup.into()))
     }
 }
 

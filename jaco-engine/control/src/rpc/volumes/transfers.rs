@@ -211,7 +211,7 @@ impl VolumeTransfers for TransferService {
         let (membership, state) = self.0.state()?;
 
         let at = request.at.map(Timestamp);
-        let query = BackupQuery { volume: &request.volume, at, is_dump: true };
+        let query = BackupQuery { volume: &request.volume, backup: None, at, is_dump: true };
         let dump = backups::choose(&self.0, &state, &who, &query).await?.backup;
         for stored in &dump.volumes {
             audit_download(&membership, &who, &stored.volume, ("backup", &dump.id)).await?;

@@ -236,6 +236,11 @@ fn commands() -> Vec<Command> {
             volume: Some("shop/data".into()),
             node: Some("b".parse().unwrap()),
         }),
+        Command::RecordBackupChange(crate::command::RecordBackupChange {
+            backup: Box::default(),
+            change: jaco_model::model::BackupChange::Remove,
+            newest: vec![Default::default()],
+        }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -411,10 +416,11 @@ fn commands() -> Vec<Command> {
             Command::ReportStore(_) => 62,
             Command::RecordTrash(_) => 63,
             Command::PurgeVolumes(_) => 64,
+            Command::RecordBackupChange(_) => 65,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 48, "one of each command");
+    assert_eq!(kinds.len(), 49, "one of each command");
     all
 }
 

@@ -1,5 +1,6 @@
 //! Records the volumes that only a node can find, anonymous volumes and written files, and binds their services to them.
 
+pub(super) mod backup_changes;
 pub(super) mod data_loss;
 pub(super) mod findings;
 pub(super) mod kept_writers;

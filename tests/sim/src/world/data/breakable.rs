@@ -9,7 +9,7 @@ use std::{
 use async_trait::async_trait;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
 use jaco_engine::rpc::{
     BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData, interrupt_chunks,
@@ -113,6 +113,14 @@ impl VolumeData for BreakableData {
         range: Option<Range<u64>>,
     ) -> Result<VolumeChunks, ApiError> {
         self.stream(self.reach()?.read_repository(repository, path, range)).await
+    }
+
+    async fn change_backup(
+        &self,
+        backup: &VolumeBackup,
+        change: BackupChange,
+    ) -> Result<(), ApiError> {
+        self.call(self.reach()?.change_backup(backup, change)).await
     }
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {

@@ -9,7 +9,7 @@ use futures::{
 };
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{BackupChange, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer},
     pb::{self, relay_client::RelayClient, relay_volume_input, relay_volume_output},
 };
 use tonic::{Response, Status, Streaming, transport::Channel};
@@ -172,6 +172,19 @@ impl VolumeData for VolumeDataClient {
             range: range.map(|Range { start, end }| pb::RelayByteRange { start, end }),
         };
         self.accept_output(self.peer.client().read_repository(request).await)
+    }
+
+    async fn change_backup(
+        &self,
+        backup: &VolumeBackup,
+        change: BackupChange,
+    ) -> Result<(), ApiError> {
+        let request = pb::RelayBackupChange {
+            backup: Some(backup.clone().into()),
+            change: change.to_string(),
+        };
+        self.peer.accept(self.peer.client().change_volume_backup(request).await)?;
+        Ok(())
     }
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {

@@ -16,7 +16,9 @@ use bytes::Bytes;
 use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Feature, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer},
+    model::{
+        BackupChange, Feature, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer,
+    },
 };
 
 use crate::rpc::{Api, nodes};
@@ -124,6 +126,11 @@ pub trait VolumeData: Send + Sync {
 
     /// Writes, reads, lists and deletes a file at each target of backups, and returns the targets.
     async fn test_targets(&self) -> Result<Vec<String>, ApiError>;
+
+    /// Marks a backup in its repository, or deletes it. The calls of 0.1.2 have no form of this.
+    async fn change_backup(&self, _: &VolumeBackup, _: BackupChange) -> Result<(), ApiError> {
+        Err(ApiError::new(ErrorCode::VersionMismatch, "the node cannot change single backups"))
+    }
 }
 
 /// Returns the data of a node, which may be this one. The first call opens the connection.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
+    convert::parse,
     error::{ApiError, ErrorCode},
     pb::{self, relay_volume_input, relay_volume_output},
 };
@@ -135,6 +136,15 @@ impl<'a> VolumeDataServer<'a> {
         let range = request.range.map(|range| range.start..range.end);
         let content = self.own.read_repository(&request.repository, &request.path, range).await?;
         Ok(send_output(self.api, content))
+    }
+
+    pub(in crate::rpc) async fn change_backup(
+        self,
+        request: pb::RelayBackupChange,
+    ) -> Result<Response<pb::RelayChangedBackup>, ApiError> {
+        let backup = request.backup.unwrap_or_default().try_into()?;
+        self.own.change_backup(&backup, parse("change", &request.change)?).await?;
+        Ok(Response::new(pb::RelayChangedBackup {}))
     }
 
     pub(in crate::rpc) async fn test_targets(

@@ -1,0 +1,90 @@
+//! Chooses among the backups of a volume's name, which may be of unrelated data. Pure.
+
+use std::time::Duration;
+
+use jaco_api::{
+    error::{ApiError, ErrorSubcode},
+    model::{Lineage, VolumeBackup},
+};
+
+use super::transfers::refuse;
+
+/// The time for which a new volume with an old name may still be an accident.
+const NAMESAKE_GRACE: Duration = Duration::from_hours(30 * 24);
+
+/// The backups of one volume, the oldest first.
+pub(crate) struct BackupHistory<'a> {
+    /// The id that the request has.
+    pub(crate) id: &'a str,
+    /// The volume's name, under which backups have it even if its id has changed.
+    pub(crate) name: &'a str,
+    pub(crate) backups: Vec<&'a VolumeBackup>,
+}
+
+impl<'a> BackupHistory<'a> {
+    fn find_lineage(&self, backup: &VolumeBackup) -> Option<Lineage> {
+        backup.find_lineage(self.id).or_else(|| backup.find_lineage(self.name))
+    }
+
+    fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
+        self.find_lineage(backup).is_some_and(|own| own.is_related_to(data))
+    }
+
+    fn measure(&self, backup: &VolumeBackup) -> u64 {
+        let stored = backup.find_volume(self.id).or_else(|| backup.find_volume(self.name));
+        stored.map_or(0, |stored| stored.bytes)
+    }
+
+    /// Finds a backup by its id, or by the beginning of that in any letter case.
+    pub(crate) fn find(&self, prefix: &str) -> Result<&'a VolumeBackup, ApiError> {
+        let id = self.id;
+        let wanted = prefix.trim().to_ascii_lowercase();
+        let mut matching = self.backups.iter().filter(|backup| backup.id.starts_with(&wanted));
+
+        let hint = format!("`jaco volume backups {id}` lists them");
+        match (matching.next(), matching.next()) {
+            (Some(only), None) if !wanted.is_empty() => Ok(only),
+            (Some(_), Some(_)) => {
+                let message = format!("several backups of {id} begin with {prefix:?}");
+                Err(refuse(ErrorSubcode::BackupAmbiguous, message, hint))
+            }
+            _ => {
+                let message = format!("{id} has no backup {prefix:?}");
+                Err(refuse(ErrorSubcode::BackupNotFound, message, hint))
+            }
+        }
+    }
+
+    /// Returns the newest backup of the data that the volume has now, or else of any data.
+    pub(crate) fn find_newest(&self, current: Option<&Lineage>) -> Option<&'a VolumeBackup> {
+        let related = current.and_then(|data| self.backups.iter().rfind(|b| self.is_of(b, data)));
+        related.or(self.backups.last()).copied()
+    }
+
+    /// Checks that a backup is not just of a volume that has recently begun empty in place of the
+    /// one that the caller means. Returns a warning if that is unlikely but possible.
+    pub(crate) fn check_namesake(&self, chosen: &VolumeBackup) -> Result<Option<String>, ApiError> {
+        let Some(data) = self.find_lineage(chosen) else { return Ok(None) };
+        let Some(at) = self.backups.iter().position(|backup| self.is_of(backup, &data)) else {
+            return Ok(None);
+        };
+        let Some(earlier) = self.backups[..at].last() else { return Ok(None) };
+        if chosen.taken_at.since(self.backups[at].taken_at) > NAMESAKE_GRACE {
+            return Ok(None);
+        }
+
+        let id = self.id;
+        let message = format!(
+            "the newest backup of {id} is of a new volume; an earlier one of that name was last \
+             backed up at {}",
+            earlier.taken_at
+        );
+        let hint = format!("`--at {}` takes the earlier volume", earlier.taken_at);
+        if self.measure(chosen) > self.measure(earlier) {
+            return Ok(Some(format!("{message}; {hint}")));
+        }
+
+        let hint = format!("{hint}, and `--at {}` the new one", chosen.taken_at);
+        Err(refuse(ErrorSubcode::BackupAmbiguous, message, hint))
+    }
+}

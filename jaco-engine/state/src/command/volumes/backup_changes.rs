@@ -1,0 +1,88 @@
+//! Records what operators do to single backups. The repositories have the result itself.
+
+use jaco_model::{
+    convert::{InvalidMessage, parse},
+    model::{AuditType, BackupChange, VolumeBackup, VolumeBackupStatus},
+    pb,
+};
+
+use crate::{
+    command::{Outcome, rejection::Rejection},
+    state::{
+        Transaction, payload,
+        row::{Row, required},
+    },
+};
+
+/// Records that an operator has kept, released or deleted a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordBackupChange {
+    /// The backup.
+    pub backup: Box<VolumeBackup>,
+    /// The change.
+    pub change: BackupChange,
+    /// The newest backup that is left of each of its volumes.
+    pub newest: Vec<VolumeBackup>,
+}
+
+impl RecordBackupChange {
+    pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
+        let audit_type = match self.change {
+            BackupChange::Keep => AuditType::VolumeBackupKeep,
+            BackupChange::Release => AuditType::VolumeBackupRelease,
+            _ => AuditType::VolumeBackupRemove,
+        };
+
+        for volume in self.backup.volumes.iter().map(|stored| &stored.volume) {
+            let facts = payload([
+                ("deployment", volume.deployment.to_string()),
+                ("volume", volume.id.clone()),
+                ("backup", self.backup.id.clone()),
+            ]);
+            tx.audit(audit_type.clone(), facts);
+
+            // The status must not promise a backup that is gone.
+            if let Some(status) = tx.view().backup_status(&volume.name)
+                && status.taken_at == Some(self.backup.taken_at)
+                && self.change == BackupChange::Remove
+            {
+                tx.update_backup_status(&status.volume.clone(), |status| self.fall_back(status));
+            }
+        }
+        Ok(Outcome::Done)
+    }
+
+    fn fall_back(&self, status: &mut VolumeBackupStatus) {
+        let name = &status.volume.name;
+        let newest = self.newest.iter().find_map(|own| Some((own, own.find_volume(name)?.bytes)));
+
+        if let Some((backup, bytes)) = newest {
+            status.taken_at = Some(backup.taken_at);
+            status.node.clone_from(&backup.node);
+            status.bytes = bytes;
+        } else {
+            status.taken_at = None;
+            status.node = None;
+            status.bytes = 0;
+            status.count = 0;
+        }
+    }
+}
+
+impl Row for RecordBackupChange {
+    type Message = pb::RecordBackupChange;
+    fn write(&self) -> pb::RecordBackupChange {
+        pb::RecordBackupChange {
+            backup: Some(VolumeBackup::clone(&self.backup).into()),
+            change: self.change.to_string(),
+            newest: self.newest.iter().cloned().map(Into::into).collect(),
+        }
+    }
+    fn read(m: pb::RecordBackupChange) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            backup: Box::new(required("backup", m.backup)?.try_into()?),
+            change: parse("change", &m.change)?,
+            newest: m.newest.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+        })
+    }
+}
