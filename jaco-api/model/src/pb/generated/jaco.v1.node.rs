@@ -6070,6 +6070,12 @@ pub struct VolumeRow {
     /// The copy into which its node must move the data before it removes the volume.
     #[prost(string, optional, tag = "15")]
     pub trash: ::core::option::Option<::prost::alloc::string::String>,
+    /// A transfer has filled it before any manifest has mounted it.
+    #[prost(bool, tag = "16")]
+    pub provisional: bool,
+    /// The `name` in the compose file for which it stands.
+    #[prost(string, optional, tag = "17")]
+    pub alias: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Data of a service that an operator has given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

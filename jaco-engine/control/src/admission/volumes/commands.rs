@@ -129,6 +129,7 @@ pub(crate) fn adopt_volumes(
         Ok(VolumeRecord {
             condition,
             key: known.key.clone(),
+            binding: known.binding.clone(),
             adopted: found.is_foreign(),
             confirmed: true,
             ..record

@@ -16,7 +16,7 @@ use super::{
     StorageChoice, list_names,
     stores::{PathStore, StoreLocation},
 };
-use crate::state::VolumeRecord;
+use crate::state::{VolumeBinding, VolumeRecord};
 
 /// The entries of a sent directory, each with a digest of its content. Owners are left out, because
 /// they differ between machines.
@@ -110,6 +110,9 @@ impl<'a> StorageChoice<'a> {
                 if options.is_empty() && self.is_unwritten(name) {
                     bound.content = Some(sent);
                     bound.delivery = (!store.is_new && self.bindings.describe).then_some(sent);
+                } else if self.is_provisional(name) {
+                    // The cluster cannot tell what the files were, so none is known to differ.
+                    self.warn_undelivered(mount, "the files", "it has restored or cloned files");
                 } else {
                     self.warn_undelivered(mount, &changes, &self.why_kept(name));
                 }
@@ -163,6 +166,10 @@ impl<'a> StorageChoice<'a> {
         let removed = old.iter().filter(|(name, _)| !new.contains_key(*name));
         let names = list_names(changed.chain(removed).map(|(name, _)| name.escape_debug()));
         (!names.is_empty()).then(|| format!("the changes to {names}"))
+    }
+
+    fn is_provisional(&self, name: &str) -> bool {
+        self.state.used_volume(name).is_some_and(|own| own.binding == VolumeBinding::Provisional)
     }
 
     /// Explains why a volume keeps its files.

@@ -12,7 +12,10 @@ use jaco_api::{
 };
 
 use super::{FoundVolume, StorageChoice, VolumeCreator};
-use crate::admission::sealing::open_values;
+use crate::{
+    admission::sealing::open_values,
+    state::{VolumeBinding, VolumeRecord},
+};
 
 /// The driver of a volume with its options.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -76,13 +79,43 @@ impl<'a> StorageChoice<'a> {
                 continue;
             }
             let name = self
-                .present_name(key, declared)
+                .bind_by_id(key, declared)
+                .or_else(|| self.present_name(key, declared))
                 .unwrap_or_else(|| declared.spec.engine_name.clone());
             let name = self.follow_driver(key, name, VolumeDriver::from_spec(&declared.spec));
             self.warn_about_other_project(key, &name);
             self.bindings.volumes.insert(key.clone(), BoundVolume::new(name));
         }
         Ok(())
+    }
+
+    /// Returns the volume that has the id of a declaration, but not its `name`, because it was
+    /// filled before any manifest said what that is.
+    fn bind_by_id(&mut self, key: &VolumeName, declared: &DeclaredVolume) -> Option<String> {
+        let wanted = &declared.spec.engine_name;
+        let mut records = self.own_records().into_iter().filter(|record| !record.spare);
+        let record = records.find(|record| self.state.volume_key(record) == key.as_str())?;
+        let name = &record.volume.name;
+        if !declared.has_name || name == wanted {
+            return None;
+        }
+
+        match &record.binding {
+            VolumeBinding::Alias(alias) if alias == wanted => {}
+            VolumeBinding::Provisional => {
+                let binding = VolumeBinding::Alias(wanted.clone());
+                self.records.push(VolumeRecord { binding, ..record.clone() });
+
+                let id = self.state.volume_id(record);
+                let message = format!(
+                    "{id} was filled before this apply, so it stays in the volume {name} instead \
+                     of {wanted}"
+                );
+                self.warn(message, format!("other projects that mount it need `name: {name}`"));
+            }
+            _ => return None,
+        }
+        Some(name.clone())
     }
 
     /// Returns the engine volume that a key stands for today, if there is one.

@@ -26,8 +26,8 @@ use crate::{
         volumes,
     },
     state::{
-        InactiveServices, State, StorageCondition, Transaction, VolumeRecord, key_in_revision,
-        list_claims, payload,
+        InactiveServices, State, StorageCondition, Transaction, VolumeBinding, VolumeRecord,
+        key_in_revision, list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
 };
@@ -110,7 +110,21 @@ impl ApplyWithVolumes {
             select(tx, record);
         }
         name_volumes(tx, &self.apply.deployment);
+        confirm_bindings(tx, &self.apply.deployment);
         Ok(outcome)
+    }
+}
+
+/// Records that a manifest mounts volumes under the names that transfers have guessed.
+fn confirm_bindings(tx: &mut Transaction<'_>, deployment: &DeploymentName) {
+    let state = tx.view().clone();
+    for record in state.volume_records().filter(|own| own.volume.deployment == *deployment) {
+        if record.binding == VolumeBinding::Provisional
+            && state.volume_users(record).next().is_some()
+        {
+            let binding = VolumeBinding::Declared;
+            tx.put_volume_record(VolumeRecord { binding, ..VolumeRecord::clone(record) });
+        }
     }
 }
 

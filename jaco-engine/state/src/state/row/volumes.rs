@@ -13,7 +13,8 @@ use jaco_model::{
 
 use super::{Row, digest, enumeration, from_json, json};
 use crate::state::{
-    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
+    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeBinding,
+    VolumeProtection, VolumeRecord,
 };
 
 impl Row for ReplicaVolume {
@@ -51,6 +52,11 @@ impl Row for VolumeRecord {
             deleted_by: self.disposal.deleted_by.as_ref().map(ToString::to_string),
             purged: self.disposal.is_purged,
             trash: self.disposal.trash.clone(),
+            provisional: self.binding == VolumeBinding::Provisional,
+            alias: match &self.binding {
+                VolumeBinding::Alias(name) => Some(name.clone()),
+                _ => None,
+            },
         }
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
@@ -70,6 +76,11 @@ impl Row for VolumeRecord {
             lineage: m.lineage.map(TryInto::try_into).transpose()?,
             is_marked: m.marked,
             condition: Row::read(m.condition)?,
+            binding: match m.alias {
+                Some(name) => VolumeBinding::Alias(name),
+                None if m.provisional => VolumeBinding::Provisional,
+                None => VolumeBinding::Declared,
+            },
             disposal: Disposal {
                 deleted_by: m
                     .deleted_by

@@ -24,8 +24,8 @@ use crate::{
     },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeRecord,
-        is_host_path, unbind_from_paths,
+        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeBinding,
+        VolumeRecord, is_host_path, unbind_from_paths,
     },
 };
 
@@ -284,7 +284,7 @@ pub(super) fn record_filled(
             replaced.push((volume.clone(), old.clone()));
         }
 
-        let old = old.unwrap_or_else(|| describe_new_volume(volume, node));
+        let old = old.unwrap_or_else(|| describe_new_volume(tx.view(), volume, node));
         let mut record = relocate(&old, transfer, node);
         record.spare = is_elsewhere(tx.view(), volume, &transfer.to);
         data_loss::forget_loss(tx, &record);
@@ -319,10 +319,15 @@ fn leaves_previous_data(state: &State, old: &VolumeRecord) -> bool {
     }
 }
 
-fn describe_new_volume(volume: &VolumeRef, node: NodeId) -> VolumeRecord {
+fn describe_new_volume(state: &State, volume: &VolumeRef, node: NodeId) -> VolumeRecord {
     let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
-    let record = VolumeRecord::new(&volume.name, node, &volume.deployment, false);
-    VolumeRecord { key: key.to_owned(), ..record }
+    let mut record = VolumeRecord::new(&volume.name, node, &volume.deployment, false);
+    record.key = key.to_owned();
+
+    if state.supports(Feature::DataLineage) && state.volume_users(&record).next().is_none() {
+        record.binding = VolumeBinding::Provisional;
+    }
+    record
 }
 
 /// Removes the row of an installed copy, and frees services from the hosts whose directories it has
