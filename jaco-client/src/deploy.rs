@@ -294,7 +294,7 @@ impl Client {
     /// Sets the number of replicas of services.
     ///
     /// # Errors
-    /// `deployment_not_found`, `service_not_found`.
+    /// `deployment_not_found`, `service_not_found`, or `confirmation_required` for a second writer on a database's files.
     pub async fn scale(
         &self,
         deployment: &DeploymentName,
@@ -313,7 +313,21 @@ impl Client {
         deployment: &DeploymentName,
         replicas: &BTreeMap<ServiceName, u32>,
     ) -> Result<(Changed, Vec<Diagnostic>), Error> {
+        self.scale_allowing(deployment, replicas, &[]).await
+    }
+
+    /// Scales like [`Self::scale_with_warnings`], in spite of the hazards in `allow`.
+    ///
+    /// # Errors
+    /// As [`Self::scale`].
+    pub async fn scale_allowing(
+        &self,
+        deployment: &DeploymentName,
+        replicas: &BTreeMap<ServiceName, u32>,
+        allow: &[Hazard],
+    ) -> Result<(Changed, Vec<Diagnostic>), Error> {
         let request = pb::ScaleRequest {
+            allow: allow.iter().map(ToString::to_string).collect(),
             deployment: deployment.to_string(),
             replicas: replicas.iter().map(|(s, n)| (s.to_string(), *n)).collect(),
             request_id: request_id(),

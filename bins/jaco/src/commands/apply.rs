@@ -24,12 +24,13 @@ use crate::{
 /// The arguments of `jaco apply`.
 #[derive(Debug, Args)]
 #[command(after_help = "Hazards:
-- volume-shared: another deployment already writes to a volume with the same image
+- volume-shared: another deployment with the same image, or a second server, writes to the data
 - volume-in-use: Docker Compose containers are still using a volume that would be adopted
 - volume-recreated: changing driver_opts requires a new, empty volume
-- project-replaced: the deployment named after this directory has none of these services
+- project-replaced: the deployment named after this directory is probably another project
 - job-interrupted: a running job is stopped; without this, the apply waits for it
-- port-closed: a working route or published port would lead to a port on which nothing listens")]
+- port-closed: a working route or published port would lead to a port on which nothing listens
+- protection-weakened: a lower `keep` may delete backups of a volume")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]

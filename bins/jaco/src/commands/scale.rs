@@ -4,12 +4,13 @@ use std::{collections::BTreeMap, str::FromStr};
 
 use clap::Args;
 use jaco_api::model::{DeploymentName, ServiceName};
-use jaco_client::{Client, Goal};
+use jaco_client::{Client, Goal, Hazard};
 
 use crate::{
     args::{
         change::{self, WaitFlag},
         complete,
+        hazards::AllowFlag,
         target::Target,
     },
     error::Error,
@@ -23,6 +24,9 @@ pub struct ScaleArgs {
     /// Services and their new replica counts. All services must belong to the same deployment.
     #[arg(required = true, value_name = "[DEPLOYMENT/]SERVICE=N", add = complete::targets())]
     pub to: Vec<String>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub allow: AllowFlag,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -49,7 +53,7 @@ pub async fn run(
     let (deployment, replicas) = parse(&qualified)?;
     let sizes: Vec<_> = replicas.iter().map(|(s, n)| format!("{s} to {n}")).collect();
     let done = format!("Scaled {deployment}: {}", sizes.join(", "));
-    scale(&deployment, &replicas, &done, &args.wait, client, out).await
+    scale(&deployment, &replicas, &done, &args.allow, &args.wait, client, out).await
 }
 
 /// Sets the replica counts, prints `done`, and waits if requested.
@@ -57,11 +61,15 @@ pub(super) async fn scale(
     deployment: &DeploymentName,
     replicas: &BTreeMap<ServiceName, u32>,
     done: &str,
+    allow: &AllowFlag,
     wait: &WaitFlag,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let (changed, warnings) = client.scale_with_warnings(deployment, replicas).await?;
+    let send = |allowed: Vec<Hazard>| async move {
+        client.scale_allowing(deployment, replicas, &allowed).await
+    };
+    let (changed, warnings) = allow.send_or_ask(out, send).await?;
     out.data_warnings(&warnings);
     change::report(deployment, changed, done, out)?;
     let Some(limit) = wait.limit() else { return Ok(()) };

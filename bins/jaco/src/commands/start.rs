@@ -8,6 +8,7 @@ use jaco_client::{Client, Goal};
 
 use super::scale::scale;
 use crate::{
+    args::hazards::AllowFlag,
     args::{
         change::{self, WaitFlag},
         complete,
@@ -24,6 +25,9 @@ pub struct StartArgs {
     /// replica count.
     #[arg(value_name = "DEPLOYMENT[/SERVICE]|SERVICE", add = complete::targets())]
     pub names: Vec<String>,
+    #[command(flatten)]
+    #[allow(missing_docs)]
+    pub allow: AllowFlag,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -43,7 +47,7 @@ pub async fn run(
     let done = format!("Starting {}", change::name_services(&deployment, &services));
     if !services.is_empty() {
         let replicas = find_last_counts(&deployment, &services, client).await?;
-        return scale(&deployment, &replicas, &done, &args.wait, client, out).await;
+        return scale(&deployment, &replicas, &done, &args.allow, &args.wait, client, out).await;
     }
     let changed = client.start(&deployment).await?;
     change::report(&deployment, changed, &done, out)?;

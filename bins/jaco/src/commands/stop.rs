@@ -8,6 +8,7 @@ use jaco_client::{Client, Goal};
 
 use super::scale::scale;
 use crate::{
+    args::hazards::AllowFlag,
     args::{
         change::{self, WaitFlag},
         complete,
@@ -51,7 +52,7 @@ pub async fn run(
     }
     let done = format!("Stopping {}", change::name_services(&deployment, &services));
     let replicas = services.into_iter().map(|service| (service, 0)).collect();
-    scale(&deployment, &replicas, &done, &args.wait, client, out).await
+    scale(&deployment, &replicas, &done, &AllowFlag::default(), &args.wait, client, out).await
 }
 
 async fn stop_tasks(

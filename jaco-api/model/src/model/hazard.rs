@@ -19,7 +19,8 @@ const HAZARD_PATH: &str = "hazard.";
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Hazard {
-    /// A service would write to a volume to which a service with the same image in another deployment writes.
+    /// A service would write to a volume to which a service with the same image in another deployment writes, or a second
+    /// container would write to the files of a database.
     VolumeShared,
     /// Containers that JACO does not manage, usually Docker Compose's, still write to a volume that would be taken over.
     VolumeInUse,

@@ -63,6 +63,7 @@ pub use volumes::commands::remove_volume;
 pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,
 };
+pub(crate) use volumes::databases::WriterChange;
 pub(crate) use volumes::owners::may_read_backup;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;

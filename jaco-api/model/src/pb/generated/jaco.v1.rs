@@ -4006,6 +4006,9 @@ pub struct ScaleRequest {
     >,
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// Since 0.1.3: the hazards that the caller accepts, as in ApplyRequest.
+    #[prost(string, repeated, tag = "4")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestartRequest {

@@ -13,6 +13,7 @@ use jaco_api::{
 use super::{
     ForeignContainer, StorageChoice,
     access::{DataAccess, DataRoot, list_accesses, paths_overlap},
+    databases::WriterChange,
     list_names,
     named::original_name,
 };
@@ -57,6 +58,9 @@ impl StorageChoice<'_> {
                 self.check_foreign_writers(access, &self.describe_access(document, access));
             }
         }
+
+        let writers = WriterChange::new(self.state, self.in_force, document);
+        self.warnings.extend(writers.find_hazards(self.facts.inventories.as_ref()));
 
         self.check_project(document);
         self.check_changed_storage(document, &accesses, &previous);

@@ -47,6 +47,9 @@ pub struct FoundVolume {
     /// True if it lacks the lineage that its row has, so that the recorded data is missing.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_other_data: bool,
+    /// True if it has the files of a database server. Only a query for a deployment finds that out.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_database: bool,
     /// Its disk usage, if that was measured.
     pub size_bytes: Option<u64>,
 }

@@ -6,6 +6,7 @@
 mod access;
 pub(super) mod backup_choice;
 pub(super) mod commands;
+pub(super) mod databases;
 mod delivery;
 mod hazards;
 mod inventory;

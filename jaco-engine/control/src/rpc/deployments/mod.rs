@@ -6,6 +6,7 @@ pub(super) mod host_paths;
 mod jobs;
 pub(super) mod modes;
 pub(super) mod port_reports;
+mod writers;
 
 use std::sync::Arc;
 
@@ -54,8 +55,9 @@ impl deploy_server::Deploy for DeployService {
         if let Command::RollbackDeployment(RollbackDeployment { deployment, to: Some(to) }) =
             &command
         {
-            let hazards =
+            let mut hazards =
                 admission::find_rollback_hazards(&state, &membership.keyring, deployment, *to);
+            hazards.extend(writers::find_hazards(&self.0, &membership, &state, &command).await);
             AllowedHazards::parse(&message.allow)?.check(&hazards)?;
             warnings.extend(hazards.into_iter().map(Into::into));
         }
@@ -88,8 +90,10 @@ impl deploy_server::Deploy for DeployService {
         let who = caller(&request)?;
         let message = request.into_inner();
         let deployment = name(&message.deployment)?;
-        let (_, state) = self.0.state()?;
+        let (membership, state) = self.0.state()?;
         let command = admission::scale(&state, &who, deployment.clone(), &message.replicas)?;
+        let hazards = writers::find_hazards(&self.0, &membership, &state, &command).await;
+        AllowedHazards::parse(&message.allow)?.check_action("scale it", &hazards)?;
         self.change(&who, &message.request_id, &deployment, command).await
     }
 

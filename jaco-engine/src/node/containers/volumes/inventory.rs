@@ -1,6 +1,6 @@
 //! Lists the volumes of this node for the cluster.
 
-use std::sync::Arc;
+use std::{fs, path::Path, sync::Arc};
 
 use futures::future::join_all;
 use jaco_api::model::{DeploymentName, FILE_VOLUME_PREFIX};
@@ -18,6 +18,23 @@ use crate::{
 
 /// The label with the project of a container or a volume of Docker Compose.
 const COMPOSE_PROJECT: &str = "com.docker.compose.project";
+
+/// The files that PostgreSQL, MySQL and MongoDB keep in their data directories.
+const DATABASE_FILES: [&str; 3] = ["PG_VERSION", "ibdata1", "WiredTiger"];
+/// A volume with more entries is not just the parent of a data directory.
+const MAX_SEARCHED_ENTRIES: usize = 16;
+
+/// Returns whether a directory or one of its children is the data directory of a database.
+fn has_database_files(volume: &Path) -> bool {
+    let is_database = |directory: &Path| {
+        DATABASE_FILES.iter().any(|file| directory.join(file).symlink_metadata().is_ok())
+    };
+
+    // A container controls the directory, so links are not followed.
+    let entries = fs::read_dir(volume).into_iter().flatten().flatten().take(MAX_SEARCHED_ENTRIES);
+    let mut children = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    is_database(volume) || children.any(|child| is_database(&child.path()))
+}
 
 /// The volumes of a member.
 pub(crate) struct NodeVolumes {
@@ -97,6 +114,13 @@ impl NodeVolumes {
             && let Ok(mut entries) = tokio::fs::read_dir(path).await
         {
             found.is_empty = matches!(entries.next_entry().await, Ok(None));
+        }
+
+        if record.is_some_and(|record| record.volume.deployment == *deployment)
+            && let Some(path) = volume.path.clone()
+        {
+            let search = tokio::task::spawn_blocking(move || has_database_files(&path));
+            found.has_database = search.await.unwrap_or_default();
         }
 
         let holds_sent_content = name.starts_with(&format!("jaco_{deployment}_dir"))
