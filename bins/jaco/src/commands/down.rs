@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use jaco_api::model::{DeploymentName, VolumeOrigin};
+use jaco_api::model::{DeploymentName, VolumeDetails, VolumeKind, VolumeOrigin};
 use jaco_client::{Client, ErrorCode};
+use serde_json::Value;
 
 use super::{
     apply::DEFAULT_WAIT,
@@ -17,8 +18,8 @@ use crate::{args::change::WaitFlag, error::Error, output::Output, project::Proje
 /// The arguments of `jaco down`.
 #[derive(Debug, Args)]
 pub struct DownArgs {
-    /// Delete the deployment with its history, volumes and data, like `jaco delete --volumes`. Asks
-    /// for confirmation when run in a terminal.
+    /// Delete the deployment with its history, volumes and data, like `jaco delete --volumes`.
+    /// Refuses volumes that the files do not declare, and asks when run in a terminal.
     #[arg(short, long)]
     pub volumes: bool,
     // Replaces the global option, whose short form is taken here.
@@ -54,11 +55,12 @@ pub async fn run(
         return Err(Error::usage("`jaco down` takes no names", hint));
     }
 
-    let deployment = project.merge(&args.project).deployment(None, client).await?;
+    let project = project.merge(&args.project);
+    let deployment = project.deployment(None, client).await?;
     let location = out.locate(&deployment);
     let wait = WaitFlag { wait: Some(DEFAULT_WAIT) };
     let result = if args.volumes {
-        confirm_deletion(&deployment, client, out).await?;
+        confirm_deletion(&project, &deployment, client, out).await?;
         delete::run(&DeleteArgs { deployment, volumes: true, purge: false, wait }, client, out)
             .await
     } else {
@@ -81,12 +83,15 @@ pub async fn run(
 /// Lists the volumes that will be deleted, and asks on a terminal: for every other command, `-v`
 /// means verbose.
 async fn confirm_deletion(
+    project: &ProjectArgs,
     deployment: &DeploymentName,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
     let mut volumes = client.volume_details(false).await?;
     volumes.retain(|v| v.summary.deployment == *deployment && v.origin == VolumeOrigin::Created);
+    refuse_undeclared(project, deployment, &volumes)?;
+
     let ids: BTreeSet<_> = volumes.into_iter().map(|volume| volume.id).collect();
     if !ids.is_empty() {
         out.warn(&format!("this deletes all data in {}", Vec::from_iter(ids).join(", ")));
@@ -100,4 +105,46 @@ async fn confirm_deletion(
         ));
     }
     Ok(())
+}
+
+/// Refuses to delete volumes that the project's files do not declare. They may be another project's
+/// that has the same name.
+fn refuse_undeclared(
+    project: &ProjectArgs,
+    deployment: &DeploymentName,
+    volumes: &[VolumeDetails],
+) -> Result<(), Error> {
+    let manifest = match project.read(None) {
+        // As in Compose, a name without files means all its volumes.
+        Err(Error::NoCompose { .. }) if project.file.is_empty() => return Ok(()),
+        read => read?,
+    };
+    let compose = manifest.normalize()?;
+
+    let undeclared = volumes.iter().filter(|volume| !is_declared(&compose, volume));
+    let ids: BTreeSet<_> = undeclared.map(|volume| volume.id.as_str()).collect();
+    if ids.is_empty() {
+        return Ok(());
+    }
+    Err(Error::refused(
+        format!(
+            "{deployment} has volumes that this project does not declare: {}",
+            Vec::from_iter(ids).join(", ")
+        ),
+        format!("if they are this project's, run `jaco delete {deployment} --volumes`"),
+    ))
+}
+
+/// Returns whether a compose file in long form has a volume, or a service that could have made it.
+fn is_declared(compose: &Value, volume: &VolumeDetails) -> bool {
+    let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+    match volume.kind {
+        VolumeKind::Named | VolumeKind::Network => compose["volumes"].get(key).is_some(),
+        // Images declare anonymous volumes too, and a path has many spellings.
+        _ => volume
+            .summary
+            .services
+            .iter()
+            .all(|own| compose["services"].get(own.as_str()).is_some()),
+    }
 }

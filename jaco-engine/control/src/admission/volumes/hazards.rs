@@ -300,16 +300,28 @@ impl StorageChoice<'_> {
         let Some(in_force) = self.in_force else { return };
 
         let old = &in_force.services;
-        if !old.is_empty() && old.keys().all(|service| !document.services.contains_key(service)) {
-            let message = format!(
-                "the deployment {name}, whose name comes from the directory, \
-                 has none of this file's services; {} would be removed",
-                list_names(old.keys())
-            );
-            let hint =
-                "if this is another project, give it a `name` in the compose file".to_owned();
-            self.report(Hazard::ProjectReplaced.to_warning(message, hint));
-        }
+        let removed: Vec<_> =
+            old.keys().filter(|own| !document.services.contains_key(*own)).collect();
+
+        // Many projects have a service `web`, so one name in common proves little.
+        let leaves_data = removed.iter().any(|service| !old[*service].0.written_data().is_empty());
+        let adds_service = document.services.keys().any(|own| !old.contains_key(own));
+        let shares_volume = document.volumes.keys().any(|key| in_force.volumes.contains_key(key));
+
+        let lacking = if !old.is_empty() && removed.len() == old.len() {
+            "services"
+        } else if leaves_data && adds_service && !in_force.volumes.is_empty() && !shares_volume {
+            "volumes"
+        } else {
+            return;
+        };
+        let message = format!(
+            "the deployment {name}, whose name comes from the directory, \
+             has none of this file's {lacking}; {} would be removed",
+            list_names(removed)
+        );
+        let hint = "if this is another project, give it a `name` in the compose file".to_owned();
+        self.report(Hazard::ProjectReplaced.to_warning(message, hint));
     }
 
     /// Warns where a service finds other data at a path than before.
