@@ -58,7 +58,7 @@ pub(crate) use shared::require_feature;
 pub(crate) use tasks::{TaskRequest, TaskSource};
 pub use token::{TokenRequest, issue, revoke};
 pub use visible::{VisibleDeployments, permit_read};
-pub(crate) use volumes::backup_choice::BackupHistory;
+pub(crate) use volumes::backup_choice::{BackupHistory, list_last_backed_up};
 pub use volumes::commands::remove_volume;
 pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,

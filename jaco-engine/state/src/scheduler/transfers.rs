@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, Node, NodeId, NodeName, NodeStatus, Placement,
+    Availability, CopyRole, DeletionCause, Feature, Node, NodeId, NodeName, NodeStatus, Placement,
     ServiceDefinition, Timestamp, TransferKind, Volume, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
@@ -139,7 +139,12 @@ pub(super) fn choose_copy_node<'a>(
 ) -> &'a Node {
     let mut nodes = rank_targets(state, &group.volumes, own.id);
     let keeps_copy = |node: &Node| {
+        // A node that is being emptied, or has not joined a restored cluster, is not waited for.
+        let is_leaving =
+            matches!(node.availability, Availability::Draining | Availability::Leaving)
+                || (state.is_former_member(node.id) && state.is_down(&node.name));
         state.standing_copies(&group.volumes).any(|copy| copy.node == node.name)
+            && !is_leaving
             && (node.condition.holds_replicas()
                 || now.since(node.condition_since) < NODE_OUTAGE_GRACE)
     };

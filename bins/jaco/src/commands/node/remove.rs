@@ -5,7 +5,10 @@ use jaco_api::model::NodeName;
 use jaco_client::{Client, NodeGoal};
 use serde::Serialize;
 
-use super::{volumes::warn_about_volumes, wait::wait};
+use super::{
+    volumes::{warn_about_copies, warn_about_volumes},
+    wait::wait,
+};
 use crate::{
     args::{change::WaitFlag, complete},
     commands::volume::transfers::move_data,
@@ -50,10 +53,12 @@ pub async fn run(args: &RemoveArgs, client: &Client, out: &mut Output) -> Result
     }
     let consequence = format!(
         "If {} is removed, the data stays on its host but leaves the cluster, \
-         and the services that use it start with empty volumes on other nodes.",
+         and the services that use it start with empty volumes on other nodes, \
+         or wait for a restore if they have backups.",
         args.node
     );
     warn_about_volumes(&args.node, &consequence, client, out).await;
+    warn_about_copies(&args.node, client, out).await;
     client.remove_node(&args.node, args.force).await?;
     out.result(&NodeRemovalReport { node: &args.node, removing: true }, |out| {
         out.line(&format!("{} is being removed", args.node))

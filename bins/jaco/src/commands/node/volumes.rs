@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use jaco_api::model::{NodeName, VolumeDetails, VolumeKind};
+use jaco_api::model::{CopyRole, NodeName, VolumeDetails, VolumeKind, VolumeRef};
 use jaco_client::{Client, Error, ErrorCode};
 
 use crate::{
@@ -50,6 +50,25 @@ pub(super) async fn warn_about_volumes(
         let _ = writeln!(text, "  {}{size}, {users}", one_line(&volume.id));
     }
     out.warn(Printable::from_lines(&(text + consequence)));
+}
+
+/// Prints the copies on a node that may have data which exists nowhere else. Never fails.
+pub(super) async fn warn_about_copies(node: &NodeName, client: &Client, out: &Output) {
+    let Ok(Ok(copies)) = tokio::time::timeout(LIST_TIMEOUT, client.volume_copies()).await else {
+        return;
+    };
+
+    for copy in copies.iter().filter(|copy| copy.node == *node) {
+        if matches!(copy.role, CopyRole::Previous | CopyRole::Diverged) {
+            out.warn(&format!(
+                "{node} has the {} copy {} of {}; it stays on the host, and is listed again if \
+                 that joins the cluster",
+                copy.role,
+                copy.id,
+                VolumeRef::join(&copy.volumes)
+            ));
+        }
+    }
 }
 
 async fn list(

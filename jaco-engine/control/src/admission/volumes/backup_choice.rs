@@ -1,6 +1,6 @@
 //! Chooses among the backups of a volume's name, which may be of unrelated data. Pure.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
@@ -87,4 +87,30 @@ impl<'a> BackupHistory<'a> {
         let hint = format!("{hint}, and `--at {}` the new one", chosen.taken_at);
         Err(refuse(ErrorSubcode::BackupAmbiguous, message, hint))
     }
+}
+
+/// Returns the ids of the volumes for which `own` has backups that no other one equals or follows,
+/// or that are kept for good.
+pub(crate) fn list_last_backed_up(
+    own: &[VolumeBackup],
+    others: &[VolumeBackup],
+) -> BTreeSet<String> {
+    let mut ids = BTreeSet::new();
+    for backup in own {
+        for volume in backup.volumes.iter().map(|stored| &stored.volume) {
+            let data = backup.lineages.of(&volume.name);
+            let replaces = |other: &VolumeBackup| {
+                let mut lineages =
+                    other.volumes.iter().filter(|stored| stored.volume.id == volume.id);
+                let is_related =
+                    lineages.any(|own| other.lineages.of(&own.volume.name).is_related_to(&data));
+                other.id == backup.id
+                    || (is_related && other.compare_age(backup).is_gt() && !backup.is_kept)
+            };
+            if !others.iter().any(replaces) {
+                ids.insert(volume.id.clone());
+            }
+        }
+    }
+    ids
 }

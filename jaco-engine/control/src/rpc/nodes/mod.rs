@@ -23,6 +23,7 @@ use super::{
         gate::caller,
         stream::{Answers, answers},
     },
+    volumes::backups::refuse_departure,
 };
 use crate::{
     admission::{self, VisibleDeployments},
@@ -142,6 +143,9 @@ impl nodes_server::Nodes for NodeService {
         let wanted: Availability = message.availability().try_into().map_err(ApiError::from)?;
         let node = named(&state, &message.node)?;
         let command = admission::make_available(&state, &who, &node, wanted, message.force)?;
+        if wanted == Availability::Leaving && !message.force {
+            refuse_departure(&self.0, &state, &node).await?;
+        }
         membership.submit(&who, "", command).await?;
         Ok(Response::new(self.summarize_node(&membership, &message.node).await?))
     }
@@ -161,6 +165,9 @@ impl nodes_server::Nodes for NodeService {
         }
         let leaving = Availability::Leaving;
         let command = admission::make_available(&state, &who, &node, leaving, message.force)?;
+        if !message.force {
+            refuse_departure(&self.0, &state, &node).await?;
+        }
         membership.submit(&who, "", command).await?;
         Ok(Response::new(pb::RemoveNodeResponse {}))
     }

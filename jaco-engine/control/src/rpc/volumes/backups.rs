@@ -9,7 +9,7 @@ use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupChange, BackupTarget, DeploymentName, Lineage, Node, Principal, Timestamp,
+        BackupChange, BackupTarget, DeploymentName, Feature, Lineage, Node, Principal, Timestamp,
         VolumeBackup, VolumeBackupList,
     },
     pb,
@@ -19,8 +19,8 @@ use tokio::time::timeout;
 use super::data::{BackupListQuery, VolumeData, reach_volume_data};
 use crate::{
     admission::{
-        BackupHistory, VisibleDeployments, may_read_backup, permit_change, permit_purge,
-        permit_volumes, require_lineages,
+        BackupHistory, VisibleDeployments, list_last_backed_up, may_read_backup, permit_change,
+        permit_purge, permit_volumes, require_lineages,
     },
     command::RecordBackupChange,
     rpc::{Api, nodes::ask::with_time_limit},
@@ -30,6 +30,8 @@ use crate::{
 /// The time in which a node has reached a store, or has given up.
 const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
+/// Operators remove nodes that have just stopped responding.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the data of a node, unless the node is known to be down.
 fn reach(api: &Api, state: &State, node: &Node) -> Result<Arc<dyn VolumeData>, ApiError> {
@@ -136,6 +138,16 @@ pub(in crate::rpc) async fn list_backed_up(
 
 /// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
 async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> VolumeBackupList {
+    read_some_repositories(api, state, deployments, |_node| true).await
+}
+
+/// Does the same for the bucket and the disks of the selected nodes.
+async fn read_some_repositories(
+    api: &Api,
+    state: &State,
+    deployments: &[String],
+    selects: impl Fn(&Node) -> bool,
+) -> VolumeBackupList {
     let has_bucket = matches!(state.backup_settings().volume_target, Some(BackupTarget::Bucket(_)));
     let on_disks = BackupListQuery { deployments: deployments.to_vec(), in_bucket: false };
     let in_bucket = BackupListQuery { deployments: deployments.to_vec(), in_bucket: true };
@@ -143,7 +155,7 @@ async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> 
     let mut requests = Vec::new();
     for node in state.nodes() {
         // With a bucket, a node that is down has at most old backups, which is not worth a warning.
-        if !has_bucket || !state.is_down(&node.name) {
+        if selects(node) && (!has_bucket || !state.is_down(&node.name)) {
             requests.push(list_on_node(api, state, node, &on_disks));
         }
         if has_bucket && node.name == api.node {
@@ -346,6 +358,44 @@ fn refuse_if_needed(state: &State, id: &str, backup: &VolumeBackup) -> Result<()
         return Err(error.with("hint", "wait for it with `jaco volume transfers --wait`"));
     }
     Ok(())
+}
+
+/// Refuses to remove a node that has the newest backup of some data.
+///
+/// # Errors
+/// `drain_blocked`.
+pub(in crate::rpc) async fn refuse_departure(
+    api: &Api,
+    state: &State,
+    node: &Node,
+) -> Result<(), ApiError> {
+    let query = BackupListQuery { deployments: Vec::new(), in_bucket: false };
+    let statuses =
+        state.backup_statuses().filter(|status| status.node.as_ref() == Some(&node.name));
+    let mut ids: BTreeSet<String> = statuses.map(|status| status.volume.id.clone()).collect();
+
+    // The repositories know more: the backups of deleted volumes, and directories that nodes share.
+    if state.supports(Feature::VolumeTransfers)
+        && let Ok(Ok(own)) =
+            timeout(DEPARTURE_TIMEOUT, list_on_node(api, state, node, &query)).await
+    {
+        let mut others = Vec::new();
+        if !own.backups.is_empty() {
+            others =
+                read_some_repositories(api, state, &[], |other| other.id != node.id).await.backups;
+        }
+        ids = list_last_backed_up(&own.backups, &others);
+    }
+
+    let Some(first) = ids.first() else { return Ok(()) };
+    let name = &node.name;
+    let message =
+        format!("{name} has the newest backups of {}", Vec::from_iter(ids.clone()).join(", "));
+    let hint = format!(
+        "run `jaco node drain {name}`, and then `jaco volume backup {first} --wait` for a backup \
+         elsewhere; with --force, the backups stay on the host and leave the cluster"
+    );
+    Err(ApiError::new(ErrorCode::DrainBlocked, message).with("hint", hint))
 }
 
 /// Makes all nodes that are up try the targets, and returns these.
