@@ -17,7 +17,7 @@ mod space;
 mod walk;
 mod worker;
 
-pub use archive::write_tar;
+pub use archive::{ArchiveOutline, UnpackOptions, write_tar};
 pub use error::CopyError;
 pub use mirror::Mirror;
 pub use source::{CopyMessage, CopySource, PassKind};

@@ -17,7 +17,7 @@ use std::{
 
 use crate::{
     apply::TreeWriter,
-    archive,
+    archive::{self, ArchiveOutline, UnpackOptions},
     diff::TreeDiff,
     error::{CopyError, Result},
     format::{
@@ -132,7 +132,22 @@ impl Mirror {
     /// # Errors
     /// [`CopyError::Archive`], or an error of the file system. The mirror is then incomplete.
     pub fn unpack(&mut self, name: &str, tar: impl Read, template: Option<&Path>) -> Result<()> {
-        self.fill(|writer, may_write| archive::unpack(tar, name, template, writer, may_write))
+        self.unpack_with(name, tar, UnpackOptions { template, strip_components: 0 })?;
+        Ok(())
+    }
+
+    /// Works like [`unpack`](Self::unpack), and describes the archive.
+    ///
+    /// # Errors
+    /// The same as `unpack`.
+    #[doc(hidden)]
+    pub fn unpack_with(
+        &mut self,
+        name: &str,
+        tar: impl Read,
+        options: UnpackOptions<'_>,
+    ) -> Result<ArchiveOutline> {
+        self.fill(|writer, may_write| archive::unpack(tar, name, options, writer, may_write))
     }
 
     /// Writes roots without a journal. `write` gets a function that checks for cancellation and

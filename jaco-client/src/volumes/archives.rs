@@ -128,7 +128,7 @@ impl VolumeHandle {
     ///
     /// # Errors
     /// [`Error::Archive`] if `tar` fails, and the subcode `transfer_aborted` if the archive is
-    /// invalid. The volume is unchanged then.
+    /// invalid or has no entries. The volume is unchanged then.
     pub async fn start_import(
         &self,
         tar: impl Stream<Item = io::Result<Bytes>> + Send,
@@ -148,8 +148,9 @@ impl VolumeHandle {
     }
 
     fn build_import(&self, options: &ImportOptions) -> pb::StartTransfersRequest {
-        let ImportOptions { target_node } = options;
+        let ImportOptions { target_node, strip_components } = options;
         pb::StartTransfersRequest {
+            strip_components: *strip_components,
             to: target_node.as_ref().map(NodeName::to_string),
             ..new_request(TransferKind::Import, Some(&self.id))
         }

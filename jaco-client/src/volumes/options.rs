@@ -135,6 +135,7 @@ impl ExportOptions {
 #[non_exhaustive]
 pub struct ImportOptions {
     pub(super) target_node: Option<NodeName>,
+    pub(super) strip_components: u32,
 }
 
 impl ImportOptions {
@@ -148,6 +149,14 @@ impl ImportOptions {
     #[must_use]
     pub fn with_target_node(mut self, node: impl Into<Option<NodeName>>) -> Self {
         self.target_node = node.into();
+        self
+    }
+
+    /// Removes this number of leading directories from each path in the archive. A leading `./`
+    /// does not count.
+    #[must_use]
+    pub fn with_strip_components(mut self, count: u32) -> Self {
+        self.strip_components = count;
         self
     }
 }

@@ -38,7 +38,11 @@ fn build_evacuation(node: &NodeName, options: &EvacuateOptions) -> pb::StartTran
 /// ignores an option. Such a node lacks the service to which these requests go.
 fn needs_current_node(request: &pb::StartTransfersRequest) -> bool {
     let restores_copy = request.kind == TransferKind::Restore.as_str() && request.copy.is_some();
-    request.group || request.trash || request.backup.is_some() || restores_copy
+    request.group
+        || request.trash
+        || request.strip_components > 0
+        || request.backup.is_some()
+        || restores_copy
 }
 
 pub(crate) fn name_hazards(hazards: &[Hazard]) -> Vec<String> {

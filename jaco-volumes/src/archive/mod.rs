@@ -5,6 +5,7 @@ mod unpack;
 
 pub use pack::write_tar;
 pub(crate) use unpack::unpack;
+pub use unpack::{ArchiveOutline, UnpackOptions};
 
 /// The prefix of the pax records with extended attributes.
 const ATTRIBUTE: &str = "SCHILY.xattr.";

@@ -25,6 +25,50 @@ use crate::{
 const MAX_HEADER_BYTES: usize = 4 << 20;
 const NOT_TAR: &str = "it is truncated, or has another format";
 
+/// The way in which an archive becomes a tree.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default)]
+pub struct UnpackOptions<'a> {
+    /// The directory whose owner and mode the directories get that the archive does not list.
+    pub template: Option<&'a Path>,
+    /// The number of leading names that are removed from each path, without `.`.
+    pub strip_components: usize,
+}
+
+/// What an archive had, as far as that shows a mistake.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ArchiveOutline {
+    /// The number of entries that were unpacked.
+    pub entries: u64,
+    /// The directories that all files are in, the outermost first; absent without files.
+    prefix: Option<Vec<Vec<u8>>>,
+}
+
+impl ArchiveOutline {
+    fn add(&mut self, entry: &TreeEntry) {
+        self.entries += 1;
+        if entry.kind == EntryKind::Directory {
+            return;
+        }
+
+        let mut directories: Vec<_> = entry.path.0.split(|byte| *byte == 0).skip(1).collect();
+        directories.pop();
+        let prefix = self
+            .prefix
+            .get_or_insert_with(|| directories.iter().map(|name| name.to_vec()).collect());
+        let shared = prefix.iter().zip(directories).take_while(|(own, other)| own == other).count();
+        prefix.truncate(shared);
+    }
+
+    /// Returns the directories that all files are in, the outermost first.
+    #[must_use]
+    pub fn common_directories(&self) -> Vec<String> {
+        let names = self.prefix.iter().flatten();
+        names.map(|name| String::from_utf8_lossy(name).into_owned()).collect()
+    }
+}
+
 /// Fails at the end of its input, which the parser would take for the end of the archive, and after
 /// a number of bytes.
 struct StrictReader<'a> {
@@ -91,12 +135,13 @@ fn describe_template(root: &EntryPath, template: Option<&Path>) -> io::Result<Tr
 pub(crate) fn unpack(
     input: impl Read,
     root: &str,
-    template: Option<&Path>,
+    options: UnpackOptions<'_>,
     writer: &mut TreeWriter,
     may_write: &dyn Fn() -> Result<()>,
-) -> Result<()> {
+) -> Result<ArchiveOutline> {
     let root = EntryPath(root.into());
-    let template = describe_template(&root, template)?;
+    let template = describe_template(&root, options.template)?;
+    let mut outline = ArchiveOutline::default();
     writer.apply(&CopyRecord::Put { entry: template.clone(), is_new: true })?;
 
     let mut input = decompress(input)?;
@@ -108,7 +153,15 @@ pub(crate) fn unpack(
         let mut member = member.map_err(|error| {
             if number == 0 { CopyError::Archive(NOT_TAR.to_owned()) } else { refuse(error) }
         })?;
-        let Some(entry) = describe(&mut member, &root).map_err(refuse)? else { continue };
+        let described = describe(&mut member, &root, options.strip_components).map_err(refuse)?;
+        let Some(entry) = described else {
+            // The budget limits headers, not content.
+            budget.set(usize::MAX);
+            io::copy(&mut member, &mut io::sink()).map_err(refuse)?;
+            budget.set(MAX_HEADER_BYTES);
+            continue;
+        };
+        outline.add(&entry);
         let size = entry.size;
         may_write()?;
         writer.insert(entry, &template)?;
@@ -131,14 +184,21 @@ pub(crate) fn unpack(
             return Err(CopyError::Archive("more data follows its end marker".to_owned()));
         }
     }
-    writer.apply(&CopyRecord::End { commit: None })
+    writer.apply(&CopyRecord::End { commit: None })?;
+    Ok(outline)
 }
 
-/// Places a path of the archive below the root. [`EntryPath::check`] refuses `..` later.
-fn parse_path(root: &EntryPath, path: &[u8]) -> EntryPath {
-    let mut names = vec![&root.0[..]];
-    names.extend(path.split(|byte| *byte == b'/').filter(|name| !matches!(*name, b"" | b".")));
-    EntryPath(names.join(&0))
+/// Places a path of the archive below the root, without its first `strip` names. Returns `None` if
+/// nothing is left of it. [`EntryPath::check`] refuses `..` later.
+fn parse_path(root: &EntryPath, path: &[u8], strip: usize) -> Option<EntryPath> {
+    let own = path.split(|byte| *byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
+    let mut names: Vec<_> = own.collect();
+    if names.len() < strip {
+        return None;
+    }
+
+    names.splice(..strip, [&root.0[..]]);
+    Some(EntryPath(names.join(&0)))
 }
 
 /// Parses seconds with an optional decimal fraction.
@@ -154,10 +214,12 @@ fn parse_owner_id(field: io::Result<u64>) -> io::Result<u32> {
     u32::try_from(field.unwrap_or_default()).map_err(io::Error::other)
 }
 
-/// Returns the entry that a member of the archive stands for, or `None` for a global header.
+/// Returns the entry that a member of the archive stands for, or `None` for a global header and
+/// for a member that is stripped.
 fn describe(
     member: &mut tar::Entry<'_, impl Read>,
     root: &EntryPath,
+    strip: usize,
 ) -> io::Result<Option<TreeEntry>> {
     let header = member.header();
     let target = member.link_name_bytes().unwrap_or_default();
@@ -187,10 +249,20 @@ fn describe(
         }
     };
 
-    let link = header.entry_type().is_hard_link().then(|| parse_path(root, &target));
+    // The last directory that is stripped describes the root, and a file cannot.
+    let Some(path) = parse_path(root, &member.path_bytes(), strip) else { return Ok(None) };
+    if strip > 0 && path == *root && kind != EntryKind::Directory {
+        return Ok(None);
+    }
+
+    let mut link = None;
+    if header.entry_type().is_hard_link() {
+        let stripped = || io::Error::other("the target of a hard link is stripped");
+        link = Some(parse_path(root, &target, strip).ok_or_else(stripped)?);
+    }
 
     let mut entry = TreeEntry {
-        path: parse_path(root, &member.path_bytes()),
+        path,
         size: if kind == EntryKind::File && link.is_none() { member.size() } else { 0 },
         kind,
         link,

@@ -1,6 +1,6 @@
 //! Converts transfers and copies of volumes.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, num::NonZeroU32};
 
 use super::{InvalidMessage, millis, parse};
 use crate::{
@@ -84,6 +84,7 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             partial: v.is_partial,
             lineages: write_lineages(v.lineages),
             lost_source: v.has_lost_source,
+            strip_components: v.strip_components.map_or(0, NonZeroU32::get),
             archived: v.archived,
             destinations: v.destinations.into_iter().map(Into::into).collect(),
             manual: v.is_manual,
@@ -119,6 +120,7 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             is_partial: m.partial,
             lineages: read_lineages(m.lineages)?,
             has_lost_source: m.lost_source,
+            strip_components: NonZeroU32::new(m.strip_components),
             archived: m.archived,
             destinations: m
                 .destinations

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
 use jaco_api::{
     error::ErrorCode,
-    model::{Span, TransferPhase, VolumeRef, VolumeTransfer, transferred_volume_name},
+    model::{Feature, Span, TransferPhase, VolumeRef, VolumeTransfer, transferred_volume_name},
 };
-use jaco_volumes::Mirror;
+use jaco_volumes::{ArchiveOutline, CopyError, Mirror, UnpackOptions};
 use tokio::{sync::mpsc, time::timeout};
 use tokio_util::{io::StreamReader, sync::CancellationToken};
 
@@ -23,6 +23,35 @@ use crate::{command::TransferEvent, rpc::VolumeChunks, state::State};
 
 /// The time for which a call waits until this node knows its transfer.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Refuses an archive that would empty the volume by mistake. Returns a warning if its files are in
+/// a directory that the volume does not have.
+fn review_archive(
+    outline: &ArchiveOutline,
+    options: UnpackOptions<'_>,
+) -> Result<Option<String>, CopyError> {
+    if outline.entries == 0 {
+        let reason = if options.strip_components > 0 {
+            "`--strip-components` leaves none of its files"
+        } else {
+            "it has no entries, so `tar` has probably failed; the archive of an empty directory \
+             empties a volume"
+        };
+        return Err(CopyError::Archive(reason.to_owned()));
+    }
+
+    let directories = outline.common_directories();
+    let Some(outermost) = directories.first() else { return Ok(None) };
+    if options.template.is_some_and(|volume| volume.join(outermost).symlink_metadata().is_ok()) {
+        return Ok(None);
+    }
+    Ok(Some(format!(
+        "all files of the archive are in the directory {:?}; if the application expects them at \
+         the top of the volume, import it again with `--strip-components {}`",
+        directories.join("/"),
+        options.strip_components + directories.len()
+    )))
+}
 
 impl NodeTransfers {
     /// Returns a transfer. The caller's state may be newer than this node's.
@@ -179,14 +208,23 @@ impl NodeTransfers {
         let template = self.locate(&self.find_location(destination)).await.ok();
         let root = transferred_volume_name(&destination.name);
         let mirror = self.open_mirror(&transfer.copy).await?;
-        let unpacked =
-            mirror.run(move |mirror| mirror.unpack(&root, archive, template.as_deref())).await;
+        let strip_components = transfer.strip_components.map_or(0, |count| count.get() as usize);
+        let unpacked = mirror
+            .run(move |mirror| {
+                let options = UnpackOptions { template: template.as_deref(), strip_components };
+                let outline = mirror.unpack_with(&root, archive, options)?;
+                review_archive(&outline, options)
+            })
+            .await;
         // The next step opens the copy again.
         drop(mirror);
 
         let bytes = self.progress.sent_bytes(&transfer.id);
         let event = match &unpacked {
-            Ok(()) => TransferEvent::Copied { age: Span(0), pause: Span(0), bytes },
+            Ok(Some(warning)) if self.state().supports(Feature::DataLineage) => {
+                TransferEvent::Unpacked { bytes, warning: warning.clone() }
+            }
+            Ok(_) => TransferEvent::Copied { age: Span(0), pause: Span(0), bytes },
             Err(error) => TransferEvent::Fail(error.message().to_owned()),
         };
         let reported = self.report(transfer, event).await;

@@ -79,6 +79,9 @@ pub struct ImportArgs {
     /// Tar archive to read, plain or with gzip (default: standard input).
     #[arg(long, value_name = "FILE")]
     input: Option<PathBuf>,
+    /// Remove this number of leading directories from each path, not counting `./`.
+    #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
+    strip_components: u32,
     /// Target node, if the volume is new or several nodes have it.
     #[arg(long, value_name = "NODE", add = complete::nodes())]
     to: Option<NodeName>,
@@ -301,7 +304,9 @@ pub(super) async fn import(
     out: &mut Output,
 ) -> Result<(), Error> {
     let volume = client.volume(args.volume);
-    let options = ImportOptions::new().with_target_node(args.to.or(args.deprecated.read(out)));
+    let options = ImportOptions::new()
+        .with_target_node(args.to.or(args.deprecated.read(out)))
+        .with_strip_components(args.strip_components);
 
     if args.dry_run {
         // A mistyped file would fail the real command.

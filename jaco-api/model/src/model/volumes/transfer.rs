@@ -1,6 +1,6 @@
 //! Transfers of volumes, and the copies that they leave on nodes.
 
-use std::fmt;
+use std::{fmt, num::NonZeroU32};
 
 use serde::{Deserialize, Serialize};
 
@@ -221,6 +221,10 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub destinations: Vec<VolumeRef>,
+    /// The number of leading directories that an import removes from each path.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub strip_components: Option<NonZeroU32>,
 }
 
 impl VolumeTransfer {
@@ -259,6 +263,7 @@ impl VolumeTransfer {
             is_partial: false,
             lineages: Lineages::default(),
             has_lost_source: false,
+            strip_components: None,
             archived: Vec::new(),
             destinations: Vec::new(),
             is_manual: false,

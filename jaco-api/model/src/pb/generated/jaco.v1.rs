@@ -10712,6 +10712,9 @@ pub struct StartTransfersRequest {
     /// The id of the backup that a restore takes, or its beginning.
     #[prost(string, optional, tag = "15")]
     pub backup: ::core::option::Option<::prost::alloc::string::String>,
+    /// The number of leading directories that an import removes from each path.
+    #[prost(uint32, tag = "16")]
+    pub strip_components: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartTransfersResponse {
@@ -10856,6 +10859,8 @@ pub struct VolumeTransfer {
     /// The volumes that a clone of several volumes replaces, in the order of `volumes`.
     #[prost(message, repeated, tag = "27")]
     pub destinations: ::prost::alloc::vec::Vec<VolumeRef>,
+    #[prost(uint32, tag = "28")]
+    pub strip_components: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {

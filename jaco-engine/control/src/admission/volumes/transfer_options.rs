@@ -33,6 +33,7 @@ pub(crate) fn check_transfer_options(
         request_id: _,
         allow: _,
         only,
+        strip_components,
         backup,
         trash,
         group,
@@ -52,6 +53,7 @@ pub(crate) fn check_transfer_options(
     check("only", *only, &[Clone])?;
     check("group", *group, &[Export])?;
     check("backup", backup.is_some(), &[Restore])?;
+    check("strip_components", *strip_components > 0, &[Import])?;
     check("at", at.is_some(), &[Restore])?;
     check("partial", *partial, &[Restore])?;
 
@@ -78,6 +80,11 @@ mod tests {
             "copy" => request.copy = Some("5f2c01d9a7e3".to_owned()),
             "at" => request.at = Some(1),
             "partial" => request.partial = true,
+            "only" => request.only = true,
+            "group" => request.group = true,
+            "trash" => request.trash = true,
+            "backup" => request.backup = Some("5d41402a".to_owned()),
+            "strip_components" => request.strip_components = 1,
             _ => request.dry_run = true,
         }
         request
@@ -85,16 +92,20 @@ mod tests {
 
     #[test]
     fn each_kind_refuses_the_options_that_it_would_ignore() {
+        let of_restores = ["to", "destination", "at", "partial", "copy", "trash", "backup"];
+        let others = ["from", "only", "group", "strip_components"];
+
         for (kind, honoured) in [
-            (TransferKind::Move, &["dry_run", "from", "to"][..]),
-            (TransferKind::Export, &["dry_run", "from"]),
-            (TransferKind::Import, &["dry_run", "to"]),
-            (TransferKind::Clone, &["dry_run", "from", "to", "destination", "copy"]),
-            (TransferKind::Backup, &["dry_run"]),
-            (TransferKind::Restore, &["dry_run", "to", "destination", "at", "partial"]),
-            (TransferKind::Failover, &["dry_run"]),
+            (TransferKind::Move, &["from", "to"][..]),
+            (TransferKind::Export, &["from", "group"]),
+            (TransferKind::Import, &["to", "strip_components"]),
+            (TransferKind::Clone, &["from", "to", "destination", "copy", "only"]),
+            (TransferKind::Backup, &[]),
+            (TransferKind::Restore, &of_restores),
+            (TransferKind::Failover, &[]),
         ] {
-            for option in ["dry_run", "from", "to", "destination", "copy", "at", "partial"] {
+            assert!(check_transfer_options(kind, &request_with("dry_run")).is_ok());
+            for option in of_restores.into_iter().chain(others) {
                 let result = check_transfer_options(kind, &request_with(option));
 
                 assert_eq!(result.is_ok(), honoured.contains(&option), "{kind} with {option}");

@@ -1,5 +1,7 @@
 //! Turns a request into transfers that their nodes have checked.
 
+use std::num::NonZeroU32;
+
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
@@ -15,6 +17,7 @@ use super::{
 use crate::{
     admission::{
         NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,
+        require_lineages,
     },
     state::VolumeRecord,
 };
@@ -61,7 +64,14 @@ impl TransferService {
                 }
                 export
             }
-            TransferKind::Import => planner.plan_import(id, &self.0.node)?,
+            TransferKind::Import => {
+                let mut import = planner.plan_import(id, &self.0.node)?;
+                import.strip_components = NonZeroU32::new(request.strip_components);
+                if import.strip_components.is_some() {
+                    require_lineages(planner.state, "strip directories from an archive")?;
+                }
+                import
+            }
             TransferKind::Clone => {
                 let destination = request.destination.as_deref().ok_or_else(refuse_volumes)?;
                 let mut clone = planner.plan_clone(id, request.copy.as_deref(), destination)?;

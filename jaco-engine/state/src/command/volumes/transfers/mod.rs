@@ -70,6 +70,13 @@ pub enum TransferEvent {
     /// The target has filled the copy from a backup. Contains a warning about the files that it has
     /// left out.
     Extracted(Option<String>),
+    /// The target has filled the copy from an archive that looks mistaken. Since 0.1.3.
+    Unpacked {
+        /// The bytes that were sent.
+        bytes: u64,
+        /// The warning.
+        warning: String,
+    },
     /// The services whose data a restore replaces have stopped, or their node is down.
     Halted,
     /// The target has put the copy in place. This is the switch.

@@ -2,7 +2,7 @@
 //!
 //! Members of 0.1.2 apply the same entries, so the result of an existing case must never change.
 
-use jaco_model::model::{TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{Span, TransferKind, TransferPhase, VolumeRef, VolumeTransfer};
 
 use super::{TransferEvent, backups, copies, recovery, switch};
 use crate::{command::rejection::Rejection, state::Transaction};
@@ -34,6 +34,12 @@ pub(super) fn apply_event(
         (Copying, Event::Extracted(warning)) => {
             transfer.reason = warning.clone();
             transfer.sent_bytes = transfer.total_bytes;
+            Ok(Ready)
+        }
+        (Copying, Event::Unpacked { bytes, warning }) => {
+            transfer.reason = Some(warning.clone());
+            transfer.sent_bytes = *bytes;
+            copies::complete(tx, transfer, Span(0));
             Ok(Ready)
         }
         (Archiving, Event::Archived { backup, warning }) => {
