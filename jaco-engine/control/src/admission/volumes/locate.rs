@@ -390,9 +390,12 @@ impl StorageChoice<'_> {
                 None => true,
             };
 
-            let before = self
-                .state
-                .active_service(self.deployment, service)
+            // A sidecar runs wherever the volumes of its main service are.
+            let main = schedule.beside.as_ref().and_then(|main| document.services.get(main));
+            let schedule = main.map_or(schedule, |(main, _)| main);
+            let active = |service| self.state.active_service(self.deployment, service);
+            let before = active(service)
+                .map(|own| own.schedule.beside.as_ref().and_then(active).unwrap_or(own))
                 .map(|planned| &planned.schedule.volumes);
             let mut added = schedule
                 .local_volumes()
