@@ -66,7 +66,7 @@ impl NodeTransfers {
     ) -> Result<(), TransferError> {
         let state = self.state();
         for replica in state.interrupted_replicas(transfer) {
-            if !state.stays_ended(&replica) {
+            if !state.stays_ended(&replica, transfer) {
                 self.wait_until_removed(&replica).await?;
             }
         }

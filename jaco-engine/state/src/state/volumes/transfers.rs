@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use jaco_model::model::{
-    Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind, TransferPhase,
-    VolumeKind, VolumeRef, VolumeTransfer,
+    Feature, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
+    TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
 };
 
 use super::{ServiceInForce, VolumeRecord};
@@ -151,11 +151,19 @@ impl State {
             .collect()
     }
 
-    /// Returns whether a replica has completed, or is a job that has failed for good. A transfer does not run it again.
-    pub fn stays_ended(&self, replica: &Replica) -> bool {
-        let is_ended_job = |s: &ServiceDefinition| s.mode == Mode::Job && s.has_ended(replica);
+    /// Returns whether a replica has completed or failed for good, so that a transfer does not run it again.
+    pub fn stays_ended(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
+        // A service may have failed because of the very data that is being replaced.
+        let replaces_data = transfer.kind == TransferKind::Restore
+            || (transfer.destination.is_some()
+                && matches!(transfer.phase, TransferPhase::Ready | TransferPhase::Installing));
+        let includes_services = !replaces_data && self.supports(Feature::DataLineage);
+
+        let has_ended = |own: &ServiceDefinition| {
+            (own.mode == Mode::Job || includes_services) && own.has_ended(replica)
+        };
         replica.is_completed()
-            || self.service_of_replica(replica).is_some_and(|s| is_ended_job(&s.schedule))
+            || self.service_of_replica(replica).is_some_and(|s| has_ended(&s.schedule))
     }
 
     /// Returns the transfer that keeps a replica from starting.

@@ -109,7 +109,9 @@ pub(super) fn stop_replicas(
     check_obstacle(tx.view(), transfer)?;
 
     let mut replicas = tx.view().interrupted_replicas(transfer);
-    replicas.retain(|replica| replica.intent == Intent::Run && !tx.view().stays_ended(replica));
+    replicas.retain(|replica| {
+        replica.intent == Intent::Run && !tx.view().stays_ended(replica, transfer)
+    });
     // A sidecar refers to the new generation of its main replica.
     replicas.sort_by_key(|replica| replica.beside.is_some());
 
@@ -182,7 +184,7 @@ pub(super) fn move_group(
             placing::bind_added_volumes(tx, &replica.id.deployment, &planned, to);
         }
 
-        let observed = if tx.view().stays_ended(replica) {
+        let observed = if tx.view().stays_ended(replica, transfer) {
             replica.observed.clone()
         } else {
             Observation { generation: replica.generation, ..Observation::default() }
