@@ -13,7 +13,7 @@ use jaco_api::{
     model::{ClusterId, ExecCommand, PathInfo, RegistryPath, ReplicaId},
 };
 use jaco_runtime::{
-    container::{ContainerRuntime, Credential, RuntimeError, Stats, label},
+    container::{ContainerRuntime, ContainerStatus, Credential, Exec, RuntimeError, Stats, label},
     pressure::{NodeSampler, replica_usage},
 };
 use tokio::{sync::watch, time::Instant};
@@ -80,6 +80,34 @@ pub(in crate::node) fn convert_runtime_error(error: RuntimeError) -> ApiError {
     }
 }
 
+/// The time for which a command waits for its container, which each copy of a volume pauses.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(60);
+const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Starts a command in a container, as soon as that is not paused.
+async fn exec_after_pause(
+    runtime: &dyn ContainerRuntime,
+    container: &str,
+    command: &ExecCommand,
+) -> Result<Exec, RuntimeError> {
+    let deadline = Instant::now() + PAUSE_TIMEOUT;
+    let mut was_running = false;
+    loop {
+        let error = match runtime.exec(container, command).await {
+            Err(error @ RuntimeError::NotRunning { .. }) if Instant::now() < deadline => error,
+            result => return result,
+        };
+
+        match runtime.inspect(container).await?.status {
+            ContainerStatus::Paused => was_running = false,
+            // The pause may have ended since the refusal.
+            ContainerStatus::Running if !was_running => was_running = true,
+            _ => return Err(error),
+        }
+        tokio::time::sleep(PAUSE_POLL_INTERVAL).await;
+    }
+}
+
 #[async_trait]
 impl Containers for EngineContainers {
     async fn check(
@@ -103,7 +131,7 @@ impl Containers for EngineContainers {
         command: ExecCommand,
         input: BoxStream<'static, CommandInput>,
     ) -> Result<RunningCommand, ApiError> {
-        let running = self.runtime.exec(container, &command).await;
+        let running = exec_after_pause(&*self.runtime, container, &command).await;
         Ok(exec::connect_streams(running.map_err(convert_runtime_error)?, input))
     }
 
