@@ -26,6 +26,7 @@ struct SeenBackup {
     /// The number of rules that had been replaced when it was first seen.
     first_rule: usize,
     is_manual: bool,
+    is_kept: bool,
     /// False once it is gone, or a command or a fault has taken it away.
     is_owed: bool,
 }
@@ -62,9 +63,20 @@ impl BackupLedger {
             volumes: volumes.collect(),
             first_rule: self.rules.len().saturating_sub(1),
             is_manual,
+            is_kept: false,
             is_owed: true,
         });
         seen.is_manual |= is_manual;
+    }
+
+    /// Records that a command keeps a backup for good.
+    pub(super) fn keep(&mut self, id: &str) {
+        self.seen.entry(id.to_owned()).and_modify(|backup| backup.is_kept = true);
+    }
+
+    /// Records that a command has deleted a backup.
+    pub(super) fn release(&mut self, id: &str) {
+        self.seen.entry(id.to_owned()).and_modify(|backup| backup.is_owed = false);
     }
 
     /// Gives up the backups on a node, because its disk is lost or it was removed by force.
@@ -113,7 +125,7 @@ impl BackupLedger {
         }
 
         for id in gone {
-            self.seen.entry(id).and_modify(|backup| backup.is_owed = false);
+            self.release(&id);
         }
         Ok(())
     }
@@ -127,6 +139,9 @@ impl BackupLedger {
             }
         }
 
+        if backup.is_kept {
+            return Some("it is kept for good".to_owned());
+        }
         if backup.is_manual && now.since(backup.taken_at) < MANUAL_LIFETIME {
             return Some("it was taken by hand".to_owned());
         }

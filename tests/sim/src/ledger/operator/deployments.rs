@@ -22,6 +22,14 @@ pub(super) fn list_confirmed(error: &Error) -> Vec<Hazard> {
     hazards
 }
 
+/// What the deletion of a deployment does with its volumes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deletion {
+    KeepVolumes,
+    Trash,
+    Purge,
+}
+
 fn name_deployment(name: &str) -> DeploymentName {
     name.parse().expect("our names are valid")
 }
@@ -114,25 +122,31 @@ impl Operator {
         self.settle(&name).await
     }
 
-    pub(super) async fn delete(&mut self, with_volumes: bool) -> Checked {
+    pub(super) async fn delete(&mut self, deletion: Deletion) -> Checked {
+        let with_volumes = deletion != Deletion::KeepVolumes;
         let name = name_deployment(self.choose_project().name);
 
         // The command names the data as it is now, so the services must not write any more.
         if with_volumes && self.site.client().stop(&name).await.is_ok() {
             self.settle(&name).await?;
         }
-        let named = self.collect_deleted(&name).await;
+        let named = self.collect_deleted(&name, deletion).await;
         let volumes = self.list_volumes().await;
 
-        self.note(format_args!("delete {name}, with volumes: {with_volumes}"));
-        let result = self.site.client().delete(&name, with_volumes).await;
+        self.note(format_args!("delete {name}: {deletion:?}"));
+        let client = self.site.client();
+        let result = match deletion {
+            Deletion::Purge => client.purge(&name).await,
+            _ => client.delete(&name, with_volumes).await,
+        };
         if self.accept(result).is_none() {
             return Ok(Attempt::Made);
         }
 
         let is_own = |volume: &str| volume.starts_with(&format!("{name}/"));
         if with_volumes {
-            self.writes.release(&named, is_own, self.site.now());
+            let until = if deletion == Deletion::Purge { self.site.now() } else { self.in_a_week() };
+            self.writes.release(&named, is_own, until);
             self.writes.open(is_own);
         }
         for (key, _) in VOLUMES {
@@ -147,9 +161,19 @@ impl Operator {
     }
 
     /// Returns the writes that `delete --volumes` names: those in the volumes, and in the copies
-    /// that are not meant to stay for good.
-    async fn collect_deleted(&self, name: &DeploymentName) -> BTreeSet<files::Write> {
+    /// that are not meant to stay for good. A purge also names the trash.
+    async fn collect_deleted(
+        &self,
+        name: &DeploymentName,
+        deletion: Deletion,
+    ) -> BTreeSet<files::Write> {
         let mut named = BTreeSet::new();
+        for copy in self.site.state().copies().filter(|copy| copy.role == CopyRole::Trash) {
+            if deletion == Deletion::Purge && copy.volumes.iter().all(|v| v.deployment == *name) {
+                named.extend(files::collect(&self.site.locate_copy(&copy.node, &copy.id)));
+            }
+        }
+
         for volume in self.list_volumes().await {
             let summary = &volume.summary;
             if summary.deployment != *name {

@@ -2,6 +2,7 @@
 
 mod deployments;
 mod hosts;
+mod recovery;
 mod transfers;
 mod writers;
 
@@ -12,7 +13,7 @@ use jaco_backup::RecoveryKey;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IteratorRandom as _};
 use tokio::time::sleep;
 
-use self::transfers::OpenTransfer;
+use self::{deployments::Deletion, transfers::OpenTransfer};
 use super::{
     WEEK,
     backups::BackupLedger,
@@ -134,8 +135,13 @@ impl Operator {
             Command::Rollback => self.roll_back().await,
             Command::Stop => self.stop().await,
             Command::Scale => self.scale().await,
-            Command::Delete => self.delete(false).await,
-            Command::DeleteWithVolumes => self.delete(true).await,
+            Command::Delete => self.delete(Deletion::KeepVolumes).await,
+            Command::DeleteWithVolumes => self.delete(Deletion::Trash).await,
+            Command::Purge => self.delete(Deletion::Purge).await,
+            Command::Undelete => self.undelete().await,
+            Command::RestoreCopy => self.restore_any_copy().await,
+            Command::KeepBackup => self.keep_backup().await,
+            Command::RemoveBackup => self.remove_backup().await,
             Command::Preview => self.preview().await,
             Command::BackUp => self.back_up().await,
             Command::Restore => self.restore_any().await,

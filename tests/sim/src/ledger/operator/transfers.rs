@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures::stream;
-use jaco_api::model::{
-    CopyRole, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+use jaco_api::model::{Hazard, 
+    TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
 use jaco_client::{
     CloneOptions, Error, ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions,
@@ -52,7 +52,7 @@ impl Operator {
 
     /// Follows a transfer, and usually waits for it. Sometimes a host fails meanwhile. Returns the
     /// transfer if it has failed without any fault.
-    async fn follow(
+    pub(super) async fn follow(
         &mut self,
         started: Result<StartedTransfer, Error>,
         installs: BTreeMap<String, Option<Write>>,
@@ -152,9 +152,16 @@ impl Operator {
             return Ok(Attempt::Made);
         }
 
-        let started = handle.start_restore(&options).await;
+        let mut started = handle.start_restore(&options).await;
+        let confirmed = started.as_ref().err().map(Error::hazards).unwrap_or_default();
+        if !confirmed.is_empty() {
+            self.note(format_args!("  confirmed: {confirmed:?}"));
+            started = handle.start_restore(&options.with_allowed(confirmed.clone())).await;
+        }
+
+        let may_leave_out = confirmed.contains(&Hazard::VolumeLeftOut);
         let installs = match &started {
-            Ok(started) => self.list_restored(volume, started.accepted())?,
+            Ok(started) => self.list_restored(volume, started.accepted(), may_leave_out)?,
             Err(_) => BTreeMap::new(),
         };
         if let Some(failed) = self.follow(started, installs).await? {
@@ -172,6 +179,7 @@ impl Operator {
         &self,
         named: &str,
         restore: &VolumeTransfer,
+        may_leave_out: bool,
     ) -> Checked<BTreeMap<String, Option<Write>>> {
         let writers = self.list_writers();
         let written: Vec<&String> =
@@ -180,14 +188,15 @@ impl Operator {
         let mut installs = BTreeMap::new();
         let stored = restore.backup.iter().flat_map(|backup| &backup.volumes);
         for (volume, stored) in restore.volumes.iter().zip(stored) {
-            if find_service(&volume.id) == find_service(named) || !written.contains(&&volume.id) {
+            let is_of_same_writer = find_service(&volume.id) == find_service(named);
+            if is_of_same_writer || !written.contains(&&volume.id) {
                 installs.insert(volume.id.clone(), Write::from_size(stored.bytes));
             }
         }
 
         for writer in &writers {
             let ids = || writer.volumes.iter().map(|(id, _)| id);
-            if ids().any(|id| id == named)
+            if !may_leave_out && ids().any(|id| id == named)
                 && let Some(left) = ids().find(|id| !installs.contains_key(*id))
             {
                 return Err(Violation {
@@ -222,7 +231,10 @@ impl Operator {
         self.note(format_args!("clone {} to {destination}", source.id));
         let handle = self.site.client().volume(destination.as_str());
         let started = handle.start_clone_from(source.volume_id(), &CloneOptions::new()).await;
-        self.follow(started, [(destination, None)].into()).await?;
+
+        let filled = started.iter().flat_map(|started| started.accepted().filled_volumes());
+        let installs = filled.map(|volume| (volume.id.clone(), None)).collect();
+        self.follow(started, installs).await?;
         Ok(Attempt::Made)
     }
 
@@ -257,7 +269,7 @@ impl Operator {
 
     pub(super) async fn remove_copy(&mut self) -> Checked {
         let state = self.site.state();
-        let copies = state.copies().filter(|copy| copy.role != CopyRole::Temporary);
+        let copies = state.copies().filter(|copy| copy.is_listed());
         let Some(copy) = self.choose(copies) else { return Ok(Attempt::Skipped) };
 
         // What also exists elsewhere is not given up with the copy.
@@ -291,6 +303,7 @@ impl Operator {
         self.note(format_args!("status advises `jaco volume {hint}`"));
         let client = self.site.client();
         let (volume, result) = match hint.split(' ').collect::<Vec<_>>()[..] {
+            ["restore", volume, "--copy", copy] => return self.restore_copy(volume, copy).await,
             ["restore", volume] => return self.restore(volume).await,
             ["promote", volume] => return self.promote(volume).await,
             ["forget", volume, ..] => {

@@ -33,14 +33,20 @@ pub(in crate::world) struct RelayedStorage {
 impl RelayedStorage {
     async fn list_volumes(&self) -> Result<Map<String, Value>, RuntimeError> {
         let cluster = self.membership.cluster.to_string();
+        let state = self.membership.state.newest();
         let mut volumes = Map::new();
         for volume in self.runtime.volumes().await? {
             let is_own = volume.labels.get(label::CLUSTER) == Some(&cluster);
             let owner = volume.labels.get(label::DEPLOYMENT).filter(|_| is_own);
             let creator = owner.map_or(json!("Other"), |owner| json!({ "Cluster": owner }));
-            volumes.insert(volume.name, json!({ "creator": creator, "driver": volume.driver }));
+            let record = state.volume_record(&volume.name, self.membership.id);
+            let is_other_data = record.is_some_and(|record| {
+                record.is_marked && volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
+            });
+            let found =
+                json!({"creator": creator, "driver": volume.driver, "is_other_data": is_other_data});
+            volumes.insert(volume.name, found);
         }
-        let state = self.membership.state.newest();
         for row in state.volumes().filter(|row| row.node == self.membership.id) {
             let path = volume_location(&row.name);
             if path != row.name && self.runtime.has_host_path(path).await? {

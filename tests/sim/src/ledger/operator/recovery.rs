@@ -1,0 +1,90 @@
+//! Carries out the commands for the trash, for single copies and for single backups.
+
+use std::collections::BTreeMap;
+
+use jaco_api::model::{CopyId, CopyRole, Hazard, VolumeBackup};
+use jaco_client::{Error, RestoreOptions, StartedTransfer, UndeleteOptions};
+
+use super::{Attempt, Checked, Operator};
+use crate::ledger::files;
+
+const CONFIRMED: [Hazard; 2] = [Hazard::VolumeReplaced, Hazard::VolumeLeftOut];
+
+impl Operator {
+    pub(super) async fn undelete(&mut self) -> Checked {
+        let state = self.site.state();
+        let trash = state.copies().filter(|copy| copy.role == CopyRole::Trash);
+        let Some(volume) = self.choose(trash.flat_map(|copy| &copy.volumes)) else {
+            return Ok(Attempt::Skipped);
+        };
+
+        self.note(format_args!("undelete {}", volume.id));
+        let options = UndeleteOptions::new().with_allowed(CONFIRMED);
+        let started = self.site.client().volume(volume.volume_id()).start_undelete(&options).await;
+        self.follow_reinstatement(started).await
+    }
+
+    pub(super) async fn restore_any_copy(&mut self) -> Checked {
+        let state = self.site.state();
+        let Some(copy) = self.choose(state.copies().filter(|copy| copy.is_listed())) else {
+            return Ok(Attempt::Skipped);
+        };
+        self.restore_copy(&copy.volumes[0].id, &copy.id).await
+    }
+
+    pub(super) async fn restore_copy(&mut self, volume: &str, copy: &str) -> Checked {
+        self.note(format_args!("restore {volume} from the copy {copy}"));
+        let options = RestoreOptions::new().with_copy(CopyId::from(copy)).with_allowed(CONFIRMED);
+        let started = self.site.client().volume(volume).start_restore(&options).await;
+        self.follow_reinstatement(started).await
+    }
+
+    /// Expects the volumes of a restore to end like those in its copy.
+    async fn follow_reinstatement(&mut self, started: Result<StartedTransfer, Error>) -> Checked {
+        let state = self.site.state();
+        let mut installs = BTreeMap::new();
+        if let Ok(restore) = started.as_ref().map(StartedTransfer::accepted) {
+            // A standing copy may get one more update first.
+            let copy = state.copy(&restore.copy).filter(|copy| copy.role != CopyRole::Standing);
+            for volume in &restore.volumes {
+                let directory = copy.map(|copy| self.site.locate_in_copy(copy, &volume.name));
+                let last = directory.and_then(|directory| files::read(&directory).pop());
+                installs.insert(volume.id.clone(), last);
+            }
+        }
+
+        self.follow(started, installs).await?;
+        Ok(Attempt::Made)
+    }
+
+    async fn choose_backup(&mut self) -> Option<VolumeBackup> {
+        let list = self.site.client().volume_backups(None).await.ok()?;
+        let backup = self.choose(list.backups)?;
+        self.backups.add(&backup, false, &self.writes);
+        Some(backup)
+    }
+
+    pub(super) async fn keep_backup(&mut self) -> Checked {
+        let Some(backup) = self.choose_backup().await else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("keep the backup of {}", backup.taken_at));
+        let volume = self.site.client().volume(backup.volumes[0].volume.volume_id());
+        let result = volume.keep_backup(Some(&backup.backup_id())).await;
+        if self.accept(result).is_some() {
+            self.backups.keep(&backup.id);
+        }
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn remove_backup(&mut self) -> Checked {
+        let Some(backup) = self.choose_backup().await else { return Ok(Attempt::Skipped) };
+
+        self.note(format_args!("remove the backup of {}", backup.taken_at));
+        let volume = self.site.client().volume(backup.volumes[0].volume.volume_id());
+        let result = volume.remove_backup(&backup.backup_id()).await;
+        if self.accept(result).is_some() {
+            self.backups.release(&backup.id);
+        }
+        Ok(Attempt::Made)
+    }
+}
