@@ -22,7 +22,8 @@ mod writes;
 
 use std::time::Duration;
 
-use self::{operator::Operator, site::Site};
+use self::operator::Operator;
+pub use self::site::Site;
 use crate::{
     run::{Options, Report, scratch},
     trace::Trace,

@@ -24,8 +24,9 @@ use tokio::time::Instant;
 use crate::world::{restore::ClusterBackup, streams::Streams};
 
 /// The hosts, with real directories for their volumes.
-pub(super) struct Site {
-    pub(super) cluster: Cluster,
+pub struct Site {
+    /// Their nodes.
+    pub cluster: Cluster,
     streams: Streams,
     volumes: PathBuf,
     began: Instant,
@@ -36,7 +37,8 @@ pub(super) struct Site {
 }
 
 impl Site {
-    pub(super) async fn start(root: &Path, seed: u64) -> Self {
+    /// Starts a cluster of three hosts, or of four for every fourth seed.
+    pub async fn start(root: &Path, seed: u64) -> Self {
         let began = Instant::now();
         let hosts = if seed.is_multiple_of(4) { 4 } else { 3 };
         let streams = Streams::default();
@@ -57,7 +59,7 @@ impl Site {
     }
 
     /// Connects the streams of the current members.
-    pub(super) fn connect(&self) {
+    pub fn connect(&self) {
         self.streams.update(self.cluster.hosts(), BTreeSet::new());
     }
 
@@ -66,7 +68,7 @@ impl Site {
     }
 
     /// Returns the time on the clocks of the hosts.
-    pub(super) fn now(&self) -> Timestamp {
+    pub fn now(&self) -> Timestamp {
         EPOCH.after(self.elapsed() + self.skipped)
     }
 
@@ -75,7 +77,7 @@ impl Site {
     }
 
     /// Sets all clocks forward, which is much faster than to simulate the time.
-    pub(super) fn skip(&mut self, time: Duration) {
+    pub fn skip(&mut self, time: Duration) {
         self.skipped += time;
         let milliseconds = i64::try_from(self.skipped.as_millis()).expect("it is some weeks");
         for host in self.cluster.hosts() {
@@ -83,16 +85,18 @@ impl Site {
         }
     }
 
-    pub(super) fn hosts(&self) -> std::ops::Range<usize> {
+    /// Returns the numbers of the hosts.
+    pub fn hosts(&self) -> std::ops::Range<usize> {
         0..self.cluster.hosts().len()
     }
 
-    pub(super) fn find_host(&self, node: &NodeName) -> usize {
+    /// Returns the number of the host of a node.
+    pub fn find_host(&self, node: &NodeName) -> usize {
         self.hosts().find(|at| host_name(*at) == *node).expect("nodes are named after their hosts")
     }
 
     /// Returns the newest state that any node has.
-    pub(super) fn state(&self) -> Arc<State> {
+    pub fn state(&self) -> Arc<State> {
         let states = self.cluster.hosts().iter().filter_map(Host::state);
         states.max_by_key(|state| state.index()).unwrap_or_default()
     }
@@ -112,7 +116,7 @@ impl Site {
     }
 
     /// Returns whether all nodes are ready, and the right number of them votes.
-    pub(super) fn is_whole(&self) -> bool {
+    pub fn is_whole(&self) -> bool {
         let state = self.state();
         let leader = self.cluster.leader().and_then(|at| self.cluster.host(at).status());
         let voters = leader.map(|status| status.voters().count());
@@ -123,7 +127,7 @@ impl Site {
     }
 
     /// Returns a client of the leader, or else of any member.
-    pub(super) fn client(&self) -> Client {
+    pub fn client(&self) -> Client {
         let leader = self.cluster.leader().filter(|at| self.is_up(*at));
         let member = leader.or_else(|| self.hosts().find(|at| self.is_up(*at)));
         self.cluster.client(member.expect("the operator keeps a quorum"))
@@ -135,7 +139,7 @@ impl Site {
     }
 
     /// Returns the directory with the volumes of a host.
-    pub(super) fn locate_host(&self, at: usize) -> PathBuf {
+    pub fn locate_host(&self, at: usize) -> PathBuf {
         self.volumes.join(at.to_string())
     }
 
@@ -144,7 +148,7 @@ impl Site {
     }
 
     /// Returns the directory with the volumes in a copy.
-    pub(super) fn locate_copy(&self, node: &NodeName, id: &str) -> PathBuf {
+    pub fn locate_copy(&self, node: &NodeName, id: &str) -> PathBuf {
         let state = self.state();
         let cluster = state.cluster().expect("the operator keeps a quorum").id;
         self.locate_volume(node, &format!("{COPIES_VOLUME_PREFIX}{cluster}")).join(id).join("data")
@@ -155,13 +159,14 @@ impl Site {
     }
 
     /// Cuts the power of a host, which ends its node and its containers.
-    pub(super) async fn switch_off(&mut self, at: usize) {
+    pub async fn switch_off(&mut self, at: usize) {
         self.cluster.crash(at).await;
         self.cluster.host(at).engine().stop_engine().reconnect();
         self.connect();
     }
 
-    pub(super) async fn switch_on(&mut self, at: usize) {
+    /// Starts the node of a host again.
+    pub async fn switch_on(&mut self, at: usize) {
         self.cluster.start(at).await.expect("a node starts on its own disk");
         self.connect();
     }
@@ -184,7 +189,7 @@ impl Site {
     }
 
     /// Joins a host as a new node. It keeps its volumes and its backups.
-    pub(super) async fn join(&mut self, at: usize) -> Result<(), jaco_client::Error> {
+    pub async fn join(&mut self, at: usize) -> Result<(), jaco_client::Error> {
         self.switch_off(at).await;
         self.cluster.wipe(at);
         let token = self.client().issue_join_token(None).await?;

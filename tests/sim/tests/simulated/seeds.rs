@@ -34,6 +34,17 @@ const FOUND_DATA_BUGS: [u64; 15] = [
     1_568_829_717, // a writer that had outlived the reinstallation of its node
 ];
 
+/// Some seeds of the ledger. A seed is another run whenever the operator learns a command.
+const LEDGER_SEEDS: RangeInclusive<u64> = 1..=12;
+
+#[test]
+fn the_ledger_holds_for_the_first_seeds() {
+    for seed in LEDGER_SEEDS {
+        let ran = run_one(program(), seed, RunKind::Ledger).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

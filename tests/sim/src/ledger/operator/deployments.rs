@@ -145,7 +145,8 @@ impl Operator {
 
         let is_own = |volume: &str| volume.starts_with(&format!("{name}/"));
         if with_volumes {
-            let until = if deletion == Deletion::Purge { self.site.now() } else { self.in_a_week() };
+            let until =
+                if deletion == Deletion::Purge { self.site.now() } else { self.in_a_week() };
             self.writes.release(&named, is_own, until);
             self.writes.open(is_own);
         }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use futures::stream;
-use jaco_api::model::{Hazard, 
-    TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
+use jaco_api::model::{
+    Hazard, TransferKind, TransferPhase, VolumeDetails, VolumeState, VolumeTransfer,
 };
 use jaco_client::{
     CloneOptions, Error, ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions,
@@ -196,7 +196,8 @@ impl Operator {
 
         for writer in &writers {
             let ids = || writer.volumes.iter().map(|(id, _)| id);
-            if !may_leave_out && ids().any(|id| id == named)
+            if !may_leave_out
+                && ids().any(|id| id == named)
                 && let Some(left) = ids().find(|id| !installs.contains_key(*id))
             {
                 return Err(Violation {

@@ -43,8 +43,7 @@ impl RelayedStorage {
             let is_other_data = record.is_some_and(|record| {
                 record.is_marked && volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
             });
-            let found =
-                json!({"creator": creator, "driver": volume.driver, "is_other_data": is_other_data});
+            let found = json!({"creator": creator, "driver": volume.driver, "is_other_data": is_other_data});
             volumes.insert(volume.name, found);
         }
         for row in state.volumes().filter(|row| row.node == self.membership.id) {

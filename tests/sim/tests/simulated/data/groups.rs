@@ -1,0 +1,93 @@
+//! Tests which volumes a backup, a restore, a clone and an export take together.
+
+use jaco_api::model::VolumeRef;
+use jaco_client::{CloneOptions, ExportOptions};
+
+use super::*;
+
+/// Returns a database with two volumes, a site with uploads, and a service that reads both.
+fn with_reader() -> Value {
+    let mut compose = database(&["data", "wal"]);
+    compose["volumes"]["uploads"] = json!({});
+    compose["services"]["web"] = json!({"image": "app:1", "volumes": ["uploads:/uploads"]});
+    compose["services"]["saver"] =
+        json!({"image": "app:1", "volumes": ["data:/data:ro", "uploads:/uploads:ro"]});
+    compose
+}
+
+fn list_ids(backup: &VolumeBackup) -> Vec<&str> {
+    backup.volumes.iter().map(|stored| stored.volume.id.as_str()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_does_not_tie_the_database_to_the_uploads() {
+    for settings in [json!({}), json!({"data": {"copy": "1h"}})] {
+        let shop = Shop::with(&with_reader(), &settings).await;
+        shop.write("shop/uploads", "old");
+        assert_eq!(list_ids(&shop.back_up("shop/wal").await), ["shop/data", "shop/wal"]);
+        assert_eq!(list_ids(&shop.back_up("shop/uploads").await), ["shop/uploads"]);
+
+        shop.write("shop/data", "new");
+        shop.write("shop/uploads", "new");
+        shop.restore("shop/uploads").await;
+        assert_eq!([shop.read("shop/data"), shop.read("shop/uploads")], ["new", "old"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_without_the_log_of_the_database_is_a_hazard() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.back_up("shop/data").await;
+    shop.apply(&database(&["data", "wal"]), &json!({})).await;
+
+    let data = shop.volume("shop/data");
+    let refusal = data.start_restore(&RestoreOptions::new()).await.unwrap_err();
+    assert_eq!(refusal.hazards(), [Hazard::VolumeLeftOut]);
+
+    shop.apply(&database(&["data", "wal"]), &json!({"wal": {"backup": "off"}})).await;
+    shop.restore("shop/data").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clone_takes_the_volumes_of_the_writer_unless_it_is_limited() {
+    let shop = Shop::with(&with_reader(), &json!({})).await;
+    shop.try_apply("stage", &with_reader(), &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+    for key in ["data", "wal", "uploads"] {
+        shop.write(&format!("shop/{key}"), key);
+    }
+    let read_all = || ["stage/data", "stage/wal", "stage/uploads"].map(|id| shop.read(id));
+
+    let data = shop.volume("stage/data");
+    let only = data.start_clone_from("shop/data", &CloneOptions::new().with_only(true)).await;
+    assert!(only.as_ref().unwrap().accepted().warnings[0].contains("not stage/wal"));
+    shop.finish(only).await;
+    assert_eq!(read_all(), ["data", "", ""]);
+
+    shop.finish(data.start_clone_from("shop/data", &CloneOptions::new()).await).await;
+    assert_eq!(read_all(), ["data", "wal", ""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_export_names_the_other_volumes_of_the_writer_or_takes_them() {
+    let shop = Shop::with(&with_reader(), &json!({})).await;
+    let data = shop.volume("shop/data");
+
+    let single = data.start_export(&ExportOptions::new()).await.unwrap();
+    assert!(single.transfer().unwrap().accepted().warnings[0].contains("shop/wal"));
+    let group = shop.finish(data.start_group_export(&ExportOptions::new()).await).await;
+    assert_eq!(VolumeRef::join(&group.volumes), "shop/data, shop/wal");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tmpfs_is_left_out_of_the_backup_and_named() {
+    let mut compose = database(&["data", "scratch"]);
+    compose["volumes"]["scratch"] = json!({"driver_opts": {"type": "tmpfs", "device": "tmpfs"}});
+    let shop = Shop::with(&compose, &json!({"data": {"backup": "@daily"}})).await;
+    assert_eq!(list_ids(&shop.list_backups("shop/data").await[0]), ["shop/data"]);
+
+    let started = shop.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await;
+    assert!(started.as_ref().unwrap().accepted().warnings[0].contains("leaves out shop/scratch"));
+    shop.finish(started).await;
+    shop.restore("shop/data").await;
+}

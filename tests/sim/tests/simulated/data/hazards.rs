@@ -1,0 +1,127 @@
+//! Tests the commands that would corrupt or empty a database.
+
+use jaco_api::model::ReplicaState;
+use jaco_client::MoveOptions;
+
+use super::*;
+
+impl Shop {
+    async fn scale(&self, service: &str, count: u32) -> Result<(), Error> {
+        let counts = [(service.parse().unwrap(), count)].into();
+        self.client().scale(&name("shop"), &counts).await?;
+        self.settle().await;
+        Ok(())
+    }
+}
+
+#[track_caller]
+fn assert_shared<T: std::fmt::Debug>(result: Result<T, Error>) {
+    let error = result.unwrap_err();
+    assert_eq!(error.hazards(), [Hazard::VolumeShared], "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_command_starts_a_second_database_server() {
+    let compose = database(&["data"]);
+    let shop = Shop::with(&compose, &json!({})).await;
+    assert_shared(shop.scale("db", 2).await);
+
+    let mut twice = compose.clone();
+    twice["services"]["db"]["deploy"] = json!({"replicas": 2});
+    assert_shared(shop.try_apply("shop", &twice, &json!({}), &[]).await);
+
+    let mut twins = compose.clone();
+    twins["services"]["new"] =
+        json!({"image": "postgres:16", "command": ["-c", "fsync=on"], "volumes": ["data:/data"]});
+    assert_shared(shop.try_apply("shop", &twins, &json!({}), &[]).await);
+
+    shop.try_apply("shop", &twins, &json!({}), &[Hazard::VolumeShared]).await.unwrap();
+    let revision = shop.apply(&twins, &json!({})).await.revision;
+    shop.apply(&compose, &json!({})).await;
+    assert_shared(shop.client().rollback(&name("shop"), Some(revision)).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_database_in_an_image_of_its_own_is_recognised_by_its_path() {
+    let db = json!({"image": "shop-db:1", "volumes": ["data:/var/lib/mysql"]});
+    let shop =
+        Shop::with(&json!({"services": {"db": db}, "volumes": {"data": {}}}), &json!({})).await;
+    assert_shared(shop.scale("db", 3).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn uploads_are_shared_and_tools_run_beside_a_database() {
+    let mut compose = database(&["data"]);
+    compose["volumes"]["uploads"] = json!({});
+    compose["services"]["web"] = json!({"image": "app:1", "volumes": ["uploads:/uploads"]});
+    compose["services"]["tool"] =
+        json!({"image": "postgres:15", "command": ["pg_receivewal"], "volumes": ["data:/data"]});
+
+    let shop = Shop::with(&compose, &json!({})).await;
+    shop.scale("web", 3).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_archive_without_entries_changes_nothing() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "rows");
+
+    let empty = shop.import("shop/data", archive(&[]), &ImportOptions::new()).await;
+    assert!(empty.unwrap_err().to_string().contains("no entries"));
+
+    let options = ImportOptions::new().with_strip_components(1);
+    let stripped = shop.import("shop/data", archive(&[("file", "other")]), &options).await;
+    assert!(stripped.unwrap_err().to_string().contains("none of its files"));
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_common_directory_is_noticed_and_can_be_stripped() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let nested = archive(&[("./backup/data/file", "rows"), ("./backup/data/base/1", "")]);
+
+    let done =
+        shop.finish(shop.import("shop/data", nested.clone(), &ImportOptions::new()).await).await;
+    assert!(done.reason.unwrap().contains("--strip-components 2"));
+
+    let options = ImportOptions::new().with_strip_components(2);
+    assert_eq!(shop.finish(shop.import("shop/data", nested, &options).await).await.reason, None);
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sidecar_is_not_parted_from_its_anonymous_volume() {
+    let on =
+        |node: &str| json!({"placement": {"constraints": [format!("node.hostname == {node}")]}});
+    let mut compose = json!({"volumes": {"shared": {}}, "services": {
+        "main": {"image": "app:1", "deploy": on("b")},
+        "db": {"image": "app:1", "network_mode": "service:main", "volumes": ["/data"]},
+        "other": {"image": "app:1", "volumes": ["shared:/shared"], "deploy": on("c")},
+    }});
+    let shop = Shop::with(&compose, &json!({})).await;
+
+    compose["services"]["main"] = json!({"image": "app:1", "volumes": ["shared:/shared"]});
+    let refusal = shop.try_apply("shop", &compose, &json!({}), &[]).await.unwrap_err();
+    assert!(refusal.to_string().contains("its data is on several nodes"), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_migration_stays_failed_through_a_backup_and_a_move() {
+    let mut compose = database(&["data"]);
+    compose["services"]["migrate"] =
+        json!({"image": "app:1", "restart": "no", "volumes": ["data:/data"]});
+    let shop = Shop::with(&compose, &json!({"data": {"consistency": "stop"}})).await;
+
+    let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine();
+    let mut containers = engine.containers().into_iter();
+    engine.exit(&containers.find(|own| own.labels[label::SERVICE] == "migrate").unwrap().id, 1);
+    let has_failed =
+        |state: &State| state.replicas().any(|own| own.observed.state == ReplicaState::Failed);
+    shop.wait_until("the failure", has_failed).await;
+
+    let data = shop.volume("shop/data");
+    data.start_backup(&VolumeBackupOptions::new()).await.unwrap().wait().await.unwrap();
+    data.start_move(&MoveOptions::new()).await.unwrap().wait().await.unwrap();
+    sleep(Duration::from_secs(10)).await;
+    assert!(has_failed(&shop.site.state()));
+}

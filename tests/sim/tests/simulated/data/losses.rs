@@ -1,0 +1,110 @@
+//! Tests what is left after a node or a volume is lost, and when a host returns.
+
+use jaco_api::model::CopyRole;
+use jaco_client::PromoteOptions;
+use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
+
+use super::*;
+
+/// Returns a database whose backup has `old`, whose standing copy has `copied`, and whose node is
+/// down with `newest`.
+async fn with_lost_node(compose: &Value) -> (Shop, NodeName) {
+    let mut shop = Shop::with(compose, &json!({"data": {"copy": "1h"}})).await;
+    shop.write("shop/data", "old");
+    shop.back_up("shop/data").await;
+    shop.write("shop/data", "copied");
+    shop.skip(Duration::from_hours(2)).await;
+    shop.write("shop/data", "newest");
+
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    (shop, node)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_continues_on_its_data_when_its_removed_host_joins_again() {
+    let (mut shop, node) = with_lost_node(&pinned(database(&["data"]), "b")).await;
+    shop.give_up(&node).await;
+    shop.join(&node).await;
+    shop.settle().await;
+    assert_eq!(shop.read("shop/data"), "newest");
+
+    shop.restore("shop/data").await;
+    assert_eq!(shop.read("shop/data"), "old");
+    shop.find_copy_with("newest").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_keeps_the_newer_copy_and_the_data_of_the_lost_node_for_good() {
+    let (mut shop, node) = with_lost_node(&database(&["data"])).await;
+    let started = shop.volume("shop/data").start_restore(&RestoreOptions::new()).await.unwrap();
+    assert!(started.accepted().warnings[0].contains("newer copy"));
+    started.wait().await.unwrap();
+
+    shop.site.switch_on(shop.site.find_host(&node)).await;
+    shop.settle().await;
+    shop.skip(9 * DAY).await;
+
+    assert_eq!(shop.read("shop/data"), "old");
+    assert_eq!(shop.find_copy_with("copied").await.expires_at, None);
+    assert_eq!(shop.find_copy_with("newest").await.role, CopyRole::Diverged);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_diverged_copy_outlives_the_removal_of_its_node_and_its_own() {
+    let (mut shop, node) = with_lost_node(&database(&["data"])).await;
+    let promotion = shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await;
+    promotion.unwrap().wait().await.unwrap();
+    shop.site.switch_on(shop.site.find_host(&node)).await;
+    shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+    shop.settle().await;
+
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.join(&node).await;
+    shop.skip(9 * DAY).await;
+    let found = shop.find_copy_with("newest").await;
+    assert_eq!(found.role, CopyRole::Diverged);
+
+    shop.client().remove_copy(found.copy_id()).await.unwrap();
+    shop.skip(DAY).await;
+    assert_eq!(shop.read_copy(&shop.client().trash().await.unwrap()[0]), "newest");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_survives_the_removal_of_its_lost_node() {
+    let (shop, node) = with_lost_node(&database(&["data"])).await;
+    shop.client().remove_node(&node, true).await.unwrap();
+    shop.restore("shop/data").await;
+    assert_eq!(shop.read("shop/data"), "old");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_copy_of_a_volume_that_was_given_up_can_be_promoted() {
+    let (shop, node) = with_lost_node(&database(&["data", "wal"])).await;
+    shop.give_up(&node).await;
+    shop.wait_until("a waiting replica", |state| state.replicas().count() == 1).await;
+
+    shop.finish(shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;
+    assert_eq!(shop.read("shop/data"), "copied");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_was_created_again_on_the_host_does_not_overwrite_its_copy() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
+    shop.write("shop/data", "copied");
+    shop.skip(Duration::from_hours(2)).await;
+    let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine().clone();
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.settle().await;
+
+    engine.remove_volume("jaco_shop_data").await.unwrap();
+    let namesake = VolumeRequest { name: "jaco_shop_data".to_owned(), ..VolumeRequest::default() };
+    engine.create_volume(&namesake).await.unwrap();
+    shop.skip(9 * DAY).await;
+
+    shop.finish(shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;
+    shop.client().start(&name("shop")).await.unwrap();
+    shop.settle().await;
+    assert_eq!(shop.read("shop/data"), "copied");
+}

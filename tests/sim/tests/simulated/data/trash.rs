@@ -1,0 +1,122 @@
+//! Tests the trash.
+
+use jaco_api::model::CopyRole;
+use jaco_client::{ErrorCode, MoveOptions, RemoveVolumeOptions, UndeleteOptions};
+
+use super::*;
+
+async fn with_deleted_database(compose: &Value) -> Shop {
+    let shop = Shop::with(compose, &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.write("shop/wal", "log");
+    shop.delete(true).await;
+    shop
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_database_comes_back_whole() {
+    let mut compose = database(&["data", "wal"]);
+    compose["volumes"]["data"] = json!({"name": "pgdata"});
+    let shop = with_deleted_database(&compose).await;
+    assert!(shop.client().volume_details(false).await.unwrap().is_empty());
+    assert!(shop.client().volume_copies().await.unwrap().is_empty());
+
+    shop.finish(shop.volume("shop/data").start_undelete(&UndeleteOptions::new()).await).await;
+    shop.apply(&compose, &json!({})).await;
+
+    assert_eq!([shop.read("shop/data"), shop.read("shop/wal")], ["rows", "log"]);
+    assert!(shop.client().trash().await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_trash_replaces_a_new_volume_on_another_node_only_if_that_is_confirmed() {
+    let compose = database(&["data", "wal"]);
+    let shop = with_deleted_database(&pinned(compose.clone(), "b")).await;
+    let applied = shop.apply(&pinned(compose.clone(), "c"), &json!({})).await;
+    assert_warns(&applied, "shop/data starts empty");
+    shop.write("shop/data", "new");
+    shop.apply(&compose, &json!({})).await;
+
+    let data = shop.volume("shop/data");
+    let refusal = data.start_undelete(&UndeleteOptions::new()).await.unwrap_err();
+    assert_eq!(refusal.hazards(), [Hazard::VolumeReplaced]);
+
+    let options = UndeleteOptions::new().with_allowed([Hazard::VolumeReplaced]);
+    shop.finish(data.start_undelete(&options).await).await;
+    assert_eq!([shop.read("shop/data"), shop.read("shop/wal")], ["rows", "log"]);
+    assert_eq!(shop.find_copy_with("new").await.node, "c");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_anonymous_volume_returns_to_its_replica() {
+    let compose = json!({"services": {"db": {"image": "postgres:15", "volumes": ["/data"]}}});
+    let shop = Shop::with(&pinned(compose.clone(), "c"), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.delete(true).await;
+
+    let id = shop.client().trash().await.unwrap()[0].volumes[0].id.clone();
+    shop.finish(shop.volume(&id).start_undelete(&UndeleteOptions::new()).await).await;
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_trash_stays_for_a_week() {
+    let mut shop = with_deleted_database(&database(&["data", "wal"])).await;
+    let trash = shop.client().trash().await.unwrap().remove(0);
+
+    shop.skip(6 * DAY).await;
+    assert_eq!(shop.read_copy(&trash), "rows");
+    shop.skip(2 * DAY).await;
+    assert_eq!(shop.read_copy(&trash), "");
+    assert!(shop.client().trash().await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_purge_empties_the_trash_and_skips_it() {
+    let compose = database(&["data", "wal"]);
+    let shop = with_deleted_database(&compose).await;
+    let trash = shop.client().trash().await.unwrap().remove(0);
+    let refusal = shop.volume("shop/data").purge(&RemoveVolumeOptions::new()).await.unwrap_err();
+    assert_eq!(refusal.code(), Some(ErrorCode::Conflict), "it would take shop/wal along");
+
+    shop.apply(&compose, &json!({})).await;
+    shop.client().purge(&name("shop")).await.unwrap();
+    shop.settle().await;
+
+    assert_eq!(shop.read_copy(&trash), "");
+    assert_eq!(shop.site.state().copies().count(), 0);
+    assert_eq!(shop.site.state().volumes().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn previous_data_goes_to_the_trash_with_its_volume_but_is_not_mistaken_for_it() {
+    let compose = database(&["data"]);
+    let shop = Shop::with(&compose, &json!({})).await;
+    shop.write("shop/data", "before the move");
+    shop.finish(shop.volume("shop/data").start_move(&MoveOptions::new()).await).await;
+    shop.write("shop/data", "after the move");
+    shop.delete(true).await;
+    assert_eq!(shop.client().trash().await.unwrap().len(), 2);
+
+    shop.finish(shop.volume("shop/data").start_undelete(&UndeleteOptions::new()).await).await;
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/data"), "after the move");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standing_copy_goes_to_the_trash_if_the_deleted_volume_never_does() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "10s"}})).await;
+    shop.write("shop/data", "rows");
+    shop.skip(DAY).await;
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+
+    shop.client().delete(&name("shop"), true).await.unwrap();
+    shop.give_up(&node).await;
+    shop.settle().await;
+
+    let state = shop.site.state();
+    let kept = state.copies().find(|copy| shop.read_copy(copy) == "rows").unwrap();
+    assert_ne!(kept.role, CopyRole::Standing);
+}
