@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket},
+    sync::atomic::{AtomicU16, Ordering},
     time::{Duration, Instant},
 };
 
@@ -95,6 +96,14 @@ pub(crate) struct PacketSockets {
     receivers: Vec<(&'static str, UdpSocket)>,
 }
 
+/// Returns a port that no earlier sender had. The kernel remembers how it has translated a flow, so
+/// a packet with the ports of an earlier one would be treated by an earlier ruleset. The lab's
+/// namespaces have no other programs.
+fn take_source_port() -> u16 {
+    static NEXT: AtomicU16 = AtomicU16::new(10_000);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
 /// The packets that arrived, each with the receiving host and the source address.
 pub(crate) type Arrived = BTreeMap<usize, (&'static str, IpAddr)>;
 
@@ -103,7 +112,7 @@ impl PacketSockets {
         let mut sockets = Self { senders: BTreeMap::new(), receivers: Vec::new() };
         for test_packet in packets {
             let key = (test_packet.from, test_packet.packet.source);
-            let open = || lab.udp(key.0, SocketAddr::new(key.1, 0));
+            let open = || lab.udp(key.0, SocketAddr::new(key.1, take_source_port()));
             sockets.senders.entry(key).or_insert_with(open);
         }
         let ports = TEST_HOSTS.iter().map(|test_host| (test_host.name, CLIENT_PORT));
