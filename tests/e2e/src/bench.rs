@@ -194,7 +194,10 @@ impl Bench {
             let mut left: Vec<String> = containers.into_iter().map(|c| c.name).collect();
             left.extend(engine.networks().map_err(text)?);
             if volumes {
-                left.extend(engine.volumes().map_err(text)?);
+                // A node keeps its trash in a volume.
+                let mut names = engine.volumes().map_err(text)?;
+                names.retain(|name| !name.starts_with("jaco-copies_"));
+                left.extend(names);
             }
             if left.is_empty() { Ok(()) } else { Err(left.join(", ")) }
         });

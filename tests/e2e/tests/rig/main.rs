@@ -127,6 +127,8 @@ const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     private_images::a_registry_that_only_the_engine_trusts_checks_a_login,
     own_proxies::own_proxies_labels_and_authentication_work_on_every_node,
     data::the_dump_recipes_work_both_ways,
+    data::mistakes_cost_a_database_none_of_its_rows,
+    data::a_full_node_empties_its_oldest_trash_and_nothing_else,
     monitoring::a_browser_visits_every_page_and_performs_every_action,
     monitoring::a_lost_node_causes_two_mails_and_an_alert,
     data::a_move_survives_a_fault_in_every_phase,

@@ -29,8 +29,13 @@ fn volumes_that_stay_can_be_removed(fleet: &mut Fleet) -> Outcome {
     fleet.cli(0).run(&["delete", "data", "--volumes", "--wait=60s"])?;
     assert_eq!(fleet.cli(0).json(&["get", "volumes"])?, Value::Array(Vec::new()));
     for engine in fleet.engines() {
-        assert_eq!(engine.volumes()?, [""; 0]);
+        let volumes = engine.volumes()?;
+        assert!(volumes.iter().all(|name| name.starts_with("jaco-copies_")), "{volumes:?}");
     }
+    assert_eq!(
+        fleet.cli(0).json(&["volume", "list", "--trash"])?[0]["volumes"][0]["id"],
+        "data/store"
+    );
     Ok(())
 }
 

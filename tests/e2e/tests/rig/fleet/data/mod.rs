@@ -14,6 +14,7 @@ mod hazards;
 mod hosts;
 mod journey;
 mod manual;
+mod mistakes;
 mod mixed_versions;
 mod move_faults;
 mod nested;
@@ -25,12 +26,14 @@ mod project;
 mod tasks;
 mod testbed;
 mod transfers;
+mod trash;
 mod updates;
 mod upgrade;
 mod vanished;
 mod writers;
 
 use jaco_e2e::{Fleet, Outcome};
+use jaco_harness::ApplicationImage;
 
 pub(crate) use backup_faults::backups_and_restores_survive_crashes_and_full_disks;
 pub(crate) use banks::databases_are_moved_and_copied_under_load;
@@ -49,6 +52,7 @@ use testbed::Testbed;
 pub(crate) use transfers::{
     copies_stay_inside_their_volume_and_always_thaw, the_host_of_the_example_stack_is_replaced,
 };
+pub(crate) use trash::a_full_node_empties_its_oldest_trash_and_nothing_else;
 pub(crate) use updates::the_example_stack_is_updated_under_load_without_a_failed_request;
 pub(crate) use upgrade::an_upgrade_keeps_every_container_on_its_storage;
 
@@ -69,6 +73,20 @@ pub(crate) fn relative_paths_keep_their_storage(fleet: &mut Fleet) -> Outcome {
             files::a_directory_follows_the_client_until_it_is_written,
         ],
     )
+}
+
+pub(crate) fn mistakes_cost_a_database_none_of_its_rows(fleet: &mut Fleet) -> Outcome {
+    fleet.cluster().rig().load_applications(&[ApplicationImage::Postgres])?;
+    let mut testbed = Testbed::form(fleet)?;
+    run_concurrently(
+        &testbed,
+        checks![
+            mistakes::a_deleted_database_comes_back_whole,
+            mistakes::a_new_database_leaves_the_backups_of_its_namesake_alone,
+            mistakes::another_project_in_a_directory_of_the_same_name_keeps_its_data,
+        ],
+    )?;
+    run_in_order(&mut testbed, checks![mistakes::a_restore_keeps_the_rows_of_a_node_that_was_down])
 }
 
 pub(crate) fn volumes_are_found_and_guarded(fleet: &mut Fleet) -> Outcome {

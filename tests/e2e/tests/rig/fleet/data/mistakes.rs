@@ -1,0 +1,166 @@
+//! Checks that the mistakes of an operator cost a real database none of its rows.
+
+use std::fs;
+
+use jaco_e2e::Outcome;
+use jaco_harness::{Timeout, until};
+
+use super::{
+    postgres::render_postgres,
+    project::{Project, WAIT, render_service},
+    testbed::{Testbed, assert_mentions, assert_refused},
+};
+use crate::restores::text;
+
+/// Starts PostgreSQL with its data and its log in two volumes, and with one row.
+fn start_database(testbed: &Testbed<'_>, name: &str, settings: &str) -> Outcome<Project> {
+    let service = render_postgres("data")
+        .replace("--no-sync", "--no-sync --waldir=/wal/log")
+        .replace("volumes: [", "volumes: ['wal:/wal', ")
+        + "    depends_on: {owner: {condition: service_completed_successfully}}\n";
+    // The image has no such directory, so the volume belongs to root.
+    let owner = "  owner:\n    image: busybox:rig\n    pull_policy: never\n    restart: 'no'\n    \
+                 command: [busybox, chmod, '1777', /wal]\n    volumes: ['wal:/wal']\n";
+
+    let project =
+        testbed.write_project(name, &(service + owner + "volumes: {data: {}, wal: {}}\n"))?;
+    project.put("jaco.yaml", format!("deployment: {name}\nvolumes: {{{settings}}}\n"))?;
+    project.apply(&testbed.laptop)?;
+    insert(
+        testbed,
+        &project,
+        "create table sales (item text); insert into sales values ('first')",
+    )?;
+    Ok(project)
+}
+
+fn insert(testbed: &Testbed<'_>, project: &Project, sql: &str) -> Outcome {
+    testbed.connect_database(project)?.query(sql).map(drop)
+}
+
+fn list_sales(testbed: &Testbed<'_>, project: &Project) -> Outcome<String> {
+    testbed.connect_database(project)?.query("select string_agg(item, ' ') from sales")
+}
+
+pub(super) fn a_deleted_database_comes_back_whole(testbed: &Testbed<'_>) -> Outcome {
+    let jaco = &testbed.laptop;
+    let project = start_database(testbed, "till", "")?;
+    assert_refused(&jaco.try_run(&["scale", "till/db=2"])?, "volume-shared");
+
+    let deleted = jaco.run(&["delete", "till", "--volumes", WAIT])?;
+    assert_mentions(&deleted, &["jaco volume undelete till"]);
+    assert_mentions(&jaco.run(&["volume", "list"])?, &["TRASH", "till/data, till/wal"]);
+
+    assert_mentions(
+        &jaco.run(&["volume", "undelete", "till"])?,
+        &["Undeleted till/data, till/wal"],
+    );
+    project.apply(jaco)?;
+    assert_eq!(list_sales(testbed, &project)?, "first");
+
+    let saved = project.path("saved");
+    jaco.run(&["volume", "export", "till/data", "--group", &saved.to_string_lossy()])?;
+    assert!(saved.join("data.tar").exists() && saved.join("wal.tar").exists());
+
+    jaco.run(&["delete", "till", "--volumes", "--purge", WAIT])?;
+    assert!(!jaco.json(&["volume", "list", "--trash"])?.to_string().contains("till/"));
+    Ok(())
+}
+
+pub(super) fn a_new_database_leaves_the_backups_of_its_namesake_alone(
+    testbed: &Testbed<'_>,
+) -> Outcome {
+    let jaco = &testbed.laptop;
+    let rule = "{backup: {schedule: '@yearly', keep: 1}}";
+    let project = start_database(testbed, "kiosk", &format!("data: {rule}, wal: {rule}"))?;
+
+    // Commands wait for the pause of the backup.
+    jaco.run(&["volume", "backup", "kiosk/data"])?;
+    for _ in 0..10 {
+        jaco.run(&["exec", "-T", "kiosk/db", "--", "true"])?;
+    }
+    let good = jaco.json(&["volume", "backup", "kiosk/data", WAIT])?;
+    let deleted = jaco.run(&["delete", "kiosk", "--volumes", "--purge", WAIT])?;
+    assert_mentions(&deleted, &["Backups are kept: kiosk/data, kiosk/wal"]);
+
+    assert_mentions(&project.apply(jaco)?, &["kiosk/data starts empty"]);
+    testbed.connect_database(&project)?;
+    jaco.run(&["volume", "backup", "kiosk/data", WAIT])?;
+    let guessed = jaco.try_run(&["volume", "restore", "kiosk/data", "--dry-run"])?;
+    assert_mentions(&guessed, &["is of a new volume"]);
+
+    let id = text(&good["backup"], "id");
+    jaco.run(&["volume", "restore", "kiosk/data", "--backup", &id[..8], WAIT])?;
+    assert_eq!(list_sales(testbed, &project)?, "first");
+
+    jaco.run(&["volume", "keep", "kiosk/data", "--backup", &id])?;
+    jaco.run(&["volume", "remove", "kiosk/data", "--backup", "all"])?;
+    let left = jaco.json(&["volume", "backups", "kiosk/data"])?;
+    assert_eq!(text(&left[0], "id"), id);
+    assert!(left[1].is_null(), "{left}");
+    Ok(())
+}
+
+pub(super) fn another_project_in_a_directory_of_the_same_name_keeps_its_data(
+    testbed: &Testbed<'_>,
+) -> Outcome {
+    let write = |name: &str| -> Outcome<Project> {
+        let compose = render_service("web", &[])
+            + &render_service(name, &[&format!("{name}:/data")])
+            + &format!("volumes: {{{name}: {{}}}}\n");
+        let directory = testbed.fleet.scratch()?.join(name).join("docker");
+        let project = Project::write(testbed.fleet, &directory, "docker", &compose)?;
+        fs::remove_file(project.path("jaco.yaml"))?;
+        Ok(project)
+    };
+    let store = write("store")?;
+    let blog = write("blog")?;
+    store.apply(&testbed.laptop)?;
+    let before = store.find_container("store")?;
+
+    assert_refused(&blog.try_command(&testbed.laptop, &["apply"])?, "project-replaced");
+    let down = |project: &Project| {
+        testbed.laptop.try_run(&[
+            "-f",
+            &project.path("compose.yml").to_string_lossy(),
+            "down",
+            "-v",
+        ])
+    };
+    assert_mentions(&down(&blog)?, &["does not declare: docker/store"]);
+    store.assert_untouched("store", &before)?;
+
+    assert_eq!(down(&store)?.code, 0);
+    Ok(())
+}
+
+pub(super) fn a_restore_keeps_the_rows_of_a_node_that_was_down(
+    testbed: &mut Testbed<'_>,
+) -> Outcome {
+    let project = start_database(testbed, "stall", "")?;
+    if project.locate("db")?.0 != 2 {
+        testbed.laptop.run(&["volume", "move", "stall/data", "--to", "node3", WAIT])?;
+    }
+    testbed.laptop.run(&["volume", "backup", "stall/data", WAIT])?;
+    insert(testbed, &project, "insert into sales values ('second')")?;
+
+    let (_, container) = project.locate("db")?;
+    testbed.fleet.cluster_mut().node_mut(2).kill()?;
+    testbed.fleet.engine(2).docker(&["kill", &container.id])?;
+    testbed.wait_for_report("stall", &["node3 is down"])?;
+    testbed.laptop.run(&["volume", "restore", "stall/data", WAIT])?;
+    assert_eq!(list_sales(testbed, &project)?, "first");
+
+    testbed.fleet.cluster_mut().node_mut(2).start()?;
+    let diverged = until(Timeout::LONG, "a diverged copy", || {
+        let list = testbed.laptop.json(&["volume", "copies"]).map_err(|error| error.to_string())?;
+        let mut copies = list.as_array().into_iter().flatten();
+        let found = copies.find(|copy| copy["role"] == "diverged");
+        found.map(|copy| text(copy, "id")).ok_or_else(|| list.to_string())
+    })?;
+
+    testbed.fleet.cluster().wait_ready(Timeout::NORMAL)?;
+    testbed.laptop.run(&["volume", "restore", "stall/data", "--copy", &diverged, WAIT])?;
+    assert_eq!(list_sales(testbed, &project)?, "first second");
+    Ok(())
+}
