@@ -30,7 +30,9 @@ use crate::{
 - project-replaced: the deployment named after this directory is probably another project
 - job-interrupted: a running job is stopped; without this, the apply waits for it
 - port-closed: a working route or published port would lead to a port on which nothing listens
-- protection-weakened: a lower `keep` may delete backups of a volume")]
+- protection-weakened: a lower `keep` may delete backups of a volume
+- volume-left-out: only for a restore, which lacks a volume to which the same container writes
+- volume-replaced: only for `volume undelete`, which would replace a volume")]
 pub struct ApplyArgs {
     #[command(flatten)]
     #[allow(missing_docs)]
