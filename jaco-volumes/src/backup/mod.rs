@@ -9,6 +9,7 @@ mod crypto;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+mod incomplete;
 mod index;
 mod lock;
 mod pack;
@@ -23,7 +24,7 @@ mod tree;
 mod upkeep;
 mod writer;
 
-pub use repository::{BackupSnapshot, Repository};
+pub use repository::{BackupSnapshot, Repository, SnapshotMark};
 pub use restore::DamagedFiles;
 pub use store::{BackupStore, DirectoryStore};
 pub use writer::RepositoryWriter;

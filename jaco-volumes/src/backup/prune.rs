@@ -1,11 +1,14 @@
 //! Deletes snapshots, and the data that no other snapshot needs.
 
+use std::collections::BTreeSet;
+
 use super::{
-    RepositoryWriter,
+    BackupSnapshot, RepositoryWriter,
     blob_table::{BlobTable, LivePack},
     crypto::ContentId,
     pack::{BlobKind, PackedBlob, pack_path},
     reader::BlobReader,
+    repository::ORIGINALS,
 };
 use crate::error::{CopyError, Result};
 
@@ -50,6 +53,7 @@ impl RepositoryWriter {
         for snapshot in &forgotten {
             self.repository.store.remove(&format!("snapshots/{}", snapshot.id))?;
         }
+        self.remove_stray_originals(&kept)?;
 
         let mut obsolete = Vec::new();
         for pack in self.table.list_packs() {
@@ -76,6 +80,17 @@ impl RepositoryWriter {
                 deleted_packs = obsolete.len(),
                 "pruned the backup repository"
             );
+        }
+        Ok(())
+    }
+
+    /// Deletes the second copies of snapshots that are gone, whoever has deleted these.
+    fn remove_stray_originals(&self, snapshots: &[BackupSnapshot]) -> Result<()> {
+        let needed: BTreeSet<String> = snapshots.iter().map(BackupSnapshot::first_id).collect();
+        for id in self.repository.list(ORIGINALS)?.into_keys() {
+            if !needed.contains(&id.to_string()) {
+                self.repository.store.remove(&format!("{ORIGINALS}/{id}"))?;
+            }
         }
         Ok(())
     }

@@ -29,6 +29,10 @@ const MAX_JSON_BYTES: u64 = 128 << 20;
 /// restic requires an irreducible polynomial, although it only uses it for its own backups.
 const CHUNKER_POLYNOMIAL: &str = "3da3358b4dc173";
 
+/// The directory with a second copy of each snapshot. restic drops the description from a snapshot
+/// that it changes.
+pub(super) const ORIGINALS: &str = "originals";
+
 /// One backup of a repository.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct BackupSnapshot {
@@ -39,6 +43,39 @@ pub struct BackupSnapshot {
     #[serde(rename = "jaco", default)]
     pub description: Value,
     pub(super) tree: ContentId,
+    /// The id that it had before restic wrote it again, for example with a tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) original: Option<ContentId>,
+}
+
+impl BackupSnapshot {
+    /// Returns the id under which it was first stored. Its marks have that name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn first_id(&self) -> String {
+        self.original.map_or_else(|| self.id.clone(), |original| original.to_string())
+    }
+}
+
+/// A fact about a snapshot. It is a file of its own, because a change of the snapshot would change
+/// its id.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SnapshotMark {
+    /// An operator keeps it for good.
+    Kept,
+    /// It needs data that the repository has lost.
+    Incomplete,
+}
+
+impl SnapshotMark {
+    const fn directory(self) -> &'static str {
+        match self {
+            Self::Kept => "keep",
+            Self::Incomplete => "incomplete",
+        }
+    }
 }
 
 /// A repository in restic's format.
@@ -92,25 +129,41 @@ impl Repository {
     pub fn snapshot(&self, id: &str) -> Result<BackupSnapshot> {
         let mut snapshot: BackupSnapshot = self.read_json(&format!("snapshots/{id}"))?;
         snapshot.id = id.to_owned();
+
+        if let Some(original) = snapshot.original
+            && snapshot.description.is_null()
+        {
+            let first = self.read_json::<BackupSnapshot>(&format!("{ORIGINALS}/{original}"));
+            // `restic rewrite` takes files out, and the description is then no longer true.
+            let first = tolerate_damage(first)?.filter(|first| first.tree == snapshot.tree);
+            snapshot.description = first.map(|first| first.description).unwrap_or_default();
+        }
         Ok(snapshot)
     }
 
-    /// Lists the ids of the snapshots that are marked to be kept for good.
+    /// Lists the [first ids](BackupSnapshot::first_id) of the snapshots that have a mark.
     ///
     /// # Errors
     /// Fails if the store does.
-    pub fn list_kept(&self) -> Result<Vec<String>> {
-        Ok(self.store.list("keep")?.into_keys().collect())
+    #[doc(hidden)]
+    pub fn list_marked(&self, mark: SnapshotMark) -> Result<Vec<String>> {
+        Ok(self.store.list(mark.directory())?.into_keys().collect())
     }
 
-    /// Marks a snapshot to be kept for good, or takes the mark away. The mark is a file of its own,
-    /// because a change of the snapshot would change its id.
+    /// Gives a snapshot a mark, or takes it away.
     ///
     /// # Errors
     /// Fails if the store does.
-    pub fn set_kept(&self, id: &str, is_kept: bool) -> Result<()> {
-        let path = format!("keep/{id}");
-        if is_kept {
+    #[doc(hidden)]
+    pub fn set_mark(
+        &self,
+        snapshot: &BackupSnapshot,
+        mark: SnapshotMark,
+        is_set: bool,
+    ) -> Result<()> {
+        let id = snapshot.first_id();
+        let path = format!("{}/{id}", mark.directory());
+        if is_set {
             self.write_checked(&path, id.as_bytes())
         } else {
             Ok(self.store.remove(&path)?)
@@ -194,10 +247,21 @@ impl Repository {
 
     /// Writes a compressed and encrypted file, and returns the id that is its name.
     pub(super) fn write_json(&self, directory: &str, value: &impl Serialize) -> Result<ContentId> {
+        self.write_by_id(directory, &self.seal_json(value)?)
+    }
+
+    /// Writes a snapshot with its second copy, and returns its id.
+    pub(super) fn write_snapshot(&self, snapshot: &Value) -> Result<ContentId> {
+        let sealed = self.seal_json(snapshot)?;
+        self.write_by_id(ORIGINALS, &sealed)?;
+        self.write_by_id("snapshots", &sealed)
+    }
+
+    fn seal_json(&self, value: &impl Serialize) -> Result<Vec<u8>> {
         let json = serde_json::to_vec(value).map_err(io::Error::from)?;
         let mut plain = vec![COMPRESSED];
         plain.extend(zstd::bulk::compress(&json, zstd::DEFAULT_COMPRESSION_LEVEL)?);
-        self.write_by_id(directory, &self.key.seal(&plain))
+        Ok(self.key.seal(&plain))
     }
 
     fn write_by_id(&self, directory: &str, bytes: &[u8]) -> Result<ContentId> {

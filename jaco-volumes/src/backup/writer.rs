@@ -235,9 +235,9 @@ impl RepositoryWriter {
 
         // Once the lock has expired, another writer may have pruned the staged blobs.
         self.lock.keep()?;
-        let id = self.repository.write_json("snapshots", &snapshot)?;
+        let id = self.repository.write_snapshot(&snapshot)?;
         tracing::info!(snapshot = %id, added_bytes = self.added_bytes, "stored a snapshot");
-        Ok(BackupSnapshot { id: id.to_string(), description, tree })
+        Ok(BackupSnapshot { id: id.to_string(), description, tree, original: None })
     }
 
     /// Stores everything of a snapshot except for its own file. `top` lists the entries `names`.

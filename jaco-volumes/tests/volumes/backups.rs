@@ -12,6 +12,7 @@ use std::{
 
 use jaco_volumes::backup::{
     BackupSnapshot, BackupStore, DamagedFiles, DirectoryStore, Repository, RepositoryWriter,
+    SnapshotMark,
 };
 
 use super::*;
@@ -173,6 +174,46 @@ fn damage_is_named_and_the_next_backup_does_not_rely_on_it() {
         assert_eq!(writer.damaged_packs().len(), 1);
         fixture.assert_whole(&snapshot);
     }
+}
+
+#[test]
+fn a_snapshot_that_has_lost_data_is_marked_until_the_data_is_stored_again() {
+    let fixture = CopyFixture::in_memory();
+    let back_up_and_list_incomplete = || {
+        let (mut writer, _) = fixture.try_backup(fixture.repository()).unwrap();
+        Vec::from_iter(writer.mark_incomplete().unwrap().into_iter().map(|snapshot| snapshot.id))
+    };
+    fixture.run("echo whole > other");
+    fixture.back_up();
+    fixture.run("mkdir base; head -c 200K /dev/urandom > base/table");
+    let damaged = fixture.back_up();
+    fixture.run("mv base ..; rm $(ls -S ../repository/data/*/* | head -1)");
+
+    for _ in 0..2 {
+        assert_eq!(back_up_and_list_incomplete(), std::slice::from_ref(&damaged.id));
+    }
+
+    fixture.run("mv ../base .");
+    assert_eq!(back_up_and_list_incomplete(), [""; 0]);
+    assert_eq!(fixture.repository().list_marked(SnapshotMark::Incomplete).unwrap(), [""; 0]);
+}
+
+#[test]
+fn a_snapshot_keeps_its_description_and_its_first_id_when_restic_tags_it() {
+    let fixture = CopyFixture::in_memory();
+    fixture.run("echo rows > table");
+    let first = fixture.back_up();
+    for tag in ["monday", "tuesday"] {
+        fixture.run_restic(&format!("--no-lock=false tag --add {tag}"));
+    }
+
+    let tagged = fixture.repository().snapshots().unwrap().remove(0).unwrap();
+    assert_eq!(tagged.description, first.description);
+    assert_eq!(tagged.first_id(), first.id);
+
+    let (mut writer, second) = fixture.try_backup(fixture.repository()).unwrap();
+    writer.prune(&[tagged.id]).unwrap();
+    assert_eq!(fixture.run("ls ../repository/originals"), format!("{}\n", second.id).as_bytes());
 }
 
 #[test]

@@ -48,6 +48,8 @@ pub(crate) async fn run(
 
         for backup in &list.backups {
             let kind = match backup.consistency {
+                _ if backup.is_dump && backup.is_damaged => "dump (damaged)",
+                _ if backup.is_damaged => "files (damaged)",
                 _ if backup.is_dump => "dump",
                 CopyConsistency::Live => "files (not consistent)",
                 _ => "files",

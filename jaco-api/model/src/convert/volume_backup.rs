@@ -23,6 +23,7 @@ impl From<VolumeBackup> for pb::VolumeBackup {
             lineages: write_lineages(v.lineages),
             manual: v.is_manual,
             kept: v.is_kept,
+            damaged: v.is_damaged,
             sequence: v.sequence,
             node: v.node.map(|node| node.to_string()),
         }
@@ -44,6 +45,7 @@ impl TryFrom<pb::VolumeBackup> for VolumeBackup {
             lineages: read_lineages(m.lineages)?,
             is_manual: m.manual,
             is_kept: m.kept,
+            is_damaged: m.damaged,
             sequence: m.sequence,
             node: m.node.map(|node| parse("node", &node)).transpose()?,
         })

@@ -17,7 +17,7 @@ use jaco_api::{
 };
 use jaco_volumes::{
     CopyError, Mirror, Roots,
-    backup::{Repository, RepositoryWriter},
+    backup::{Repository, RepositoryWriter, SnapshotMark},
 };
 use tokio::sync::OwnedMutexGuard;
 use tokio_util::sync::CancellationToken;
@@ -198,19 +198,45 @@ fn prune(
     state: &State,
 ) -> Option<String> {
     let location = new.location();
-    let damaged = writer.damaged_packs();
-    if let Some(first) = damaged.first() {
+    let checked = writer.mark_incomplete();
+
+    // Nothing is deleted before a person could hear of new damage.
+    if let Some(first) = writer.damaged_packs().first() {
+        let count = writer.damaged_packs().len();
+        let effect = match checked {
+            Ok(incomplete) if incomplete.is_empty() => "no backup has lost data".to_owned(),
+            Ok(incomplete) => describe_damage(incomplete.len()),
+            Err(error) => format!("older backups may be incomplete: {error}"),
+        };
         return Some(format!(
-            "older backups may be incomplete: {} of the files in {location} were damaged or \
-             missing, such as {first}",
-            damaged.len()
+            "{count} of the files in {location} were damaged or missing, such as {first}; {effect}"
         ));
     }
 
-    match delete_superseded(repository, writer, new, state) {
-        Ok(()) => None,
+    let pruned = checked.and_then(|_| delete_superseded(repository, writer, new, state));
+    match pruned.and_then(|()| count_damaged(repository, new)) {
+        Ok(0) => None,
+        Ok(count) => Some(describe_damage(count)),
         Err(error) => Some(format!("old backups were not deleted from {location}: {error}")),
     }
+}
+
+fn describe_damage(count: usize) -> String {
+    let subject = if count == 1 { "older backup is" } else { "older backups are" };
+    format!("{count} {subject} damaged; `jaco volume backups` shows which")
+}
+
+/// Counts the damaged backups that have a volume of a new one.
+fn count_damaged(repository: &Repository, new: &VolumeBackup) -> Result<usize, CopyError> {
+    if repository.list_marked(SnapshotMark::Incomplete)?.is_empty() {
+        return Ok(0);
+    }
+
+    let shares_volume = |old: &VolumeBackup| {
+        new.volumes.iter().any(|own| old.find_volume(&own.volume.name).is_some())
+    };
+    let all = read_backups(repository)?.into_iter().flatten();
+    Ok(all.filter(|old| old.is_damaged && shares_volume(old)).count())
 }
 
 fn delete_superseded(
@@ -310,11 +336,14 @@ impl NodeTransfers {
             let _turn = turn;
             // Under the lock, no other node is about to prune the backup.
             let mut writer = RepositoryWriter::lock(repository.clone(), &holder, 0)?;
-            repository.snapshot(&id)?;
+            let snapshot = repository.snapshot(&id)?;
             if change == BackupChange::Remove {
                 writer.prune(std::slice::from_ref(&id))?;
+                repository.set_mark(&snapshot, SnapshotMark::Incomplete, false)?;
             }
-            repository.set_kept(&id, change == BackupChange::Keep)
+            // Taking the lock has checked some packs, and only this writer knows the result.
+            writer.mark_incomplete()?;
+            repository.set_mark(&snapshot, SnapshotMark::Kept, change == BackupChange::Keep)
         });
         work.await?;
 

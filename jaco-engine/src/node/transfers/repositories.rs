@@ -13,7 +13,7 @@ use jaco_api::{
 };
 use jaco_volumes::{
     CopyError,
-    backup::{BackupSnapshot, BackupStore, Repository},
+    backup::{BackupSnapshot, BackupStore, Repository, SnapshotMark},
 };
 use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
@@ -26,10 +26,13 @@ use crate::{node::backups::OpenTarget, rpc::BackupListQuery, seal, state::covers
 pub(super) fn read_backups(
     repository: &Repository,
 ) -> Result<Vec<Result<VolumeBackup, CopyError>>, CopyError> {
-    let kept = repository.list_kept()?;
+    let kept = repository.list_marked(SnapshotMark::Kept)?;
+    let incomplete = repository.list_marked(SnapshotMark::Incomplete)?;
     let describe = |snapshot: BackupSnapshot| {
+        let first_id = snapshot.first_id();
         let mut backup: VolumeBackup = serde_json::from_value(snapshot.description).ok()?;
-        backup.is_kept = kept.contains(&snapshot.id);
+        backup.is_kept = kept.contains(&first_id);
+        backup.is_damaged = incomplete.contains(&first_id);
         backup.id = snapshot.id;
         Some(backup)
     };

@@ -273,8 +273,19 @@ async fn a_flipped_bit_fails_a_restore_and_stops_pruning() {
     site.finish(site.laptop.volume("shop/data").start_backup(&VolumeBackupOptions::new()).await)
         .await
         .unwrap();
-    assert_mentions(site.laptop.protection_gaps().await, "older backups may be incomplete");
+    assert_mentions(site.laptop.protection_gaps().await, "were damaged or missing");
     assert_eq!(site.list_backups().await.len(), 2);
+
+    // The warning lasts as long as the damaged backup.
+    let data = site.laptop.volume("shop/data");
+    site.finish(data.start_backup(&VolumeBackupOptions::new()).await).await.unwrap();
+    assert_mentions(site.laptop.protection_gaps().await, "1 older backup is damaged");
+    let backups = site.list_backups().await;
+    assert_eq!(Vec::from_iter(backups.iter().map(|own| own.is_damaged)), [true, false, false]);
+
+    site.local().volume("shop/data").remove_backup(&backups[0].backup_id()).await.unwrap();
+    site.back_up("shop/data").await.unwrap();
+    assert_eq!(site.laptop.protection_gaps().await.unwrap(), []);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -43,6 +43,9 @@ pub struct VolumeBackup {
     /// True if an operator keeps it for good, so that no rule deletes it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_kept: bool,
+    /// True if a later backup has found that the repository lacks some of its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
     /// Rises with each backup of its cluster; absent before 0.1.3.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]

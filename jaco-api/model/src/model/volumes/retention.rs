@@ -95,7 +95,13 @@ impl<'a> BackupSeries<'a> {
         let mut backups = self.backups.iter().copied();
         let larger = backups.find(|old| measure(old).is_some_and(|bytes| bytes / 2 > current));
 
-        let selected = rules.iter().flat_map(|rule| rule.select(&self.backups));
+        // A damaged backup expires like any other, but does not take the place of a whole one.
+        let mut whole = self.backups.clone();
+        whole.retain(|backup| !backup.is_damaged);
+
+        let selected = rules
+            .iter()
+            .flat_map(|rule| [rule.select(&self.backups), rule.select(&whole)].concat());
         selected.chain(larger).chain(newest).map(|backup| backup.id.as_str()).collect()
     }
 }

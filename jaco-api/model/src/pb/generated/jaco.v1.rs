@@ -10967,6 +10967,9 @@ pub struct VolumeBackup {
     /// Rises with each backup of the cluster, whatever the clocks say.
     #[prost(uint64, optional, tag = "13")]
     pub sequence: ::core::option::Option<u64>,
+    /// Its repository lacks some of its data.
+    #[prost(bool, tag = "14")]
+    pub damaged: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackedUpVolume {
