@@ -12,7 +12,7 @@ use base64::prelude::*;
 use rustix::fs::{FileType, major, minor};
 use tar::{Builder, EntryType, Header};
 
-use super::{ATTRIBUTE, ENCODED_ATTRIBUTE};
+use super::{ATTRIBUTE, ENCODED_ATTRIBUTE, escape_attribute};
 use crate::{
     error::{CopyError, Result},
     format::{EntryKind, FileTime, TreeEntry},
@@ -113,8 +113,8 @@ fn list_extensions(entry: &TreeEntry) -> io::Result<Vec<(String, Vec<u8>)>> {
     let mut extensions = vec![("mtime".to_owned(), format!("{seconds}.{nanoseconds:09}").into())];
 
     for (name, value) in &entry.attributes {
-        let name = str::from_utf8(name).ok().filter(|name| !name.contains(['=', '\n']));
-        let name = name.ok_or_else(|| {
+        let name = str::from_utf8(name).ok().filter(|name| !name.contains('\n'));
+        let name = name.map(escape_attribute).ok_or_else(|| {
             io::Error::other("tar cannot store the name of an extended attribute")
         })?;
 

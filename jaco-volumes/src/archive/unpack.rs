@@ -10,7 +10,7 @@ use base64::prelude::*;
 use rustix::fs::{FileType, makedev};
 use tar::EntryType;
 
-use super::{ATTRIBUTE, ENCODED_ATTRIBUTE};
+use super::{ATTRIBUTE, ENCODED_ATTRIBUTE, unescape_attribute};
 use crate::{
     apply::TreeWriter,
     diff::is_zero,
@@ -291,10 +291,10 @@ fn apply_extensions(
         let value = extension.value_bytes();
 
         if let Some(name) = key.strip_prefix(ATTRIBUTE) {
-            entry.attributes.insert(name.into(), value.into());
+            entry.attributes.insert(unescape_attribute(name).into(), value.into());
         } else if let Some(name) = key.strip_prefix(ENCODED_ATTRIBUTE) {
             let value = BASE64_STANDARD_NO_PAD.decode(value).map_err(io::Error::other)?;
-            entry.attributes.insert(name.into(), value);
+            entry.attributes.insert(unescape_attribute(name).into(), value);
         } else if key == "mtime" {
             entry.modified = extension.value().ok().and_then(parse_time).unwrap_or(entry.modified);
         } else if key.starts_with("GNU.sparse.") {

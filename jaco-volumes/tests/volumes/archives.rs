@@ -17,6 +17,25 @@ fn an_archive_keeps_every_kind_of_file() {
 }
 
 #[test]
+fn the_name_of_an_attribute_may_contain_an_equals_sign() {
+    const NAME: &str = "user.a=b%3D";
+    let fixture = CopyFixture::new();
+    fixture.run("touch file");
+    let flags = rustix::fs::XattrFlags::empty();
+    rustix::fs::setxattr(fixture.path("volume/file"), NAME, b"value", flags).unwrap();
+
+    let mut tar = Vec::new();
+    jaco_volumes::write_tar(&fixture.path("volume"), fixture.0.path(), &mut tar).unwrap();
+    fixture.open_mirror().unpack("v", &tar[..], None).unwrap();
+    fs::write(fixture.path("v.tar"), tar).unwrap();
+    fixture.run("mkdir ../gnu; tar --xattrs -xf ../v.tar -C ../gnu");
+
+    for file in ["mirror/data/v/file", "gnu/file"] {
+        assert_eq!(rustix::fs::getxattr(fixture.path(file), NAME, &mut [0u8; 8]), Ok(5), "{file}");
+    }
+}
+
+#[test]
 fn archives_of_gnu_tar_are_read_in_any_order() {
     let fixture = CopyFixture::in_memory();
     fixture.run("mkdir -p a/b c; seq 9 > a/b/f; ln a/b/f c/g; truncate -s 1M s; echo >> s; find . -exec touch -d @99 {} +");
