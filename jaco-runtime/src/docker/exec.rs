@@ -12,7 +12,9 @@ use bollard::{
     query_parameters::ResizeExecOptionsBuilder,
 };
 use futures::{Stream, StreamExt, stream};
-use rustix::process::{Pid, PidfdFlags, pidfd_open, pidfd_send_signal};
+use rustix::process::{
+    Pid, PidfdFlags, getpgid, kill_process_group, pidfd_open, pidfd_send_signal,
+};
 use tokio::io::ReadHalf;
 use tokio_util::{codec::FramedRead, io::ReaderStream};
 
@@ -224,7 +226,14 @@ impl ExecControl for DockerExec {
             let message = "this node does not see the processes of this container".to_owned();
             return Err(failed(message));
         }
-        match pidfd_send_signal(&handle, number(signal)) {
+
+        // As on a terminal, a hangup also reaches the commands that a shell has started.
+        let sent = if signal == Signal::Hangup && getpgid(Some(pid)) == Ok(pid) {
+            kill_process_group(pid, number(signal))
+        } else {
+            pidfd_send_signal(&handle, number(signal))
+        };
+        match sent {
             Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
             Err(e) => Err(failed(format!("cannot signal process {pid:?}: {e}"))),
         }

@@ -5,7 +5,9 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs, io,
+    fs,
+    future::pending,
+    io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -23,12 +25,14 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
-    container::{Container, ContainerMounts, ContainerStatus, RuntimeError},
+    container::{Container, ContainerMounts, ContainerStatus, ExecControl, RuntimeError, Signal},
     reconcile::{engine::SharedEngine, marks, worker::hooks},
     spec::cluster_labels,
 };
 
 const HOOK_TIMEOUT: Duration = Duration::from_mins(5);
+/// The time that an interrupted hook gets to end after each signal.
+const HOOK_GRACE: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for which a worker may still see the result of an inspection from before the thaw.
 const THAW_GRACE: Duration = Duration::from_secs(5);
@@ -90,6 +94,8 @@ pub(in crate::reconcile) struct PauseState {
     containers: Mutex<BTreeMap<String, PausedContainer>>,
     /// The data whose writers must not start.
     locations: Mutex<BTreeSet<String>>,
+    /// The data of the pauses that have not ended, including their hooks.
+    claimed: Mutex<BTreeSet<String>>,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -102,6 +108,7 @@ impl PauseState {
             directory,
             containers: Mutex::new(containers),
             locations: Mutex::default(),
+            claimed: Mutex::default(),
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         }
@@ -132,6 +139,16 @@ impl PauseState {
         self.stop.cancel();
         self.tasks.close();
         let _ = timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await;
+    }
+
+    /// Claims data for a pause. Returns false if another pause has some of it.
+    fn try_claim(&self, locations: &[String]) -> bool {
+        let mut claimed = self.claimed.lock_anyway();
+        let is_free = locations.iter().all(|location| !claimed.contains(location));
+        if is_free {
+            claimed.extend(locations.iter().cloned());
+        }
+        is_free
     }
 
     /// Records that a container is part of a pause. Fails if it is part of another one.
@@ -209,6 +226,11 @@ impl SharedEngine {
         limit: Option<Duration>,
         signals: PauseSignals,
     ) -> Result<Duration, PauseError> {
+        // A cancelled pause may still be running its `after` hooks.
+        while !self.pauses.try_claim(locations) {
+            sleep(POLL_INTERVAL).await;
+        }
+
         let mut marked = Vec::new();
         let holding = self.hold(locations, limit, signals, &mut marked);
         let held = self.pauses.stop.run_until_cancelled(holding).await;
@@ -217,6 +239,7 @@ impl SharedEngine {
         self.pauses.locations.lock_anyway().retain(|location| !locations.contains(location));
         self.storage_changes.send_replace(());
         let thawed = self.end_pause(&marked).await;
+        self.pauses.claimed.lock_anyway().retain(|location| !locations.contains(location));
 
         let began = held.ok_or(PauseError::Disturbed)??;
         let length = thawed? - began;
@@ -255,7 +278,7 @@ impl SharedEngine {
         &self,
         locations: &[String],
         limit: Option<Duration>,
-        signals: PauseSignals,
+        mut signals: PauseSignals,
         marked: &mut Vec<String>,
     ) -> Result<Instant, PauseError> {
         let freezes = limit.is_some();
@@ -277,7 +300,7 @@ impl SharedEngine {
             }
             self.pauses.mark(&container.id)?;
             marked.push(container.id.clone());
-            self.run_hooks(CopyHookPoint::Before, container).await?;
+            self.run_hooks(CopyHookPoint::Before, container, signals.frozen.closed()).await?;
         }
 
         let began = Instant::now();
@@ -317,7 +340,8 @@ impl SharedEngine {
         for (id, container) in ids.iter().zip(containers) {
             if let Some(container) = container?
                 && container.status.is_alive()
-                && let Err(error) = self.run_hooks(CopyHookPoint::After, &container).await
+                && let Err(error) =
+                    self.run_hooks(CopyHookPoint::After, &container, pending()).await
             {
                 failure = Some(error);
             }
@@ -347,19 +371,48 @@ impl SharedEngine {
         }
     }
 
+    /// Runs the hooks of a container, unless they are `cancelled`. None of them outlives the call.
     async fn run_hooks(
         &self,
         point: CopyHookPoint,
         container: &Container,
+        cancelled: impl Future<Output = ()>,
     ) -> Result<(), PauseError> {
         let commands = ContainerLabels(&container.labels)
             .copy_hooks(point)
             .map_err(|error| PauseError::Hook(format!("{}: {error}", container.name)))?;
-        let outcome =
-            hooks::run_in_order(&*self.runtime, &container.id, &commands, HOOK_TIMEOUT).await?;
+
+        let mut unfinished = None;
+        let id = &container.id;
+        let running =
+            hooks::run_in_order(&*self.runtime, id, &commands, HOOK_TIMEOUT, &mut unfinished);
+        let outcome = tokio::select! {
+            biased;
+            () = cancelled => None,
+            outcome = running => Some(outcome),
+        };
+
+        if let Some(hook) = unfinished {
+            tracing::info!(container = container.name, %point, "ending an unfinished hook");
+            end_command(&*hook).await;
+        }
+
+        let outcome = outcome.ok_or(PauseError::Disturbed)??;
         outcome.map_err(|failed| {
             PauseError::Hook(failed.reason(format!("{}: `{point}`", container.name)).message)
         })
+    }
+}
+
+/// Ends a command, by force if it ignores a hangup.
+async fn end_command(command: &dyn ExecControl) {
+    for signal in [Signal::Hangup, Signal::Kill] {
+        if let Err(error) = command.signal(signal).await {
+            return tracing::warn!(%error, "cannot end a hook");
+        }
+        if timeout(HOOK_GRACE, command.wait()).await.is_ok() {
+            return;
+        }
     }
 }
 

@@ -117,24 +117,26 @@ async fn run_all(
     hooks: &[Hook],
     limit: Duration,
 ) -> HooksOutcome {
-    let outcome = run_in_order(&*engine.runtime, &run.0, hooks, limit).await?;
+    let outcome = run_in_order(&*engine.runtime, &run.0, hooks, limit, &mut None).await?;
     if outcome.is_ok() && point == Point::PostStart {
         engine.marks.set(run);
     }
     Ok(outcome)
 }
 
-/// Runs hooks in a container until one fails.
+/// Runs hooks in a container until one fails. `unfinished` keeps the hook whose end was not seen,
+/// because the time was over or this future was dropped.
 pub(in crate::reconcile) async fn run_in_order(
     runtime: &dyn ContainerRuntime,
     id: &str,
     hooks: &[Hook],
     limit: Duration,
+    unfinished: &mut Option<Arc<dyn ExecControl>>,
 ) -> HooksOutcome {
     let deadline = Instant::now() + limit;
     for (index, hook) in hooks.iter().enumerate() {
         let mut output = VecDeque::new();
-        let ended = run_one(runtime, id, hook, &mut output);
+        let ended = run_one(runtime, id, hook, &mut output, unfinished);
         let failure = match tokio::time::timeout_at(deadline, ended).await {
             Ok(Ok(0)) => continue,
             Ok(Ok(code)) => HookFailure::Code(code),
@@ -154,10 +156,12 @@ async fn run_one(
     id: &str,
     hook: &Hook,
     kept: &mut VecDeque<u8>,
+    unfinished: &mut Option<Arc<dyn ExecControl>>,
 ) -> Result<i64, RuntimeError> {
     let Exec { input, mut output, control } = runtime.exec(id, &hook.to_exec()).await?;
     drop(input);
-    let control: Arc<dyn ExecControl> = control;
+    *unfinished = Some(Arc::clone(&control));
+
     let mut early = None;
     let mut until = None;
     let mut over = std::pin::pin!(ended(control.clone()));
@@ -178,10 +182,13 @@ async fn run_one(
             () = wait_until(until) => break,
         }
     }
-    match early {
+
+    let code = match early {
         Some(code) => Ok(code),
         None => control.wait().await,
-    }
+    };
+    *unfinished = None;
+    code
 }
 
 /// Returns the exit code of a command even if its output is still open. Waits forever when the command was not

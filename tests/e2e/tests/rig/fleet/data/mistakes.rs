@@ -164,3 +164,33 @@ pub(super) fn a_restore_keeps_the_rows_of_a_node_that_was_down(
     assert_eq!(list_sales(testbed, &project)?, "first second");
     Ok(())
 }
+
+pub(super) fn a_cancelled_backup_leaves_no_command_running(testbed: &Testbed<'_>) -> Outcome {
+    const SLOW: &str = "[sh, -c, 'test ! -e /data/slow || sleep 4321; echo rows']";
+    let jaco = &testbed.laptop;
+    let compose = render_service("db", &["data:/data"]) + "volumes: {data: {}}\n";
+    let project = testbed.write_project("slow", &compose)?;
+    let wait_for_command = |is_expected: bool| {
+        until(Timeout::NORMAL, "the start or the end of the command", || {
+            let processes = project.run("db", "busybox ps").map_err(|error| error.to_string())?;
+            if processes.contains("sleep 4321") == is_expected { Ok(()) } else { Err(processes) }
+        })
+    };
+
+    let with_hooks = format!("before: {SLOW}, after: [sh, -c, 'echo after >>/data/hooks']");
+    for settings in [with_hooks, format!("backup: {{dump: {SLOW}}}")] {
+        project
+            .put("jaco.yaml", format!("deployment: slow\nvolumes: {{data: {{{settings}}}}}\n"))?;
+        project.apply(jaco)?;
+        project.run("db", "echo >/data/slow")?;
+        jaco.run(&["volume", "backup", "slow/data"])?;
+        wait_for_command(true)?;
+
+        jaco.run(&["volume", "cancel", "slow/data"])?;
+        project.run("db", "busybox rm /data/slow")?;
+        jaco.run(&["volume", "backup", "slow/data", WAIT])?;
+        wait_for_command(false)?;
+    }
+    assert_eq!(project.read("db", "/data/hooks")?, "after\nafter");
+    Ok(())
+}

@@ -82,6 +82,7 @@ pub(crate) fn mistakes_cost_a_database_none_of_its_rows(fleet: &mut Fleet) -> Ou
         &testbed,
         checks![
             mistakes::a_deleted_database_comes_back_whole,
+            mistakes::a_cancelled_backup_leaves_no_command_running,
             mistakes::a_new_database_leaves_the_backups_of_its_namesake_alone,
             mistakes::another_project_in_a_directory_of_the_same_name_keeps_its_data,
         ],
