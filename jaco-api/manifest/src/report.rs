@@ -240,6 +240,13 @@ impl<'s> ProblemList<'s> {
         self.add(Severity::Warning, ErrorCode::ValidationFailed, mark, message.into(), hint);
     }
 
+    /// Reports a warning about the manifest as a whole, which has no position.
+    pub(super) fn warn_in_general(&mut self, message: String, hint: Option<String>) {
+        if !self.full() {
+            self.found.push(Diagnostic::of_cluster(message, hint));
+        }
+    }
+
     /// Reports an attribute without effect as a warning, once per file, with the number of further places.
     pub(super) fn notice(&mut self, mark: Mark, attribute: &'static str, reason: &str) {
         if !self.full() && !self.reported.insert((mark, attribute.to_owned())) {

@@ -14,7 +14,7 @@ use crate::{
         images::ImageArgs,
         preview::PreviewArgs,
     },
-    builds::provide_images,
+    builds::{BuildOptions, provide_images},
     error::Error,
     output::Output,
     project::{ManifestArgs, ProjectArgs},
@@ -101,7 +101,13 @@ pub async fn run(
 ) -> Result<(), Error> {
     let mut manifest = args.options.preview.convert(args.manifest.read(project, out)?)?;
     let options = &args.options;
-    provide_images(&mut manifest, &options.images.to_options(options.dry_run), client, out).await?;
+
+    // A new preview has no earlier build to keep.
+    let builds = BuildOptions {
+        builds_missing: manifest.preview().is_some(),
+        ..options.images.to_options(options.dry_run)
+    };
+    provide_images(&mut manifest, &builds, client, out).await?;
     apply(manifest, options, options.wait.limit(), client, out).await
 }
 

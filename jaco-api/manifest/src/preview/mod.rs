@@ -231,5 +231,5 @@ fn note(change: &str, mut names: Vec<String>, report: &mut ProblemList<'_>) {
     if names.len() > MAX_SHOWN_NAMES {
         message.push_str(" and more");
     }
-    report.warn(Mark::default(), message, None);
+    report.warn_in_general(message, None);
 }

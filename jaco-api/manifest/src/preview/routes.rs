@@ -11,6 +11,10 @@ use crate::{
     yaml::YamlNode,
 };
 
+/// The top-level domains for which public CAs issue no certificates.
+const PRIVATE_SUFFIXES: [&str; 7] =
+    ["internal", "local", "localhost", "lan", "home", "corp", "arpa"];
+
 /// Returns the route of the application itself: the first one for a whole domain that does not
 /// redirect.
 fn find_main(document: &DeploymentDefinition) -> Option<&RouteDefinition<Password>> {
@@ -53,7 +57,8 @@ pub(super) fn rename(
 
     for route in &mut document.routes {
         route.domain = domains[&route.domain].clone();
-        route.tls = choose_tls(route, jaco);
+        let inherited = choose_tls(route, jaco);
+        route.tls = drop_unobtainable_tls(route, inherited, jaco, report);
 
         if let Some(redirect) = &mut route.options.redirect_to
             && let Some(host) = redirect.url.split(['/', ':', '?', '#']).nth(3)
@@ -108,12 +113,33 @@ fn check_domains(
         && let Some(local) = domains.get("")
     {
         let hint = "set `previews.domain` in jaco.yaml".to_owned();
-        report.warn(
-            Mark::default(),
+        report.warn_in_general(
             format!("the route for every domain becomes {local}, which only the nodes can resolve"),
             Some(hint),
         );
     }
+}
+
+/// Turns TLS off for a domain that has lost its imported certificate, and gets none from a public CA.
+fn drop_unobtainable_tls(
+    route: &RouteDefinition<Password>,
+    chosen: TlsMode,
+    jaco: &JacoDraft,
+    report: &mut ProblemList<'_>,
+) -> TlsMode {
+    let suffix = route.domain.rsplit('.').next().unwrap_or_default();
+    let has_lost_certificate = matches!(route.tls, TlsMode::Imported(_))
+        && chosen == TlsMode::Auto
+        && jaco.previews.tls.is_none();
+    if !has_lost_certificate || !PRIVATE_SUFFIXES.contains(&suffix) {
+        return chosen;
+    }
+
+    let message = format!("{} has no certificate, and is served over HTTP", route.domain);
+    let hint =
+        "set `previews.tls` in jaco.yaml to a wildcard certificate, or to `auto` for your own CA";
+    report.warn_in_general(message, Some(hint.to_owned()));
+    TlsMode::Off
 }
 
 /// Returns the TLS mode of a route that has the preview's domain already.

@@ -107,3 +107,16 @@ fn routes_and_their_redirects_get_other_domains() {
         "http://shop-pr-7.localhost"
     );
 }
+
+#[test]
+fn a_private_domain_without_its_certificate_is_served_over_http() {
+    let find_url = |domain: &str, settings: &str| {
+        let routes =
+            format!("routes: [{{domain: {domain}, service: web, port: 80, tls: {domain}}}]");
+        preview(&format!("{routes}\n{settings}"), &web_with("", "")).unwrap().routes[0].url()
+    };
+
+    assert_eq!(find_url("shop.internal", ""), "http://pr-7.shop.internal");
+    assert_eq!(find_url("shop.internal", "previews: {tls: auto}"), "https://pr-7.shop.internal");
+    assert_eq!(find_url("shop.example", ""), "https://pr-7.shop.example");
+}
