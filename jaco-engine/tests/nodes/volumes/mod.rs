@@ -7,6 +7,7 @@ mod copies;
 mod hazards;
 mod locating;
 mod moves;
+mod namesakes;
 mod paths;
 mod previews;
 mod tasks;

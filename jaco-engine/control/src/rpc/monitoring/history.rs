@@ -66,6 +66,9 @@ pub(super) async fn collect(
             all.services.entry(name).or_default().add_points(&series.points);
         }
     }
+    if !visible.includes_all() {
+        hide_predecessors(&mut all, &state);
+    }
     all.missing_nodes = state
         .nodes()
         .map(|node| node.name.to_string())
@@ -77,6 +80,24 @@ pub(super) async fn collect(
         });
     }
     Ok(all)
+}
+
+/// Drops the usage of deployments that were deleted, whose names another team may have taken.
+fn hide_predecessors(history: &mut UsageHistory, state: &State) {
+    let UsageHistory { start, step, .. } = *history;
+    history.services.retain(|name, series| {
+        let deployment = name.split('/').next().unwrap_or_default();
+        let Some(row) = state.deployments().find(|row| row.name == deployment) else {
+            return false;
+        };
+
+        // The step in which it was created stays, or a new deployment would show nothing for long.
+        let earlier_steps = row.created_at.0.saturating_sub(start.0) / step.0;
+        for point in series.points.iter_mut().take(earlier_steps as usize) {
+            *point = None;
+        }
+        series.points.iter().any(Option::is_some)
+    });
 }
 
 fn add_limits(
