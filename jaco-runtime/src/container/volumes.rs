@@ -6,6 +6,8 @@ use std::{
     path::PathBuf,
 };
 
+use jaco_model::model::binds_host_directory;
+
 use super::Labels;
 
 /// A volume of the engine with its driver and its directory.
@@ -29,6 +31,16 @@ pub struct EngineVolume {
 }
 
 impl EngineVolume {
+    /// Returns the directory of the host to which the volume is bound, if this process sees it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_bound_directory(&self) -> Option<PathBuf> {
+        let is_local = matches!(self.driver.as_str(), "" | "local");
+        let device = PathBuf::from(self.options.get("device")?);
+        let is_bound = is_local && binds_host_directory(&self.options);
+        (is_bound && device.is_absolute() && device.is_dir()).then_some(device)
+    }
+
     /// Returns whether the volume is known to have other data than the lineage with this id, which was marked on it.
     ///
     /// # Errors

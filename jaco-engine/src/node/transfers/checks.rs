@@ -74,6 +74,9 @@ impl NodeTransfers {
             return Ok(TransferEstimate::default());
         };
         self.check_writers(&planned.volumes, &origin).await?;
+        if operation == TransferOperation::Move {
+            self.refuse_bound(&planned.volumes).await?;
+        }
 
         let origin = self.open_origin(&planned.volumes, &origin).await?;
         let roots = origin.roots.clone();
@@ -81,6 +84,22 @@ impl NodeTransfers {
         let size =
             worker.run(move |()| jaco_volumes::measure(roots, &store, MEASURE_TIMEOUT)).await?;
         Ok(estimate(planned, &operation, &size))
+    }
+
+    /// Refuses to take volumes away from the directories that their owner has chosen for them.
+    async fn refuse_bound(&self, volumes: &[VolumeRef]) -> Result<(), TransferError> {
+        for volume in volumes {
+            if let Some(directory) = self.find_binding(&volume.name).await? {
+                return Err(TransferError::fail(format!(
+                    "{} is bound to {} on {}; clone it into a volume without a `device`, or copy \
+                     the directory and run `jaco volume adopt`",
+                    volume.id,
+                    directory.display(),
+                    self.api.node
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that this node can be the target of a transfer.

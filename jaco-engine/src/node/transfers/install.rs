@@ -6,7 +6,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{Lineage, VolumeRef, VolumeSpec, VolumeTransfer, transferred_volume_name};
+use jaco_api::model::{
+    Lineage, VolumeRef, VolumeSpec, VolumeTransfer, binds_host_directory, transferred_volume_name,
+};
 use jaco_runtime::{
     container::{VolumeRequest, label},
     spec::cluster_labels,
@@ -20,7 +22,7 @@ use super::{
 use crate::{
     admission::open_definition,
     durable,
-    state::{State, is_host_path},
+    state::{State, StorageCondition, is_host_path},
 };
 
 /// The renames that give one volume its new data.
@@ -77,7 +79,21 @@ impl NodeTransfers {
         // Once a volume has given its data away, the only way is forward.
         let previous = fs::read_dir(locate_data_in_copy(&store, &transfer.id));
         let has_begun = previous.is_ok_and(|mut roots| roots.next().is_some());
-        Err(if has_begun { error.into_retry() } else { error })
+        let has_unbound = self.has_unbound(plan).await.map_err(TransferError::into_retry)?;
+        Err(if has_begun || has_unbound { error.into_retry() } else { error })
+    }
+
+    /// Returns whether an installation has taken a volume away from its directory of the host.
+    async fn has_unbound(&self, plan: &InstallPlan) -> Result<bool, TransferError> {
+        let state = self.state();
+        for name in plan.volumes.iter().map(|installed| &installed.volume.name) {
+            let record = state.volume_record(name, self.membership.id);
+            let was_bound = record.is_some_and(|own| own.condition == StorageCondition::Bound);
+            if was_bound && self.find_binding(name).await?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn exchange_volumes(
@@ -145,18 +161,25 @@ impl NodeTransfers {
         self.check_name(volume).await?;
 
         let request = self.describe_volume(volume);
+        // A directory of the host may be a mount point, so it cannot be exchanged. It stays.
+        if let Some(directory) = self.find_binding(&request.name).await? {
+            tracing::info!(volume = volume.id, ?directory, "unbinding a volume from its directory");
+            self.runtime.remove_volume(&request.name).await?;
+        }
         self.runtime.create_volume(&request).await?;
         self.locate(&request.name).await
     }
 
-    /// Describes a volume as the agent would create it.
+    /// Describes a volume as the agent would create it, but never bound to a directory.
     fn describe_volume(&self, volume: &VolumeRef) -> VolumeRequest {
         let state = self.state();
         let name = transferred_volume_name(&volume.name);
         let mut request = VolumeRequest { name, ..VolumeRequest::default() };
         if let Some(spec) = self.find_declaration(&state, volume) {
             request.driver = spec.driver;
-            request.driver_opts = spec.driver_opts;
+            if !binds_host_directory(&spec.driver_opts) {
+                request.driver_opts = spec.driver_opts;
+            }
             request.labels = spec.labels;
         }
 

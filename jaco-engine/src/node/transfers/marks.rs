@@ -21,6 +21,8 @@ enum Storage {
     Absent,
     /// Something that is not a directory of its own, such as a tmpfs or a file of the host.
     Uncopyable,
+    /// A directory of the host, to which a volume is bound.
+    Bound,
     /// A directory beside which nothing can be stored.
     Unmarkable,
     Unmarked,
@@ -43,6 +45,7 @@ fn judge(record: &VolumeRecord, storage: Storage, is_restored: bool) -> Verdict 
     match storage {
         Storage::Absent => Verdict::Report(StorageCondition::Missing),
         Storage::Uncopyable => Verdict::Report(StorageCondition::Uncopyable),
+        Storage::Bound => Verdict::Report(StorageCondition::Bound),
         Storage::Unmarkable => Verdict::Report(StorageCondition::Present),
         // A volume that vanished before it was marked is not back just because its name is.
         Storage::Unmarked if record.is_marked || !record.has_data() => {
@@ -83,6 +86,7 @@ fn inspect(location: &str, volume: Option<&EngineVolume>) -> io::Result<Storage>
     let has_device = ["device", "type"].iter().any(|option| volume.options.contains_key(*option));
     match &volume.lineage_file {
         Some(file) => read_mark(file),
+        None if volume.find_bound_directory().is_some() => Ok(Storage::Bound),
         None if has_device || !is_local => Ok(Storage::Uncopyable),
         None => Ok(Storage::Unmarkable),
     }

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use jaco_api::model::{COPIES_VOLUME_PREFIX, VolumeRef, transferred_volume_name};
+use jaco_api::model::{COPIES_VOLUME_PREFIX, Feature, VolumeRef, transferred_volume_name};
 use jaco_runtime::container::{Capability, EngineVolume, VolumeRequest};
 use jaco_volumes::{Mirror, Roots};
 
@@ -63,12 +63,21 @@ impl NodeTransfers {
         let volume = self.find_volume(location).await?.ok_or_else(|| {
             TransferError::fail(format!("the volume {location} does not exist on {node}"))
         })?;
-        volume.path.ok_or_else(|| {
+
+        // An earlier version could not install the copy of a bound volume.
+        let is_supported = self.state().supports(Feature::DataLineage);
+        let bound = volume.find_bound_directory().filter(|_| is_supported);
+        volume.path.or(bound).ok_or_else(|| {
             TransferError::fail(format!(
                 "{node} cannot reach the files of the volume {location}: only local volumes \
-                 without a `device` can be transferred"
+                 that are directories can be transferred"
             ))
         })
+    }
+
+    /// Returns the directory of the host to which an engine volume is bound.
+    pub(super) async fn find_binding(&self, name: &str) -> Result<Option<PathBuf>, TransferError> {
+        Ok(self.find_volume(name).await?.and_then(|volume| volume.find_bound_directory()))
     }
 
     /// Returns the engine name or the host path that a volume has on this node.

@@ -6248,6 +6248,7 @@ pub enum StorageCondition {
     Present = 0,
     Uncopyable = 1,
     Missing = 2,
+    Bound = 3,
 }
 impl StorageCondition {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6259,6 +6260,7 @@ impl StorageCondition {
             Self::Present => "STORAGE_CONDITION_PRESENT",
             Self::Uncopyable => "STORAGE_CONDITION_UNCOPYABLE",
             Self::Missing => "STORAGE_CONDITION_MISSING",
+            Self::Bound => "STORAGE_CONDITION_BOUND",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6267,6 +6269,7 @@ impl StorageCondition {
             "STORAGE_CONDITION_PRESENT" => Some(Self::Present),
             "STORAGE_CONDITION_UNCOPYABLE" => Some(Self::Uncopyable),
             "STORAGE_CONDITION_MISSING" => Some(Self::Missing),
+            "STORAGE_CONDITION_BOUND" => Some(Self::Bound),
             _ => None,
         }
     }

@@ -98,10 +98,8 @@ impl StorageChoice<'_> {
         }
 
         let id = self.describe_volume(document, name);
-        if binds_host_directory(options) {
-            let message = format!("{id} cannot be copied or backed up, because it has a `device`");
-            self.warn(message, "import its data into a volume without `driver_opts`");
-        } else if options.get("type").is_some_and(|kind| kind == "tmpfs") {
+        let is_memory = options.get("type").is_some_and(|kind| kind == "tmpfs");
+        if is_memory && !binds_host_directory(options) {
             let message = format!("{id} cannot be copied or backed up, because it is a tmpfs");
             self.warn(message, "set `backup: off` for it in jaco.yaml");
         }

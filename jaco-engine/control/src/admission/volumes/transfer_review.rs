@@ -5,7 +5,7 @@ use jaco_api::{
     model::{CopyRole, Hazard, TransferKind, VolumeRef, VolumeTransfer},
 };
 
-use crate::state::{InstantGroup, State};
+use crate::state::{InstantGroup, State, StorageCondition};
 
 /// Returns the warnings and hazards of a plan.
 pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<Diagnostic> {
@@ -23,6 +23,7 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
             review.check_newer_copy();
             review.check_directories(&transfer.volumes);
         }
+        TransferKind::Failover => review.check_directories(&transfer.volumes),
         _ => {}
     }
     review.warnings
@@ -64,7 +65,7 @@ impl TransferReview<'_> {
 
         if !uncopyable.is_empty() {
             let message = format!("the backup leaves out {}", VolumeRef::join(&uncopyable));
-            self.warn(message, "only directories and local volumes without a `device` are copied");
+            self.warn(message, "only directories and local volumes are copied");
         }
     }
 
@@ -151,8 +152,16 @@ impl TransferReview<'_> {
         for volume in replaced {
             let Some(record) = self.state.used_volume(&volume.name) else { continue };
             let location = record.location();
-            if location.starts_with('/') {
-                let node = self.state.node_name(record.volume.node);
+            let node = self.state.node_name(record.volume.node);
+            if record.condition == StorageCondition::Bound {
+                let message = format!(
+                    "{} becomes an ordinary volume, and its services no longer read its `device` \
+                     on {node}",
+                    volume.id
+                );
+                let hint = "the directory stays as it is".to_owned();
+                self.warnings.push(Hazard::VolumeRecreated.to_warning(message, hint));
+            } else if location.starts_with('/') {
                 let message = format!(
                     "{} becomes a volume, and its services no longer read {location} on {node}",
                     volume.id

@@ -198,7 +198,7 @@ impl<'a> TransferPlanner<'a> {
             return Err(refuse(
                 ErrorSubcode::VolumeNotCopyable,
                 format!("{id} is not a directory that its node can read"),
-                "only directories and local volumes without a `device` are copied; use `jaco cp`",
+                "only directories and local volumes are copied; use `jaco cp`",
             ));
         }
         Ok((volume, self.state.node_name(record.volume.node)))

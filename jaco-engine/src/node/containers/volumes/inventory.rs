@@ -117,7 +117,7 @@ impl NodeVolumes {
         }
 
         if record.is_some_and(|record| record.volume.deployment == *deployment)
-            && let Some(path) = volume.path.clone()
+            && let Some(path) = volume.path.clone().or_else(|| volume.find_bound_directory())
         {
             let search = tokio::task::spawn_blocking(move || has_database_files(&path));
             found.has_database = search.await.unwrap_or_default();

@@ -100,6 +100,7 @@ impl Row for StorageCondition {
             Self::Present => pb::StorageCondition::Present,
             Self::Uncopyable => pb::StorageCondition::Uncopyable,
             Self::Missing => pb::StorageCondition::Missing,
+            Self::Bound => pb::StorageCondition::Bound,
         };
         stored.into()
     }
@@ -108,6 +109,7 @@ impl Row for StorageCondition {
             pb::StorageCondition::Present => Self::Present,
             pb::StorageCondition::Uncopyable => Self::Uncopyable,
             pb::StorageCondition::Missing => Self::Missing,
+            pb::StorageCondition::Bound => Self::Bound,
         })
     }
 }

@@ -73,6 +73,8 @@ pub enum StorageCondition {
     /// Nothing is known to be wrong with it.
     #[default]
     Present,
+    /// It is bound to a directory of the host, which JACO reads, but never renames or deletes.
+    Bound,
     /// It is not a directory that JACO can copy, but for example a tmpfs or a single file of the host.
     Uncopyable,
     /// It is gone, or other data has taken its name.
@@ -121,7 +123,9 @@ impl VolumeRecord {
     /// Returns whether a move may take its data out of the engine.
     #[must_use]
     pub fn may_retire(&self) -> bool {
-        self.spare && !self.adopted && !self.volume.external && !self.volume.removing
+        let is_own =
+            !self.adopted && !self.volume.external && self.condition != StorageCondition::Bound;
+        self.spare && is_own && !self.volume.removing
     }
 }
 

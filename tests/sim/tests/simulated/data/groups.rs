@@ -1,7 +1,7 @@
 //! Tests which volumes a backup, a restore, a clone and an export take together.
 
 use jaco_api::model::VolumeRef;
-use jaco_client::{CloneOptions, ExportOptions};
+use jaco_client::{CloneOptions, ExportOptions, MoveOptions, PromoteOptions};
 
 use super::*;
 
@@ -90,4 +90,75 @@ async fn a_tmpfs_is_left_out_of_the_backup_and_named() {
     assert!(started.as_ref().unwrap().accepted().warnings[0].contains("leaves out shop/scratch"));
     shop.finish(started).await;
     shop.restore("shop/data").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tmpfs_blocks_neither_a_move_nor_a_recovery_on_another_node() {
+    let mut compose = database(&["data", "scratch"]);
+    compose["volumes"]["scratch"] = json!({"driver_opts": {"type": "tmpfs", "device": "tmpfs"}});
+    let mut shop = Shop::with(&compose, &json!({"data": {"copy": "1h"}})).await;
+    shop.write("shop/data", "rows");
+    shop.back_up("shop/data").await;
+
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    shop.volume("shop/data")
+        .start_restore(&RestoreOptions::new())
+        .await
+        .unwrap()
+        .wait()
+        .await
+        .unwrap();
+    shop.site.switch_on(shop.site.find_host(&node)).await;
+    shop.settle().await;
+    assert_ne!(shop.node_of("shop/data"), node);
+
+    shop.skip(DAY).await;
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    let promotion = shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await;
+    promotion.unwrap().wait().await.unwrap();
+    shop.site.switch_on(shop.site.find_host(&node)).await;
+    shop.settle().await;
+    assert_ne!(shop.node_of("shop/data"), node);
+
+    shop.finish(shop.volume("shop/data").start_move(&MoveOptions::new()).await).await;
+    assert_eq!(shop.read("shop/data"), "rows");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_is_bound_to_a_directory_is_backed_up_and_the_directory_stays() {
+    for is_node_lost in [false, true] {
+        let disk = tempfile::tempdir().unwrap();
+        let file = disk.path().join("file");
+        let mut compose = database(&["data", "wal"]);
+        compose["volumes"]["wal"] =
+            json!({"driver_opts": {"type": "none", "o": "bind", "device": disk.path()}});
+        let mut shop = Shop::with(&compose, &json!({})).await;
+        let data = shop.volume("shop/data");
+
+        fs::write(&file, "old").unwrap();
+        assert_eq!(list_ids(&shop.back_up("shop/data").await), ["shop/data", "shop/wal"]);
+        fs::write(&file, "new").unwrap();
+
+        let refusal = data.start_move(&MoveOptions::new()).await.unwrap_err();
+        assert!(refusal.to_string().contains("shop/wal is bound to"), "{refusal}");
+        let refusal = data.start_restore(&RestoreOptions::new()).await.unwrap_err();
+        assert_eq!(refusal.hazards(), [Hazard::VolumeRecreated]);
+
+        let node = shop.node_of("shop/data");
+        if is_node_lost {
+            shop.lose(&node).await;
+        }
+        let options = RestoreOptions::new().with_allowed([Hazard::VolumeRecreated]);
+        shop.volume("shop/data").start_restore(&options).await.unwrap().wait().await.unwrap();
+        if is_node_lost {
+            shop.site.switch_on(shop.site.find_host(&node)).await;
+        }
+        shop.wait_until("the end", |state| state.transfers().all(VolumeTransfer::has_ended)).await;
+        shop.settle().await;
+
+        assert_eq!(shop.read("shop/wal"), "old");
+        assert_eq!(fs::read_to_string(&file).unwrap(), "new");
+    }
 }

@@ -309,7 +309,7 @@ pub(super) fn record_filled(
 /// Returns whether a node sets data aside when it replaces a volume.
 fn leaves_previous_data(state: &State, old: &VolumeRecord) -> bool {
     // A directory of a host stays in place.
-    if old.location().starts_with('/') {
+    if old.location().starts_with('/') || old.condition == StorageCondition::Bound {
         return false;
     }
 
