@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Node, NodeConfig, NodeError,
     raft::{RaftStatus, RaftStorage, RaftTiming},
-    rpc::{Membership, Peers, VolumeData},
+    rpc::{Containers, Membership, Peers, VolumeData},
     state::State,
 };
 
@@ -377,6 +377,12 @@ impl Host {
     #[must_use]
     pub fn volume_data(&self) -> Option<Weak<dyn VolumeData>> {
         self.process.as_ref()?.node.containers.upgrade()?.volume_data().as_ref().map(Arc::downgrade)
+    }
+    /// Returns the containers and volumes of the node for its peers, if the node runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn containers(&self) -> Option<Weak<dyn Containers>> {
+        Some(self.process.as_ref()?.node.containers.clone())
     }
     /// Returns the node's id, if the node runs and is a member.
     #[must_use]

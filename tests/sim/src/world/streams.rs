@@ -78,9 +78,9 @@ impl Streams {
     fn serve(&self, host: &Host, membership: Arc<Membership>) -> Option<Server> {
         let contents = Arc::new(ContentStore::new(host.data_dir().join("contents")));
         let runtime = host.node_runtime()?;
-        let services = HostServices::new(host.name(), runtime.clone(), contents.clone());
+        let services = HostServices::new(host.name(), runtime, contents.clone());
         let data = Arc::new(BreakableData { streams: self.clone(), own: host.volume_data()? });
-        let storage = RelayedStorage { data, membership: membership.clone(), runtime, contents };
+        let storage = RelayedStorage { own: host.containers()?, contents, data };
         let peers = PeerServer::new(&membership.raft, membership.cluster, Arc::new(|_| None));
         let api = Api {
             node: host.name().clone(),

@@ -1,59 +1,30 @@
-//! Lists the volumes of a host for other nodes.
-//!
-//! A node's own list is only reachable through its TLS port and its own client, so the simulated streams use this stand-in.
-//! It reports what the real list reports for an engine in memory: every volume with its creator, as written and not empty.
+//! Serves the volumes of a host to other nodes, but not its containers.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{ClusterId, ExecCommand, PathInfo, ReplicaId, volume_location},
+    model::{ClusterId, ExecCommand, PathInfo, ReplicaId},
 };
 use jaco_engine::{
     admission::{NodeInventory, VolumeQuery},
     contents::ContentStore,
     rpc::{
-        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, Membership,
-        RunningCommand, VolumeData,
+        Archive, CommandInput, Containers, Duplex, IncomingArchive, Measurement, RunningCommand,
+        VolumeData,
     },
 };
-use jaco_runtime::{ContainerRuntime, RuntimeError, container::label};
-use serde_json::{Map, Value, json};
 
 /// The volumes and the files of manifests of a member.
 pub(in crate::world) struct RelayedStorage {
-    pub(in crate::world) membership: Arc<Membership>,
-    pub(in crate::world) runtime: Arc<dyn ContainerRuntime>,
+    pub(in crate::world) own: Weak<dyn Containers>,
     pub(in crate::world) contents: Arc<ContentStore>,
     pub(in crate::world) data: Arc<dyn VolumeData>,
-}
-
-impl RelayedStorage {
-    async fn list_volumes(&self) -> Result<Map<String, Value>, RuntimeError> {
-        let cluster = self.membership.cluster.to_string();
-        let state = self.membership.state.newest();
-        let mut volumes = Map::new();
-        for volume in self.runtime.volumes().await? {
-            let is_own = volume.labels.get(label::CLUSTER) == Some(&cluster);
-            let owner = volume.labels.get(label::DEPLOYMENT).filter(|_| is_own);
-            let creator = owner.map_or(json!("Other"), |owner| json!({ "Cluster": owner }));
-            let record = state.volume_record(&volume.name, self.membership.id);
-            let is_other_data = record.is_some_and(|record| {
-                record.is_marked && volume.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
-            });
-            let found = json!({"creator": creator, "driver": volume.driver, "is_other_data": is_other_data});
-            volumes.insert(volume.name, found);
-        }
-        for row in state.volumes().filter(|row| row.node == self.membership.id) {
-            let path = volume_location(&row.name);
-            if path != row.name && self.runtime.has_host_path(path).await? {
-                volumes.insert(row.name.clone(), json!({}));
-            }
-        }
-        Ok(volumes)
-    }
 }
 
 fn refuse<T>() -> Result<T, ApiError> {
@@ -62,14 +33,11 @@ fn refuse<T>() -> Result<T, ApiError> {
 
 #[async_trait]
 impl Containers for RelayedStorage {
-    async fn inventory(&self, _: VolumeQuery) -> Result<NodeInventory, ApiError> {
-        let volumes = self.list_volumes().await;
-        let volumes =
-            volumes.map_err(|error| ApiError::new(ErrorCode::EngineError, error.to_string()))?;
-        let inventory =
-            json!({ "volumes": volumes, "mounts_subpaths": self.runtime.mounts_subpaths() });
-        Ok(serde_json::from_value(inventory).expect("nodes exchange inventories in this format"))
+    async fn inventory(&self, query: VolumeQuery) -> Result<NodeInventory, ApiError> {
+        let stopped = || ApiError::new(ErrorCode::NodeUnreachable, "the node has stopped");
+        self.own.upgrade().ok_or_else(stopped)?.inventory(query).await
     }
+
     fn volume_data(&self) -> Option<Arc<dyn VolumeData>> {
         Some(Arc::clone(&self.data))
     }

@@ -125,3 +125,17 @@ async fn a_failed_migration_stays_failed_through_a_backup_and_a_move() {
     sleep(Duration::from_secs(10)).await;
     assert!(has_failed(&shop.site.state()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_database_in_an_image_of_its_own_is_recognised_by_its_files() {
+    let mut compose = database(&["data"]);
+    compose["services"]["db"]["image"] = json!("app:1");
+    let shop = Shop::with(&compose, &json!({})).await;
+    shop.scale("db", 2).await.unwrap();
+    shop.scale("db", 1).await.unwrap();
+
+    let directory = shop.locate("shop/data").1.join("pgdata");
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("PG_VERSION"), "15").unwrap();
+    assert_shared(shop.scale("db", 2).await);
+}
