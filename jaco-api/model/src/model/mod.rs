@@ -186,8 +186,8 @@ pub use volumes::copy_policy::{
 pub use volumes::ids::{CopyId, TransferId, VolumeBackupId, VolumeId};
 pub use volumes::lineage::{Lineage, Lineages};
 pub use volumes::path::{
-    binds_host_directory, directory_of_key, file_volume_name, image_repository, is_system_path,
-    is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,
+    binds_host_directory, directory_of_key, file_volume_name, image_repository, is_in_memory,
+    is_system_path, is_time_zone, key_of_directory, match_path_suffix, network_address, path_below,
     unnamed_file_path,
 };
 pub use volumes::retention::BackupRetention;

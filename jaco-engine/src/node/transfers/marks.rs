@@ -5,7 +5,7 @@
 
 use std::{fs, io, path::Path};
 
-use jaco_api::model::{Feature, Lineage, TransferPhase, VolumeRef};
+use jaco_api::model::{Feature, Lineage, TransferPhase, VolumeRef, is_in_memory};
 use jaco_runtime::container::{Capability, EngineVolume};
 
 use super::{NodeTransfers, error::TransferError};
@@ -19,7 +19,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Storage {
     Absent,
-    /// Something that is not a directory of its own, such as a tmpfs or a file of the host.
+    /// A tmpfs.
+    Memory,
+    /// Something else that is not a directory, such as a file of the host.
     Uncopyable,
     /// A directory of the host, to which a volume is bound.
     Bound,
@@ -45,6 +47,7 @@ fn judge(record: &VolumeRecord, storage: Storage, is_restored: bool) -> Verdict 
     match storage {
         Storage::Absent => Verdict::Report(StorageCondition::Missing),
         Storage::Uncopyable => Verdict::Report(StorageCondition::Uncopyable),
+        Storage::Memory => Verdict::Report(StorageCondition::Memory),
         Storage::Bound => Verdict::Report(StorageCondition::Bound),
         Storage::Unmarkable => Verdict::Report(StorageCondition::Present),
         // A volume that vanished before it was marked is not back just because its name is.
@@ -87,6 +90,7 @@ fn inspect(location: &str, volume: Option<&EngineVolume>) -> io::Result<Storage>
     match &volume.lineage_file {
         Some(file) => read_mark(file),
         None if volume.find_bound_directory().is_some() => Ok(Storage::Bound),
+        None if is_local && is_in_memory(&volume.options) => Ok(Storage::Memory),
         None if has_device || !is_local => Ok(Storage::Uncopyable),
         None => Ok(Storage::Unmarkable),
     }

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     command::RemoveCopy,
-    state::{DataGroup, State, StorageCondition, unbind_from_paths},
+    state::{DataGroup, State, unbind_from_paths},
 };
 
 /// The time for which a standing copy waits for its node before another node gets one.
@@ -174,7 +174,7 @@ fn list_copied_volumes<'a>(
     node: &'a Node,
 ) -> impl Iterator<Item = (&'a str, Duration)> {
     let own = state.volume_records().filter(|record| {
-        let is_copyable = record.confirmed && record.condition != StorageCondition::Uncopyable;
+        let is_copyable = record.confirmed && !record.condition.is_uncopyable();
         record.volume.node == node.id && is_copyable && !record.volume.removing
     });
     own.filter_map(move |record| {

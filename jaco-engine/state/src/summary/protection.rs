@@ -24,6 +24,10 @@ pub fn protection_gaps(state: &State) -> Vec<ProtectionGap> {
 }
 
 fn find_gaps(state: &State, volume: &VolumeRef) -> Vec<ProtectionGap> {
+    if state.is_in_memory(volume) {
+        return Vec::new();
+    }
+
     let wants_backups = !state.backup_policy(volume).is_off;
     let status = state.backup_status(&volume.name);
     let copy = find_newest_copy(state, volume);

@@ -80,6 +80,13 @@ pub fn binds_host_directory(options: &BTreeMap<String, String>) -> bool {
     flags.split(',').any(|flag| matches!(flag.trim(), "bind" | "rbind" | "move" | "remount"))
 }
 
+/// Returns whether the options of a volume make it a tmpfs.
+#[doc(hidden)]
+#[must_use]
+pub fn is_in_memory(options: &BTreeMap<String, String>) -> bool {
+    options.get("type").is_some_and(|kind| kind == "tmpfs") && !binds_host_directory(options)
+}
+
 /// Returns the server and the export that the options of an NFS or CIFS volume name, without credentials.
 #[must_use]
 pub fn network_address(options: &BTreeMap<String, String>) -> Option<String> {

@@ -6249,6 +6249,7 @@ pub enum StorageCondition {
     Uncopyable = 1,
     Missing = 2,
     Bound = 3,
+    Memory = 4,
 }
 impl StorageCondition {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6261,6 +6262,7 @@ impl StorageCondition {
             Self::Uncopyable => "STORAGE_CONDITION_UNCOPYABLE",
             Self::Missing => "STORAGE_CONDITION_MISSING",
             Self::Bound => "STORAGE_CONDITION_BOUND",
+            Self::Memory => "STORAGE_CONDITION_MEMORY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6270,6 +6272,7 @@ impl StorageCondition {
             "STORAGE_CONDITION_UNCOPYABLE" => Some(Self::Uncopyable),
             "STORAGE_CONDITION_MISSING" => Some(Self::Missing),
             "STORAGE_CONDITION_BOUND" => Some(Self::Bound),
+            "STORAGE_CONDITION_MEMORY" => Some(Self::Memory),
             _ => None,
         }
     }

@@ -7,7 +7,7 @@ use jaco_api::{
     manifest::{BoundVolume, DeclaredVolume, StorageRequest, deployment_name},
     model::{
         COPIES_VOLUME_PREFIX, Digest, FILE_VOLUME_PREFIX, Hazard, PATH_VOLUME_PREFIX, VolumeName,
-        VolumeSpec, binds_host_directory, network_address,
+        VolumeSpec, binds_host_directory, is_in_memory, network_address,
     },
 };
 
@@ -53,9 +53,8 @@ impl<'a> VolumeDriver<'a> {
     /// Returns whether data is left behind if a volume with the `next` driver replaces this one.
     fn leaves_data(self, next: Self) -> bool {
         let binds = binds_host_directory(self.options);
-        let is_memory = !binds && self.options.get("type").is_some_and(|kind| kind == "tmpfs");
         !(network_address(self.options).is_some()
-            || is_memory
+            || is_in_memory(self.options)
             || (binds && binds_host_directory(next.options)))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use jaco_api::model::{
-    BackupRetention, CopyPolicy, DeploymentDefinition, Hazard, VolumeRef, binds_host_directory,
+    BackupRetention, CopyPolicy, DeploymentDefinition, Hazard, VolumeRef, is_in_memory,
 };
 
 use super::StorageChoice;
@@ -98,8 +98,7 @@ impl StorageChoice<'_> {
         }
 
         let id = self.describe_volume(document, name);
-        let is_memory = options.get("type").is_some_and(|kind| kind == "tmpfs");
-        if is_memory && !binds_host_directory(options) {
+        if is_in_memory(options) {
             let message = format!("{id} cannot be copied or backed up, because it is a tmpfs");
             self.warn(message, "set `backup: off` for it in jaco.yaml");
         }

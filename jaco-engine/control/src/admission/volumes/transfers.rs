@@ -17,7 +17,7 @@ use crate::{
     admission::{permit_change, permit_unlimited},
     command::{Command, RemoveCopy},
     scheduler::transfers::{rank_targets, refuse_new_target},
-    state::{DataGroup, State, StorageCondition, VolumeRecord, is_host_path},
+    state::{DataGroup, State, VolumeRecord, is_host_path},
 };
 
 pub(super) fn refuse(subcode: ErrorSubcode, message: String, hint: impl ToString) -> ApiError {
@@ -194,7 +194,7 @@ impl<'a> TransferPlanner<'a> {
 
         let volume = self.state.volume_ref(record);
         permit_volumes(self.state, self.who, [&volume])?;
-        if record.condition == StorageCondition::Uncopyable {
+        if record.condition.is_uncopyable() {
             return Err(refuse(
                 ErrorSubcode::VolumeNotCopyable,
                 format!("{id} is not a directory that its node can read"),

@@ -101,6 +101,7 @@ impl Row for StorageCondition {
             Self::Uncopyable => pb::StorageCondition::Uncopyable,
             Self::Missing => pb::StorageCondition::Missing,
             Self::Bound => pb::StorageCondition::Bound,
+            Self::Memory => pb::StorageCondition::Memory,
         };
         stored.into()
     }
@@ -110,6 +111,7 @@ impl Row for StorageCondition {
             pb::StorageCondition::Uncopyable => Self::Uncopyable,
             pb::StorageCondition::Missing => Self::Missing,
             pb::StorageCondition::Bound => Self::Bound,
+            pb::StorageCondition::Memory => Self::Memory,
         })
     }
 }

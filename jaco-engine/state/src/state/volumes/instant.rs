@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use jaco_model::model::{DeploymentName, ServiceName, VolumeRef};
 
-use super::{StorageCondition, VolumeRecord};
+use super::VolumeRecord;
 use crate::state::State;
 
 /// The volumes of one deployment and one node that writers connect.
@@ -39,7 +39,7 @@ impl State {
 
         let mut group = InstantGroup::default();
         for record in members {
-            if record.condition == StorageCondition::Uncopyable {
+            if record.condition.is_uncopyable() {
                 group.uncopyable.push(self.volume_ref(record));
             } else {
                 group.volumes.push(self.volume_ref(record));
@@ -50,8 +50,7 @@ impl State {
 
     /// Returns whether a volume is known to be no directory that can be copied.
     pub fn is_uncopyable(&self, volume: &VolumeRef) -> bool {
-        self.used_volume(&volume.name)
-            .is_some_and(|record| record.condition == StorageCondition::Uncopyable)
+        self.used_volume(&volume.name).is_some_and(|record| record.condition.is_uncopyable())
     }
 
     /// Lists the services that write to a volume, or that did until their deployment was deleted.

@@ -75,10 +75,20 @@ pub enum StorageCondition {
     Present,
     /// It is bound to a directory of the host, which JACO reads, but never renames or deletes.
     Bound,
-    /// It is not a directory that JACO can copy, but for example a tmpfs or a single file of the host.
+    /// It is a tmpfs, which is empty whenever its services start. It follows them to any node.
+    Memory,
+    /// It is not a directory that JACO can copy, but for example a single file of the host.
     Uncopyable,
     /// It is gone, or other data has taken its name.
     Missing,
+}
+
+impl StorageCondition {
+    /// Returns whether copies and backups leave such storage out.
+    #[must_use]
+    pub const fn is_uncopyable(self) -> bool {
+        matches!(self, Self::Memory | Self::Uncopyable)
+    }
 }
 
 impl VolumeRecord {

@@ -7,7 +7,7 @@ use jaco_model::model::{
     TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
 };
 
-use super::{ServiceInForce, VolumeRecord};
+use super::{ServiceInForce, StorageCondition, VolumeRecord};
 use crate::state::{State, is_cut_off};
 
 /// The volumes of a node that shared mounts and sidecars tie together, with their services.
@@ -70,8 +70,22 @@ impl State {
         there.filter(|record| self.volume_kind(record) != VolumeKind::Network)
     }
 
-    /// Finds the group of a volume. O(volumes of its node × services).
+    /// Finds the group of a volume, without the volumes in memory, which need no transfer.
     pub fn data_group<'a>(&'a self, seed: &'a VolumeRecord) -> DataGroup<'a> {
+        let mut group = self.placement_group(seed);
+        if !group.volumes.iter().all(|volume| self.is_in_memory(volume)) {
+            group.volumes.retain(|volume| !self.is_in_memory(volume));
+        }
+        group
+    }
+
+    /// Returns whether a volume is known to be a tmpfs.
+    pub(crate) fn is_in_memory(&self, volume: &VolumeRef) -> bool {
+        self.used_volume(&volume.name).is_some_and(|own| own.condition == StorageCondition::Memory)
+    }
+
+    /// Finds all that is placed with a volume. O(volumes of its node × services).
+    pub(crate) fn placement_group<'a>(&'a self, seed: &'a VolumeRecord) -> DataGroup<'a> {
         let node = seed.volume.node;
         let find_main = |(deployment, name, planned): ServiceInForce<'a>| {
             (deployment, planned.schedule.beside.as_ref().unwrap_or(name))

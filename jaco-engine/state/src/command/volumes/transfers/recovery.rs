@@ -113,7 +113,7 @@ fn release_placeholder(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, volu
     }
 
     // Other data binds the services to that node, so the restored volume becomes a spare.
-    let group = state.data_group(placeholder).volumes;
+    let group = state.placement_group(placeholder).volumes;
     let records = || group.iter().filter_map(|member| state.volume_record(&member.name, node));
     if records().any(|record| record.confirmed) {
         return;

@@ -20,6 +20,7 @@ use crate::{
         volumes::{
             data_loss,
             leftovers::{self, FormerData},
+            records,
         },
     },
     scheduler::transfers::refuse_target,
@@ -171,6 +172,7 @@ pub(super) fn move_group(
     to: NodeId,
 ) -> Result<(), Rejection> {
     let replicas = tx.view().interrupted_replicas(transfer);
+    let in_memory = list_in_memory(tx.view(), transfer);
     forget_ended_runs(tx, transfer)?;
 
     for volume in &transfer.volumes {
@@ -197,8 +199,29 @@ pub(super) fn move_group(
         });
     }
 
+    // This also takes along the services that mount nothing else.
+    for old in in_memory {
+        let record = VolumeRecord {
+            volume: Arc::new(Volume { node: to, ..Volume::clone(&old.volume) }),
+            confirmed: false,
+            ..old
+        };
+        tx.put_volume_record(record.clone());
+        records::select(tx, &record);
+    }
+
     consume_copy(tx, transfer);
     Ok(())
+}
+
+/// Lists the volumes in memory that are placed with those of a transfer on its source.
+fn list_in_memory(state: &State, transfer: &VolumeTransfer) -> Vec<VolumeRecord> {
+    let find = |volume: &VolumeRef| state.live_volume(&volume.name, &transfer.from);
+    let Some(seed) = transfer.volumes.iter().find_map(find) else { return Vec::new() };
+
+    let mut placed = state.placement_group(seed).volumes;
+    placed.retain(|volume| state.is_in_memory(volume));
+    placed.iter().filter_map(find).cloned().collect()
 }
 
 /// Records a volume on the target. The source's volume is a spare until it has been set aside.
