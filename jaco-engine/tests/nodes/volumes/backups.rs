@@ -337,3 +337,39 @@ async fn a_refusal_keeps_its_code_and_has_the_obstacle_as_its_subcode() {
     assert_eq!(unknown.code(), Some(ErrorCode::VolumeNotFound));
     assert_eq!(unknown.subcode(), Some(ErrorSubcode::CopyNotFound));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_and_every_later_apply_say_that_a_directory_of_the_host_is_no_longer_read() {
+    let site = Site::start(&NODES[..1]).await;
+    site.create_recovery_key().await;
+    let shop =
+        Project::new("shop", &database("").replace("'data:/db'", "'data:/db', './conf:/conf'"));
+    shop.write("conf/rows", "old").deploy(&site.local()).await;
+    site.back_up("shop/data").await.unwrap();
+
+    let started = site.laptop.volume("shop/data").start_restore(&RestoreOptions::new()).await;
+    assert_mentions(&started.as_ref().unwrap().accepted().warnings, "shop/./conf becomes a volume");
+    site.finish(started).await.unwrap();
+
+    for _ in 0..2 {
+        let applied = shop.write("conf/rows", "new").deploy(&site.local()).await;
+        assert_mentions(warnings(&applied), "./conf are not delivered");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_single_file_of_the_host_does_not_block_the_backup_of_a_database() {
+    let site = Site::start(&NODES[..1]).await;
+    site.create_recovery_key().await;
+    let shop =
+        Project::new("shop", &database("").replace("'data:/db'", "'data:/db', './a.db:/a.db'"));
+    shop.write("a.db", "rows").deploy(&site.local()).await;
+    eventually(&site.laptop, "the file's gap", |client| async move {
+        let gaps = client.protection_gaps().await.ok()?;
+        gaps.into_iter().find(|gap| gap.volume.id == "shop/./a.db" && gap.problem.is_some())
+    })
+    .await;
+
+    assert_eq!(site.back_up("shop/data").await.unwrap().volumes.len(), 1);
+    site.restore(&RestoreOptions::new()).await.unwrap();
+}

@@ -1,6 +1,6 @@
 //! Tests which backups stay, and which one a restore takes.
 
-use jaco_client::{ErrorCode, ErrorSubcode};
+use jaco_client::{CloneOptions, ErrorCode, ErrorSubcode};
 
 use super::*;
 
@@ -166,4 +166,47 @@ async fn the_node_with_the_newest_backup_leaves_once_there_is_another() {
     shop.client().set_availability(&node, draining, false).await.unwrap();
     assert_ne!(shop.back_up("shop/data").await.node.as_ref(), Some(&node));
     shop.client().remove_node(&node, false).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_volume_stays_in_its_backups_until_its_own_rule_lets_them_go() {
+    let settings = json!({"data": hourly(1), "wal": hourly(100)});
+    let mut shop = Shop::with(&database(&["data", "wal"]), &settings).await;
+    shop.pass_hours(2).await;
+    shop.apply(&database(&["data"]), &json!({"data": hourly(1)})).await;
+    shop.pass_hours(3).await;
+    assert_eq!(shop.list_backups("shop/wal").await.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_leaves_the_rule_and_the_copy_alone() {
+    let mut settings = json!({"data": hourly(100)});
+    settings["data"]["copy"] = json!("10m");
+    let mut shop = Shop::with(&database(&["data"]), &settings).await;
+    shop.write("shop/data", "rows");
+    shop.pass_hours(9).await;
+
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.skip(9 * DAY).await;
+    shop.back_up("shop/data").await;
+    assert!(shop.count_backups().await >= 11);
+    shop.find_copy_with("rows").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_is_imported_or_cloned_before_the_apply_is_mounted_whatever_its_name() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.write("shop/data", "cloned");
+    let clone = shop.volume("stage/data").start_clone_from("shop/data", &CloneOptions::new()).await;
+    shop.finish(clone).await;
+    let imported = archive(&[("file", "imported")]);
+    shop.finish(shop.import("blog/data", imported, &ImportOptions::new()).await).await;
+
+    for (deployment, content) in [("stage", "cloned"), ("blog", "imported")] {
+        let mut compose = database(&["data"]);
+        compose["volumes"]["data"] = json!({"name": format!("{deployment}-files")});
+        shop.try_apply(deployment, &compose, &json!({}), &[]).await.unwrap();
+        shop.settle().await;
+        assert_eq!(shop.read(&format!("{deployment}/data")), content);
+    }
 }

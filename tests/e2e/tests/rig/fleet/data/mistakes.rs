@@ -4,6 +4,7 @@ use std::fs;
 
 use jaco_e2e::Outcome;
 use jaco_harness::{Timeout, until};
+use serde_json::Value;
 
 use super::{
     postgres::render_postgres,
@@ -98,6 +99,7 @@ pub(super) fn a_new_database_leaves_the_backups_of_its_namesake_alone(
     let left = jaco.json(&["volume", "backups", "kiosk/data"])?;
     assert_eq!(text(&left[0], "id"), id);
     assert!(left[1].is_null(), "{left}");
+    jaco.run(&["delete", "kiosk", "--volumes", "--purge", WAIT])?;
     Ok(())
 }
 
@@ -134,34 +136,105 @@ pub(super) fn another_project_in_a_directory_of_the_same_name_keeps_its_data(
     Ok(())
 }
 
-pub(super) fn a_restore_keeps_the_rows_of_a_node_that_was_down(
-    testbed: &mut Testbed<'_>,
+pub(super) fn the_rule_of_a_database_outlasts_its_neighbour_a_rollback_and_a_deletion(
+    testbed: &Testbed<'_>,
 ) -> Outcome {
-    let project = start_database(testbed, "stall", "")?;
-    if project.locate("db")?.0 != 2 {
-        testbed.laptop.run(&["volume", "move", "stall/data", "--to", "node3", WAIT])?;
-    }
-    testbed.laptop.run(&["volume", "backup", "stall/data", WAIT])?;
+    let jaco = &testbed.laptop;
+    let project = start_database(testbed, "booth", "")?;
+    let settings = "data: {backup: {keep: 100}, copy: 1h}, wal: {backup: {keep: 1}}";
+    project.put("jaco.yaml", format!("deployment: booth\nvolumes: {{{settings}}}\n"))?;
+    project.apply(jaco)?;
+
+    let oldest = jaco.json(&["volume", "backup", "booth/data", WAIT])?;
     insert(testbed, &project, "insert into sales values ('second')")?;
+    for _ in 0..7 {
+        jaco.run(&["volume", "backup", "booth/data", WAIT])?;
+    }
 
-    let (_, container) = project.locate("db")?;
-    testbed.fleet.cluster_mut().node_mut(2).kill()?;
-    testbed.fleet.engine(2).docker(&["kill", &container.id])?;
-    testbed.wait_for_report("stall", &["node3 is down"])?;
-    testbed.laptop.run(&["volume", "restore", "stall/data", WAIT])?;
+    jaco.run(&["rollback", "booth", WAIT])?;
+    jaco.run(&["volume", "backup", "booth/data", WAIT])?;
+    find_copy(testbed, "booth/data", "standing")?;
+
+    jaco.run(&["delete", "booth", WAIT])?;
+    jaco.run(&["volume", "backup", "booth/data", WAIT])?;
+    assert_eq!(jaco.json(&["volume", "backups", "booth/data"])?.as_array().map(Vec::len), Some(10));
+
+    let id = text(&oldest["backup"], "id");
+    jaco.run(&["volume", "restore", "booth/data", "--backup", &id, WAIT])?;
+    project.apply(jaco)?;
     assert_eq!(list_sales(testbed, &project)?, "first");
+    jaco.run(&["delete", "booth", "--volumes", "--purge", WAIT])?;
+    Ok(())
+}
 
-    testbed.fleet.cluster_mut().node_mut(2).start()?;
-    let diverged = until(Timeout::LONG, "a diverged copy", || {
+/// Waits for a copy of a volume in a role.
+fn find_copy(testbed: &Testbed<'_>, volume: &str, role: &str) -> Outcome<Value> {
+    Ok(until(Timeout::LONG, &format!("a {role} copy of {volume}"), || {
         let list = testbed.laptop.json(&["volume", "copies"]).map_err(|error| error.to_string())?;
         let mut copies = list.as_array().into_iter().flatten();
-        let found = copies.find(|copy| copy["role"] == "diverged");
-        found.map(|copy| text(copy, "id")).ok_or_else(|| list.to_string())
-    })?;
+        let found = copies.find(|copy| copy["role"] == role && copy["volumes"][0]["id"] == volume);
+        found.cloned().ok_or_else(|| list.to_string())
+    })?)
+}
 
-    testbed.fleet.cluster().wait_ready(Timeout::NORMAL)?;
-    testbed.laptop.run(&["volume", "restore", "stall/data", "--copy", &diverged, WAIT])?;
+/// Kills the daemon of the last host, and the database on it.
+fn crash_last_host(testbed: &mut Testbed<'_>, project: &Project) -> Outcome {
+    let (host, container) = project.locate("db")?;
+    assert_eq!(host, 2);
+    testbed.fleet.cluster_mut().node_mut(2).kill()?;
+    testbed.fleet.engine(2).docker(&["kill", &container.id])?;
+    testbed.wait_for_report(&project.name, &["node3 is down"])
+}
+
+/// Joins the last host, whose daemon is down, as a new node.
+fn join_last_host(testbed: &mut Testbed<'_>) -> Outcome {
+    testbed.fleet.cluster().node(2).delete_state()?;
+    testbed.fleet.cluster_mut().node_mut(2).start()?;
+    testbed.fleet.cluster().join(2, 0)?;
+    Ok(testbed.fleet.cluster().wait_ready(Timeout::NORMAL)?)
+}
+
+pub(super) fn a_host_that_was_lost_and_removed_keeps_its_rows(
+    testbed: &mut Testbed<'_>,
+) -> Outcome {
+    let jaco = testbed.laptop.clone();
+    let project = start_database(testbed, "stall", "data: {copy: 10s}")?;
+    if project.locate("db")?.0 != 2 {
+        jaco.run(&["volume", "move", "stall/data", "--to", "node3", WAIT])?;
+    }
+    let backup = jaco.json(&["volume", "backup", "stall/data", WAIT])?["backup"].clone();
+    let departure = jaco.try_run(&["node", "remove", &text(&backup, "node")])?;
+    assert_eq!(departure.error_code(), Some("drain_blocked"));
+
+    // The standing copy becomes newer than the backup, and the volume newer than the copy.
+    until(Timeout::LONG, "an update of the copy", || {
+        let copy = find_copy(testbed, "stall/data", "standing").map_err(|e| e.to_string())?;
+        if copy["taken_at"] == backup["taken_at"] { Err(copy.to_string()) } else { Ok(()) }
+    })?;
+    insert(testbed, &project, "insert into sales values ('second')")?;
+    crash_last_host(testbed, &project)?;
+    assert_mentions(&jaco.run(&["volume", "restore", "stall/data", WAIT])?, &["has a newer copy"]);
+    assert_eq!(list_sales(testbed, &project)?, "first");
+
+    // The host's own data outlasts its return, its removal and its second return.
+    testbed.fleet.cluster_mut().node_mut(2).start()?;
+    let diverged = text(&find_copy(testbed, "stall/data", "diverged")?, "id");
+    testbed.fleet.cluster_mut().node_mut(2).kill()?;
+    let removal = jaco.run(&["node", "remove", "node3", "--force", WAIT])?;
+    assert_mentions(&removal, &[&format!("diverged copy {diverged}")]);
+    join_last_host(testbed)?;
+
+    assert_eq!(text(&find_copy(testbed, "stall/data", "diverged")?, "id"), diverged);
+    jaco.run(&["volume", "restore", "stall/data", "--copy", &diverged, WAIT])?;
     assert_eq!(list_sales(testbed, &project)?, "first second");
+
+    // A service that waits for a restore continues on its data if that comes back first.
+    insert(testbed, &project, "insert into sales values ('third')")?;
+    crash_last_host(testbed, &project)?;
+    jaco.run(&["node", "remove", "node3", "--force", WAIT])?;
+    join_last_host(testbed)?;
+    until(Timeout::LONG, "the database", || project.locate("db").map_err(|e| e.to_string()))?;
+    assert_eq!(list_sales(testbed, &project)?, "first second third");
     Ok(())
 }
 
@@ -192,5 +265,6 @@ pub(super) fn a_cancelled_backup_leaves_no_command_running(testbed: &Testbed<'_>
         wait_for_command(false)?;
     }
     assert_eq!(project.read("db", "/data/hooks")?, "after\nafter");
+    jaco.run(&["delete", "slow", "--volumes", "--purge", WAIT])?;
     Ok(())
 }

@@ -82,12 +82,13 @@ pub(crate) fn mistakes_cost_a_database_none_of_its_rows(fleet: &mut Fleet) -> Ou
         &testbed,
         checks![
             mistakes::a_deleted_database_comes_back_whole,
+            mistakes::the_rule_of_a_database_outlasts_its_neighbour_a_rollback_and_a_deletion,
             mistakes::a_cancelled_backup_leaves_no_command_running,
             mistakes::a_new_database_leaves_the_backups_of_its_namesake_alone,
             mistakes::another_project_in_a_directory_of_the_same_name_keeps_its_data,
         ],
     )?;
-    run_in_order(&mut testbed, checks![mistakes::a_restore_keeps_the_rows_of_a_node_that_was_down])
+    run_in_order(&mut testbed, checks![mistakes::a_host_that_was_lost_and_removed_keeps_its_rows])
 }
 
 pub(crate) fn volumes_are_found_and_guarded(fleet: &mut Fleet) -> Outcome {
