@@ -186,7 +186,8 @@ pub(super) fn warn_about_writers(
         .map_or_else(|| data.to_owned(), |record| state.volume_id(record));
     let message = format!("{name} is running and writes to {volume}, which the task mounts too");
     if is_second_copy && writer.is_some_and(|id| is_same(id)) {
-        let hint = format!("without a command, the task is a second {service}: add a command");
+        let hint =
+            format!("the task is a second {service}: add a command that does not start its server");
         return Hazard::VolumeShared.to_warning(message, hint);
     }
     let hint = "stop it first if the task changes its files directly";

@@ -17,6 +17,7 @@ use jaco_api::{
     },
 };
 
+use super::volumes::databases::starts_database;
 use super::{
     AdmittedManifest, OUTDATED_NODES_HINT,
     gate::{Effect, review_stored},
@@ -153,7 +154,7 @@ impl TaskRequest {
             .map(|main| data::find_main(state, deployment, main))
             .transpose()?;
         let node = data::choose_node(state, source, &task, main)?;
-        let is_second_copy = has_own_command && !is_manual_run;
+        let is_second_copy = (has_own_command || starts_database(&spec)) && !is_manual_run;
         let mut warnings = Vec::new();
         for data in task.planned.schedule.written_data() {
             let writers = data::list_writers(state, data, node);

@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 
 use jaco_api::{
     manifest::Diagnostic,
-    model::{ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, path_below},
+    model::{
+        Borrowed, ContainerSpec, DeploymentDefinition, Hazard, Mode, ServiceName, UpdateOrder,
+        image_repository, path_below,
+    },
 };
 
 use super::{
@@ -85,6 +88,8 @@ const SERVERS: &[&str] = &[
     "valkey-server",
 ];
 
+const ONE_SERVER: &str = "that corrupts a database: run one server on each volume";
+
 fn is_database_image(image: &str) -> bool {
     IMAGES.contains(&image.rsplit('/').next().unwrap_or(image))
 }
@@ -92,9 +97,21 @@ fn is_database_image(image: &str) -> bool {
 /// Returns whether a container starts the server of its image, and not a tool such as `pg_dump`.
 fn runs_server(container: &ContainerSpec) -> bool {
     let mut words = container.entrypoint.iter().chain(&container.command).flatten();
-    words.next().is_none_or(|program| {
+    let is_server = words.next().is_none_or(|program| {
         program.starts_with('-') || SERVERS.contains(&program.rsplit('/').next().unwrap_or(program))
-    })
+    });
+    is_server && !words.any(|word| matches!(word.as_str(), "--version" | "--help"))
+}
+
+/// Returns whether a container starts the server of a well-known database.
+pub(in crate::admission) fn starts_database(container: &ContainerSpec) -> bool {
+    is_database_image(image_repository(&container.image)) && runs_server(container)
+}
+
+/// Returns the service whose mounts a container may write to, because of `volumes_from`.
+fn find_lender(container: &ContainerSpec) -> Option<&ServiceName> {
+    let sharing = container.beside.as_ref()?;
+    (sharing.volumes == Some(Borrowed::AsMounted)).then_some(&sharing.lead)
 }
 
 /// The writers of one manifest.
@@ -108,6 +125,14 @@ impl<'a> Writers<'a> {
     fn new(state: &'a State, document: &'a DeploymentDefinition) -> Self {
         let mut accesses = list_accesses(document);
         accesses.retain(DataAccess::writes);
+
+        let mut borrowed = Vec::new();
+        for (service, (_, container)) in &document.services {
+            let image = image_repository(&container.image);
+            let lent = accesses.iter().filter(|own| Some(own.service) == find_lender(container));
+            borrowed.extend(lent.map(|own| DataAccess { service, image, ..own.clone() }));
+        }
+        accesses.append(&mut borrowed);
         Self { state, document, accesses }
     }
 
@@ -115,7 +140,26 @@ impl<'a> Writers<'a> {
         &self.document.services[service].1
     }
 
-    /// Returns the number of a service's containers that keep running on the same data.
+    /// Returns whether an update starts a service's new container beside its old one.
+    fn starts_first(&self, service: &ServiceName) -> bool {
+        let (schedule, _) = &self.document.services[service];
+        schedule.update.order == UpdateOrder::StartFirst
+            && schedule.beside.is_none()
+            && !schedule.written_data().is_empty()
+    }
+
+    /// Lists the database servers that have the mounts of another one, with that. These include
+    /// the volumes that an image declares, which no access describes.
+    fn list_borrowing_servers(&self) -> Vec<[&'a ServiceName; 2]> {
+        let servers = || self.document.services.iter().filter(|(_, (_, own))| starts_database(own));
+        let pairs = servers().filter_map(|(service, (_, container))| {
+            let (lender, _) = servers().find(|(name, _)| Some(*name) == find_lender(container))?;
+            Some([lender, service])
+        });
+        pairs.collect()
+    }
+
+    /// Returns the most containers of a service that run on the same data, also during an update.
     fn count_containers(&self, access: &DataAccess<'_>) -> u32 {
         let (schedule, _) = &self.document.services[access.service];
         if schedule.mode != Mode::Service || schedule.cron.is_some() {
@@ -123,13 +167,14 @@ impl<'a> Writers<'a> {
         }
 
         let nodes = u32::try_from(self.state.nodes().count()).unwrap_or(u32::MAX).max(1);
-        match (&access.root, schedule.is_global()) {
+        let lasting = match (&access.root, schedule.is_global()) {
             (DataRoot::Network, true) => nodes,
             (_, true) => 1,
             // An absolute path is other data on each node, and the replicas are spread.
             (DataRoot::Host(None), false) => schedule.replicas.div_ceil(nodes),
             (_, false) => schedule.replicas,
-        }
+        };
+        lasting + u32::from(lasting > 0 && self.starts_first(access.service))
     }
 
     /// Returns whether two services run the same program.
@@ -211,7 +256,7 @@ impl<'a> WriterChange<'a> {
 
     /// Returns whether the files on the nodes could make it a hazard.
     pub(crate) fn adds_writers(&self) -> bool {
-        self.list_contested().next().is_some()
+        self.list_contested().next().is_some() || self.find_borrowing_hazard().is_some()
     }
 
     pub(crate) fn find_hazards(&self, inventories: Option<&Inventories>) -> Vec<Diagnostic> {
@@ -223,19 +268,33 @@ impl<'a> WriterChange<'a> {
 
             let competitors = Vec::from_iter(self.after.list_competitors(access));
             let writers = match competitors[..] {
+                [(service, 2)] if self.after.starts_first(service) => {
+                    format!("with `order: start-first`, two containers of {service}")
+                }
                 [(service, count)] => format!("{count} replicas of {service}"),
                 _ => list_names(competitors.iter().map(|(service, _)| service)),
             };
             let data = self.after.state.describe_volume(&name_storage(access));
             let message =
                 format!("{writers} would write to the database files in {data} at the same time");
-            let hint = "that corrupts a database: run one server on each volume".to_owned();
-
-            let hazard = Hazard::VolumeShared.to_warning(message, hint);
+            let hazard = Hazard::VolumeShared.to_warning(message, ONE_SERVER.to_owned());
             if !hazards.contains(&hazard) {
                 hazards.push(hazard);
             }
         }
+        if hazards.is_empty() {
+            hazards.extend(self.find_borrowing_hazard());
+        }
         hazards
+    }
+
+    fn find_borrowing_hazard(&self) -> Option<Diagnostic> {
+        let today = self.before.as_ref().map(Writers::list_borrowing_servers).unwrap_or_default();
+        let mut pairs = self.after.list_borrowing_servers().into_iter();
+        let [lender, service] = pairs.find(|pair| !today.contains(pair))?;
+
+        let message =
+            format!("`volumes_from` would start {service} on the database files of {lender}");
+        Some(Hazard::VolumeShared.to_warning(message, ONE_SERVER.to_owned()))
     }
 }

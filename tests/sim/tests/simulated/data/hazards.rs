@@ -139,3 +139,24 @@ async fn a_database_in_an_image_of_its_own_is_recognised_by_its_files() {
     fs::write(directory.join("PG_VERSION"), "15").unwrap();
     assert_shared(shop.scale("db", 2).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_setting_starts_a_second_database_server() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let try_apply = async |compose: &Value| shop.try_apply("shop", compose, &json!({}), &[]).await;
+
+    let mut overlapping = database(&["data"]);
+    overlapping["services"]["db"]["deploy"] = json!({"update_config": {"order": "start-first"}});
+    assert_shared(try_apply(&overlapping).await);
+
+    // Without mounts, the data is in the volume that the image declares.
+    for keys in [&["data"][..], &[]] {
+        let mut borrowing = database(keys);
+        borrowing["services"]["twin"] = json!({"image": "postgres:16", "volumes_from": ["db"]});
+        assert_shared(try_apply(&borrowing).await);
+    }
+
+    let mut saving = database(&["data"]);
+    saving["services"]["saver"] = json!({"image": "app:1", "volumes_from": ["db"]});
+    try_apply(&saving).await.unwrap();
+}

@@ -47,6 +47,8 @@ pub(super) fn a_deleted_database_comes_back_whole(testbed: &Testbed<'_>) -> Outc
     let jaco = &testbed.laptop;
     let project = start_database(testbed, "till", "")?;
     assert_refused(&jaco.try_run(&["scale", "till/db=2"])?, "volume-shared");
+    let server = ["run", "-d", "till/db", "--", "postgres", "-c", "log_statement=all"];
+    assert_refused(&jaco.try_run(&server)?, "volume-shared");
 
     let deleted = jaco.run(&["delete", "till", "--volumes", WAIT])?;
     assert_mentions(&deleted, &["jaco volume undelete till"]);
