@@ -25,6 +25,8 @@ impl StorageChoice<'_> {
     pub(super) fn check_protection(&mut self, document: &DeploymentDefinition) {
         let schedules = || document.services.values().map(|(schedule, _)| schedule);
         let mounted: BTreeSet<&String> = schedules().flat_map(|own| &own.volumes).collect();
+        let active = self.state.active_revision(self.deployment);
+        let overruled = active.map(|active| self.state.list_overruled(self.deployment, active));
 
         for name in mounted {
             let new = schedules().find_map(|schedule| schedule.copy_policies.get(name));
@@ -39,6 +41,12 @@ impl StorageChoice<'_> {
                 let old = self.state.own_policy(self.deployment, name);
                 self.check_retention(&volume, &old, &new);
                 self.check_schedules(&volume, &old, &new);
+
+                // The differences of an apply compare revisions, and do not show this one.
+                if old != new && overruled.as_ref().is_some_and(|all| all.contains(name.as_str())) {
+                    let message = format!("{} gets the settings of this jaco.yaml", volume.id);
+                    self.warn(message, "a rollback had left it those of a later revision");
+                }
             }
         }
     }

@@ -13,10 +13,12 @@ use crate::{
 /// Returns the warnings about data for a rollback or a change of replica counts.
 pub(crate) fn data_warnings(state: &State, command: &Command) -> Vec<Diagnostic> {
     match command {
-        Command::RollbackDeployment(rollback) => rollback
-            .to
-            .map(|to| warn_about_downgrades(state, &rollback.deployment, to))
-            .unwrap_or_default(),
+        Command::RollbackDeployment(rollback) => {
+            let Some(to) = rollback.to else { return Vec::new() };
+            let mut warnings = warn_about_downgrades(state, &rollback.deployment, to);
+            warnings.extend(warn_about_lasting_rules(state, &rollback.deployment, to));
+            warnings
+        }
         Command::ScaleDeployment(scale) => {
             let warn = |(service, replicas): (&ServiceName, &u32)| {
                 warn_about_more_writers(
@@ -83,6 +85,21 @@ fn warn_about_downgrades(state: &State, deployment: &DeploymentName, to: u64) ->
         Some(Diagnostic::of_data(message, Some(hint.to_owned())))
     };
     present.services.iter().filter_map(warn).collect()
+}
+
+/// Names the volumes whose rules a rollback does not take back.
+fn warn_about_lasting_rules(
+    state: &State,
+    deployment: &DeploymentName,
+    to: u64,
+) -> Option<Diagnostic> {
+    let differing = state.list_overruled(deployment, state.stored_revision(deployment, to)?);
+    let volumes = describe_volumes(state, differing.into_iter())?;
+
+    let message =
+        format!("the rollback leaves the backup and copy settings of {volumes} as they are");
+    let hint = format!("to return to those of revision {to} too, apply its jaco.yaml");
+    Some(Diagnostic::of_data(message, Some(hint)))
 }
 
 /// Joins the ids of volumes. Returns `None` if there are none.

@@ -83,6 +83,20 @@ impl State {
         policy
     }
 
+    /// Lists the volumes of a revision that have other rules than it asks for.
+    pub fn list_overruled<'a>(
+        &self,
+        owner: &DeploymentName,
+        revision: &'a StoredRevision,
+    ) -> BTreeSet<&'a str> {
+        let is_overruled = |name: &&String| {
+            let wanted = find_policy(revision, name).cloned().unwrap_or_default();
+            self.protection(owner, name).is_some_and(|row| row.policy != wanted)
+        };
+        let mounted = revision.services.values().flat_map(|service| &service.schedule.volumes);
+        mounted.filter(is_overruled).map(String::as_str).collect()
+    }
+
     /// Returns the strictest policy of these volumes.
     pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
         // An anonymous volume cannot have options, so it follows the others.

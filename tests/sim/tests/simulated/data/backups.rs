@@ -63,13 +63,18 @@ async fn a_rollback_leaves_the_schedule_the_rule_and_the_copy_alone() {
     settings["data"]["copy"] = json!("10m");
     shop.apply(&compose, &settings).await;
 
-    shop.client().rollback(&name("shop"), None).await.unwrap();
+    let rollback = shop.client().rollback_with_warnings(&name("shop"), None, &[]).await.unwrap();
+    assert!(format!("{rollback:?}").contains("settings of shop/data as they are"), "{rollback:?}");
     shop.settle().await;
     shop.write("shop/data", "rows");
     shop.pass_hours(9).await;
 
     assert_eq!(shop.count_backups().await, 10);
     shop.find_copy_with("rows").await;
+
+    let allowed = [Hazard::ProtectionWeakened];
+    let first = shop.try_apply("shop", &database(&["data"]), &json!({}), &allowed).await.unwrap();
+    assert_warns(&first, "shop/data gets the settings of this jaco.yaml");
 }
 
 #[tokio::test(start_paused = true)]
