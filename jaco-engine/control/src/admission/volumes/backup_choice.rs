@@ -26,7 +26,8 @@ impl<'a> BackupHistory<'a> {
         backup.find_lineage(self.id).or_else(|| backup.find_lineage(self.name))
     }
 
-    fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
+    /// Returns whether a backup has this data, or an ancestor or a descendant of it.
+    pub(crate) fn is_of(&self, backup: &VolumeBackup, data: &Lineage) -> bool {
         self.find_lineage(backup).is_some_and(|own| own.is_related_to(data))
     }
 

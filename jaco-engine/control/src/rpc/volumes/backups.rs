@@ -267,8 +267,12 @@ pub(super) async fn choose(
         (Some(prefix), _) => history.find(prefix)?,
         (None, Some(_)) => newest,
         (None, None) => {
-            let chosen = history.find_newest(find_current(state, &name).as_ref()).unwrap_or(newest);
+            let current = find_current(state, &name);
+            let chosen = history.find_newest(current.as_ref()).unwrap_or(newest);
             warning = history.check_namesake(chosen)?;
+            if current.is_some_and(|data| !history.is_of(chosen, &data)) {
+                warning = Some(format!("the backup is of another volume that had the name {id}"));
+            }
             chosen
         }
     };
@@ -317,7 +321,7 @@ pub(super) async fn change(
         BackupHistory { id, name: &name, backups: all.iter().filter(has_volume).collect() };
     let backup = match &request.backup {
         Some(prefix) => history.find(prefix)?,
-        None => history.find_newest(None).ok_or_else(|| {
+        None => history.find_newest(find_current(state, &name).as_ref()).ok_or_else(|| {
             ApiError::from_subcode(ErrorSubcode::BackupNotFound, format!("{id} has no backup"))
         })?,
     };

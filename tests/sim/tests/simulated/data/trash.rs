@@ -120,3 +120,24 @@ async fn the_standing_copy_goes_to_the_trash_if_the_deleted_volume_never_does() 
     let kept = state.copies().find(|copy| shop.read_copy(copy) == "rows").unwrap();
     assert_ne!(kept.role, CopyRole::Standing);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undeleted_volume_is_not_credited_with_the_backups_of_its_successor() {
+    let compose = database(&["data"]);
+    let shop = Shop::with(&compose, &json!({})).await;
+    let own = shop.back_up("shop/data").await;
+    shop.delete(true).await;
+    shop.apply(&compose, &json!({})).await;
+    shop.back_up("shop/data").await;
+
+    let data = shop.volume("shop/data");
+    let options = UndeleteOptions::new().with_allowed([Hazard::VolumeReplaced]);
+    shop.finish(data.start_undelete(&options).await).await;
+    assert_eq!(shop.site.state().backup_statuses().count(), 0);
+    assert_eq!(data.keep_backup(None).await.unwrap().id, own.id);
+
+    data.release_backup(&own.backup_id()).await.unwrap();
+    data.remove_backup(&own.backup_id()).await.unwrap();
+    let plan = data.plan_restore(&RestoreOptions::new()).await.unwrap();
+    assert!(format!("{plan:?}").contains("of another volume that had the name"), "{plan:?}");
+}

@@ -313,6 +313,14 @@ pub(super) fn record_filled(
         let mut record = relocate(&old, transfer, node);
         record.spare = is_elsewhere(tx.view(), volume, &transfer.to);
         data_loss::forget_loss(tx, &record);
+
+        // The backups of a namesake do not protect this data.
+        let backed_up = tx.view().backup_status(name).and_then(|status| status.lineage.as_ref());
+        if !record.spare
+            && backed_up.is_some_and(|data| !data.is_related_to(&record.data_lineage()))
+        {
+            tx.remove_backup_status(name);
+        }
         tx.put_volume_record(record);
     }
 
