@@ -14,7 +14,10 @@ use jaco_api::{
 };
 use tokio::sync::mpsc;
 
-use super::{ExportOptions, ImportOptions, StartedTransfer, VolumeHandle, transfers::new_request};
+use super::{
+    ExportOptions, ImportOptions, StartedTransfer, VolumeHandle,
+    transfers::{name_hazards, new_request},
+};
 use crate::{Client, Error, exec::message_stream, retry::Idempotent};
 
 const MAX_CHUNK_BYTES: usize = 256 << 10;
@@ -148,9 +151,10 @@ impl VolumeHandle {
     }
 
     fn build_import(&self, options: &ImportOptions) -> pb::StartTransfersRequest {
-        let ImportOptions { target_node, strip_components } = options;
+        let ImportOptions { target_node, strip_components, allowed } = options;
         pb::StartTransfersRequest {
             strip_components: *strip_components,
+            allow: name_hazards(allowed),
             to: target_node.as_ref().map(NodeName::to_string),
             ..new_request(TransferKind::Import, Some(&self.id))
         }

@@ -6,7 +6,10 @@ use jaco_api::{
     pb,
 };
 
-use super::{CloneOptions, MoveOptions, StartedTransfer, transfers::new_request};
+use super::{
+    CloneOptions, MoveOptions, StartedTransfer,
+    transfers::{name_hazards, new_request},
+};
 use crate::{Client, Error};
 
 /// A volume of a cluster by its id, from [`Client::volume`].
@@ -148,7 +151,7 @@ impl VolumeHandle {
         source: VolumeId,
         options: &CloneOptions,
     ) -> Result<pb::StartTransfersRequest, Error> {
-        let CloneOptions { source_node, target_node, copy, only } = options;
+        let CloneOptions { source_node, target_node, copy, only, allowed } = options;
         if let (Some(copy), Some(node)) = (copy, source_node) {
             self.check_node_of_copy(copy, node).await?;
         }
@@ -159,6 +162,7 @@ impl VolumeHandle {
             destination: Some(self.id.to_string()),
             copy: copy.as_ref().map(CopyId::to_string),
             only: *only,
+            allow: name_hazards(allowed),
             ..new_request(TransferKind::Clone, Some(&source))
         })
     }

@@ -62,6 +62,7 @@ pub struct CloneOptions {
     pub(super) target_node: Option<NodeName>,
     pub(super) copy: Option<CopyId>,
     pub(super) only: bool,
+    pub(super) allowed: Vec<Hazard>,
 }
 
 impl CloneOptions {
@@ -96,6 +97,13 @@ impl CloneOptions {
     #[must_use]
     pub fn with_only(mut self, only: bool) -> Self {
         self.only = only;
+        self
+    }
+
+    /// Accepts these hazards, for which the call would fail with `confirmation_required`.
+    #[must_use]
+    pub fn with_allowed(mut self, hazards: impl IntoIterator<Item = Hazard>) -> Self {
+        self.allowed.extend(hazards);
         self
     }
 }
@@ -136,6 +144,7 @@ impl ExportOptions {
 pub struct ImportOptions {
     pub(super) target_node: Option<NodeName>,
     pub(super) strip_components: u32,
+    pub(super) allowed: Vec<Hazard>,
 }
 
 impl ImportOptions {
@@ -157,6 +166,13 @@ impl ImportOptions {
     #[must_use]
     pub fn with_strip_components(mut self, count: u32) -> Self {
         self.strip_components = count;
+        self
+    }
+
+    /// Accepts these hazards, for which the call would fail with `confirmation_required`.
+    #[must_use]
+    pub fn with_allowed(mut self, hazards: impl IntoIterator<Item = Hazard>) -> Self {
+        self.allowed.extend(hazards);
         self
     }
 }

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     archive::chunks::{CopyProgress, read_chunks},
-    args::{complete, time},
+    args::{complete, hazards::AllowFlag, time},
     cli::Format,
     error::Error,
     output::{Output, style},
@@ -87,6 +87,8 @@ pub struct ImportArgs {
     to: Option<NodeName>,
     #[command(flatten)]
     deprecated: NodeAsTarget,
+    #[command(flatten)]
+    allow: AllowFlag,
     /// Show the volume, its node and its services without reading the archive or changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -306,7 +308,8 @@ pub(super) async fn import(
     let volume = client.volume(args.volume);
     let options = ImportOptions::new()
         .with_target_node(args.to.or(args.deprecated.read(out)))
-        .with_strip_components(args.strip_components);
+        .with_strip_components(args.strip_components)
+        .with_allowed(args.allow.allow);
 
     if args.dry_run {
         // A mistyped file would fail the real command.

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     args::complete,
+    args::hazards::AllowFlag,
     cli::duration,
     error::Error,
     output::{Output, style, table::Table},
@@ -83,6 +84,8 @@ pub struct CloneArgs {
     /// Clone only this volume, and not the others to which the same container writes.
     #[arg(long)]
     only: bool,
+    #[command(flatten)]
+    allow: AllowFlag,
     /// Show the size and the expected downtime without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -129,7 +132,13 @@ pub(super) async fn run_clone(
         return print_dry_run(&plan, &format!("clone {}", describe_plan(&plan)), out);
     }
 
-    let started = destination.start_clone_from(args.source, &options).await?;
+    let start = |allowed| {
+        let options = options.clone().with_allowed(allowed);
+        let destination = destination.clone();
+        let source = args.source.clone();
+        async move { destination.start_clone_from(source, &options).await }
+    };
+    let started = args.allow.send_or_ask(out, start).await?;
     print_warnings(started.accepted(), out);
     out.say(&format!("Cloning {}", describe_plan(started.accepted())));
     finish(started.accepted(), args.limit.wait, client, out).await

@@ -17,6 +17,9 @@ use crate::{
     state::{VolumeBinding, VolumeRecord},
 };
 
+const REMOVE_BINDING: &str =
+    "its data is in an ordinary volume, not in the `device`; remove `driver_opts` to stay with it";
+
 /// The driver of a volume with its options.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct VolumeDriver<'a> {
@@ -41,6 +44,11 @@ impl<'a> VolumeDriver<'a> {
 
     fn is_default(self) -> bool {
         self.name.is_empty() && self.options.is_empty()
+    }
+
+    /// Returns whether it is an ordinary volume where a bound one is `wanted`, as after a restore.
+    fn is_unbound(self, wanted: Self) -> bool {
+        self.is_default() && binds_host_directory(wanted.options)
     }
 
     /// Returns the end of the name of a volume that was created again with this driver.
@@ -206,6 +214,10 @@ impl<'a> StorageChoice<'a> {
         // As in Compose, a declaration without a driver accepts the one that the volume has.
         let differing = found.filter(|found| *found != wanted && !wanted.is_default());
         let present = match (previous.map(VolumeDriver::from_spec), differing) {
+            (Some(declared), Some(found)) if declared == wanted && found.is_unbound(wanted) => {
+                self.warn(format!("{id} is not bound to its `device`"), REMOVE_BINDING);
+                return name;
+            }
             (Some(declared), Some(_)) if declared == wanted => {
                 let message = format!(
                     "{id} was created with `driver_opts` that differ from the compose file"
@@ -248,8 +260,12 @@ impl<'a> StorageChoice<'a> {
                 "the changed `driver_opts` of {id} need {successor} volume, \
                  and the data stays behind in {name}"
             );
-            let hint = "keep the options, or declare a second volume and copy the data".to_owned();
-            self.report(Hazard::VolumeRecreated.to_warning(message, hint));
+            let hint = if present.is_unbound(wanted) {
+                REMOVE_BINDING
+            } else {
+                "keep the options, or declare a second volume and copy the data"
+            };
+            self.report(Hazard::VolumeRecreated.to_warning(message, hint.to_owned()));
         }
         next
     }
