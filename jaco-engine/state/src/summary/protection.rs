@@ -121,5 +121,10 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
         .filter(|status| status.taken_at.is_some())
         .map(|status| &status.volume);
     let volume = backed_up.find(|volume| state.mounts_volume(replica, &volume.name))?;
-    Some(format!("`jaco volume restore {}` starts it on its last backup", volume.id))
+
+    let id = &volume.id;
+    if state.backup_policy(volume).is_dump {
+        return Some(format!("`jaco volume export {id} --dump` returns its last dump"));
+    }
+    Some(format!("`jaco volume restore {id}` starts it on its last backup"))
 }

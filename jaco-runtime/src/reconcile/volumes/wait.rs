@@ -55,8 +55,9 @@ pub(crate) fn describe_missing(name: &str, location: &str) -> Reason {
 /// Returns the reason to wait for a volume whose name now belongs to other data.
 pub(crate) fn describe_replaced(name: &str, node: &str) -> Reason {
     let message = format!(
-        "volume {name} was deleted and created again on this node; if it has the right data, \
-         run `jaco volume adopt {name} --node {node}`"
+        "volume {name} was deleted on this node, and the one in its place may be empty; \
+         `jaco volume promote {name}` starts it on a copy, `jaco volume restore {name}` on a \
+         backup, and `jaco volume adopt {name} --node {node}` on what is there"
     );
     Reason { code: Some(ErrorCode::VolumeMissing), message }
 }

@@ -57,11 +57,23 @@ impl<'a> TransferPlanner<'a> {
 
         let record = self.find(id, NodeOption::Absent)?;
         let from = state.node_name(record.volume.node);
+        if record.condition == StorageCondition::Missing
+            || state.is_awaited_volume(&record.volume.name)
+        {
+            return Err(refuse(
+                ErrorSubcode::CopyNotPromotable,
+                format!("cannot promote {id}: it has lost its data, and has no copy"),
+                format!("`jaco volume restore {id}` starts it on a backup"),
+            ));
+        }
         if !state.is_down(&from) {
             return Err(refuse(
                 ErrorSubcode::SourceNotDown,
                 format!("{id} is on {from}, which is not down"),
-                format!("`jaco volume move {id}` moves it without losing writes"),
+                format!(
+                    "`jaco volume move {id}` moves it without losing writes, and \
+                     `jaco volume restore {id} --copy ID` returns to a copy"
+                ),
             ));
         }
 
