@@ -81,7 +81,8 @@ impl<'a> BackupHistory<'a> {
             earlier.taken_at
         );
         let hint = format!("`--at {}` takes the earlier volume", earlier.taken_at);
-        if self.measure(chosen) > self.measure(earlier) {
+        // Whoever backs a volume up by hand knows of it. Scripts do that before they restore it.
+        if chosen.is_manual || self.measure(chosen) > self.measure(earlier) {
             return Ok(Some(format!("{message}; {hint}")));
         }
 

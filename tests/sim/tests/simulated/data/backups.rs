@@ -47,6 +47,26 @@ async fn a_new_volume_neither_prunes_nor_hides_the_backups_of_its_namesake() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_script_restores_the_backup_that_it_took_of_a_new_volume() {
+    let compose = pinned(database(&["data"]), "b");
+    let mut shop = Shop::with(&compose, &json!({})).await;
+    shop.write("shop/data", "rows of the first run");
+    shop.back_up("shop/data").await;
+    shop.client().purge(&name("shop")).await.unwrap();
+    shop.skip(HOUR).await;
+
+    shop.apply(&compose, &json!({})).await;
+    shop.write("shop/data", "second");
+    shop.back_up("shop/data").await;
+    shop.write("shop/data", "spoilt");
+
+    let started = shop.volume("shop/data").start_restore(&RestoreOptions::new()).await;
+    assert!(started.as_ref().unwrap().accepted().warnings[0].contains("is of a new volume"));
+    shop.finish(started).await;
+    assert_eq!(shop.read("shop/data"), "second");
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_rule_of_a_neighbour_leaves_the_default_rule_alone() {
     let settings = json!({"data": {"backup": "@hourly"}, "cache": hourly(1)});
     let mut shop = Shop::with(&database(&["data", "cache"]), &settings).await;
