@@ -225,8 +225,15 @@ impl<'a> Journey<'a> {
         run_compose(fleet, &self.on_host, &["down"])?;
 
         self.laptop.run(&["volume", "remove", "orders/pgdata", "--purge"])?;
-        // The anonymous volume of Compose's Redis does not belong to JACO.
-        let is_left = |name: &String| name == COMPOSE_VOLUME || name.starts_with("jaco");
+        let trash = self.laptop.json(&["volume", "list", "--trash"])?.to_string();
+        assert!(!trash.contains("pgdata"), "{trash}");
+
+        // The anonymous volume of Compose's Redis does not belong to JACO. That of JACO's Redis is
+        // in the trash, which a node keeps in a volume.
+        let is_left = |name: &String| {
+            name == COMPOSE_VOLUME
+                || (name.starts_with("jaco") && !name.starts_with("jaco-copies_"))
+        };
         Ok(until(Timeout::NORMAL, "the volumes of both deployments to be deleted", || {
             let engines = fleet.engines();
             let volumes: Result<Vec<_>, _> = engines.iter().map(Engine::volumes).collect();
