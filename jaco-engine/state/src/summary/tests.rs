@@ -387,7 +387,7 @@ fn a_thousand_replicas_are_summed_up_at_once() {
         world.deploy(&format!("d{n}"), &[("x", service(5), "x"), ("y", service(5), "y")]);
     }
     world.settle(&[]);
-    let began = std::time::Instant::now();
+    let began = jaco_test_machine::Stopwatch::start();
     assert_eq!(deployments(world.state()).len(), 100);
     assert_eq!(replicas(world.state(), None).len(), 1000);
     // This takes a fiftieth of the limit in release builds. The limit only detects work that grows

@@ -155,7 +155,7 @@ impl Host {
     pub(crate) fn examine(&self) -> Findings {
         let desired = self.desired.clone();
         let handles = self.handles.clone();
-        let started = std::time::Instant::now();
+        let started = jaco_test_machine::Stopwatch::start_for_process();
         let findings = self.block_on(async move { examine(&desired, &handles).await });
         let took = started.elapsed();
         assert!(took < Duration::from_secs(6), "the checks took {took:?}");

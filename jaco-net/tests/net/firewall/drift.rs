@@ -2,7 +2,10 @@
 
 use std::{
     net::{SocketAddr, UdpSocket},
-    sync::atomic::{AtomicBool, AtomicUsize, Ordering},
+    sync::{
+        atomic::{AtomicBool, AtomicUsize, Ordering},
+        mpsc,
+    },
     time::{Duration, Instant},
 };
 
@@ -10,8 +13,9 @@ use jaco_net::{Firewall, Loaded, NftFirewall, Ruleset};
 
 use crate::firewall::lab::{self, Lab};
 
-/// Maximum time until a change of the rules is repaired.
-const MAX_REPAIR_TIME: Duration = Duration::from_secs(2);
+/// The time after which a notification counts as lost. Nothing here polls, so no repair follows without one. A repair
+/// starts `nft` several times, which a busy machine delays; a scenario limits its time in proportion to that.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Changes of the rules that an administrator or an attacker could make.
 const MODIFICATIONS: &[(&str, &str)] = &[
@@ -152,11 +156,11 @@ async fn watch_and_repair(
     firewall: &NftFirewall,
     rules: &Ruleset,
     stop: &AtomicBool,
-    repaired: &AtomicUsize,
+    repaired: &mpsc::SyncSender<()>,
 ) {
     let mut wakes = firewall.watch();
     firewall.apply(rules).await.unwrap();
-    repaired.fetch_add(1, Ordering::SeqCst);
+    repaired.send(()).unwrap();
     while !stop.load(Ordering::Relaxed) {
         let woken = tokio::time::timeout(Duration::from_millis(100), wakes.changed()).await;
         if woken.is_err() {
@@ -164,7 +168,7 @@ async fn watch_and_repair(
         }
         if !firewall.read().await.unwrap().is_some_and(|loaded| loaded.is(rules)) {
             firewall.apply(rules).await.unwrap();
-            repaired.fetch_add(1, Ordering::SeqCst);
+            repaired.send(()).unwrap();
         }
     }
 }
@@ -177,30 +181,25 @@ fn whatever_is_changed_is_repaired_at_once() {
     let lab = Lab::new();
     let rules = lab::rules();
     let stop = AtomicBool::new(false);
-    let repaired = AtomicUsize::new(0);
+    let (repaired, repairs) = mpsc::sync_channel(MODIFICATIONS.len() + 1);
     let leaked = AtomicUsize::new(0);
     let sender = lab.udp("a1", "10.244.0.2:0".parse().unwrap());
     let to: SocketAddr = "10.244.1.2:7777".parse().unwrap();
     let receiver = lab.udp("b1", to);
     receiver.set_nonblocking(true).unwrap();
-    let until = |count: usize, what: &str| {
-        let since = Instant::now();
-        while repaired.load(Ordering::SeqCst) < count {
-            assert!(since.elapsed() < MAX_REPAIR_TIME, "{what} was not repaired");
-            std::thread::yield_now();
-        }
-        since.elapsed()
+    let wait_for_repair = |what: &str| {
+        assert!(repairs.recv_timeout(WAKE_TIMEOUT).is_ok(), "{what} was not repaired");
     };
     let outcome = std::panic::AssertUnwindSafe(|| {
-        until(1, "nothing loaded");
+        wait_for_repair("nothing loaded");
         // Packets from before the rules may still arrive.
         let mut report = Vec::new();
-        for (n, (what, script)) in MODIFICATIONS.iter().enumerate() {
+        for (what, script) in MODIFICATIONS {
             let before = leaked.load(Ordering::Relaxed);
             let loaded = Instant::now();
             lab.nft(script);
-            let took = loaded.elapsed() + until(n + 2, what);
-            report.push((*what, took, leaked.load(Ordering::Relaxed) - before));
+            wait_for_repair(what);
+            report.push((*what, loaded.elapsed(), leaked.load(Ordering::Relaxed) - before));
         }
         report
     });
@@ -236,13 +235,13 @@ fn only_what_concerns_our_table_wakes() {
         let firewall = NftFirewall::new();
         let mut wakes = firewall.watch();
         firewall.apply(&lab::rules()).await.unwrap();
-        assert!(woken(&mut wakes, MAX_REPAIR_TIME).await, "a change by this process");
+        assert!(woken(&mut wakes, WAKE_TIMEOUT).await, "a change by this process");
         // Skips the other notifications of our own load.
         while woken(&mut wakes, Duration::from_millis(300)).await {}
         lab.nft("table inet other { set s { type ipv4_addr; elements = { 192.0.2.1 }; }; }");
         assert!(!woken(&mut wakes, Duration::from_millis(300)).await, "a table of another program");
         lab.nft("delete element inet jaco bridges { \"jaco-a\" }");
-        assert!(woken(&mut wakes, MAX_REPAIR_TIME).await, "our own table");
+        assert!(woken(&mut wakes, WAKE_TIMEOUT).await, "our own table");
     });
 }
 
@@ -261,9 +260,9 @@ fn notifications_that_were_lost_are_a_wake() {
         let all = (0..40_000_u32).map(|n| std::net::Ipv4Addr::from(0x0a00_0000 + n).to_string());
         let all = all.collect::<Vec<_>>().join(",");
         lab.nft(&format!("add element inet other s {{ {all} }}"));
-        assert!(woken(&mut wakes, MAX_REPAIR_TIME).await, "the loss was not noticed");
+        assert!(woken(&mut wakes, WAKE_TIMEOUT).await, "the loss was not noticed");
         while woken(&mut wakes, Duration::from_millis(300)).await {}
         lab.nft("add table inet jaco");
-        assert!(woken(&mut wakes, MAX_REPAIR_TIME).await, "it listens again");
+        assert!(woken(&mut wakes, WAKE_TIMEOUT).await, "it listens again");
     });
 }

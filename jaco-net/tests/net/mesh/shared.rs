@@ -2,12 +2,13 @@
 
 use std::{
     net::{IpAddr, UdpSocket},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use jaco_net::{
     MeshKind, MeshPeer, NetError, PrivateKey, PublicKey, mesh::PeerStatus, testing::mesh_suite,
 };
+use jaco_test_machine::Stopwatch;
 
 use crate::mesh::node::{Node, TIMEOUT, until};
 
@@ -167,7 +168,7 @@ fn is_connected_at_once_after_a_rotation_in_either_order(kind: MeshKind) {
             true => turn(&one, &two),
             false => turn(&two, &one),
         }
-        let began = Instant::now();
+        let began = Stopwatch::start_for_process();
         match one_is_first {
             true => turn(&two, &one),
             false => turn(&one, &two),
