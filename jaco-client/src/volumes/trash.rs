@@ -78,7 +78,7 @@ impl VolumeHandle {
     }
 
     /// Removes the volume like [`remove`](Self::remove), and deletes **its data and its trash for
-    /// good**. The handle's id may also be that of a copy.
+    /// good**. The handle may also name a copy.
     ///
     /// # Errors
     /// Those of `remove`, or `permission_denied` unless the caller is an administrator.

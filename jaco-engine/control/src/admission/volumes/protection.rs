@@ -45,7 +45,7 @@ impl StorageChoice<'_> {
                 // The differences of an apply compare revisions, and do not show this one.
                 if old != new && overruled.as_ref().is_some_and(|all| all.contains(name.as_str())) {
                     let message = format!("{} gets the settings of this jaco.yaml", volume.id);
-                    self.warn(message, "a rollback had left it those of a later revision");
+                    self.warn(message, "it kept its newer settings through a rollback");
                 }
             }
         }

@@ -400,7 +400,7 @@ impl<'a> TransferPlanner<'a> {
 
     /// Adds the volumes to an export that must be of one instant with its own.
     pub(crate) fn extend_export(&self, transfer: &mut VolumeTransfer) -> Result<(), ApiError> {
-        require_lineages(self.state, "export several volumes at once")?;
+        require_lineages(self.state, "export several volumes together")?;
         let companions = self.list_companions(transfer);
         permit_volumes(self.state, self.who, &companions)?;
 

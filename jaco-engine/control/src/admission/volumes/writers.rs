@@ -98,7 +98,7 @@ fn warn_about_lasting_rules(
 
     let message =
         format!("the rollback leaves the backup and copy settings of {volumes} as they are");
-    let hint = format!("to return to those of revision {to} too, apply its jaco.yaml");
+    let hint = format!("to roll these settings back too, apply the jaco.yaml of revision {to}");
     Some(Diagnostic::of_data(message, Some(hint)))
 }
 

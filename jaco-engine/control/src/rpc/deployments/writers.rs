@@ -12,7 +12,7 @@ use crate::{
     state::State,
 };
 
-/// Returns the hazards of a command that puts stored content in force.
+/// Returns the hazards of a command that activates stored content.
 pub(super) async fn find_hazards(
     api: &Api,
     membership: &Membership,

@@ -77,7 +77,7 @@ impl resources_server::Resources for ResourceService {
         let node = find_optional(&state, &node)?;
 
         match admission::remove_volume_from(&state, &who, &name, node.as_deref(), force) {
-            // The name may be that of a copy.
+            // The name may be a copy's id.
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 let cause = DeletionCause::Requested;
                 let removal = admission::remove_copy(&state, &who, &name, node.as_deref(), cause)?;

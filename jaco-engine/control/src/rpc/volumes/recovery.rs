@@ -76,7 +76,7 @@ impl VolumeRecovery for TransferService {
         let node = node.as_deref();
 
         let purges = match admission::purge_volume(&state, &who, &name, node) {
-            // The name may be that of a copy.
+            // The name may be a copy's id.
             Err(error) if error.code == ErrorCode::VolumeNotFound => {
                 let has_trash = state.supports(Feature::DataLineage);
                 let cause =
