@@ -82,7 +82,7 @@ impl NodeTransfers {
         }
 
         tracing::warn!(copy = oldest.id, "the disk is almost full; deleting the oldest trash");
-        let removal = RemoveCopy { id: oldest.id.clone(), cause: DeletionCause::OutOfSpace };
+        let removal = RemoveCopy::new(oldest.id.clone(), DeletionCause::OutOfSpace);
         self.submit(Command::RemoveCopy(removal)).await
     }
 }

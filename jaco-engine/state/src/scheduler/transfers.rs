@@ -236,16 +236,12 @@ fn find_deletion_cause(state: &State, copy: &VolumeCopy, now: Timestamp) -> Opti
     Some(if state.supports(Feature::DataLineage) { cause } else { DeletionCause::Requested })
 }
 
-/// Returns whether a node decides when a copy is deleted. That is the node of its volumes, because
-/// only that node can see that they still exist. A copy without volumes is left to its own node.
+/// Returns whether a node decides when a copy is deleted. The nodes of its volumes take turns, and
+/// a copy without volumes is left to its own node.
 fn is_witness(state: &State, copy: &VolumeCopy, node: &Node) -> bool {
-    let may_be_last = matches!(copy.role, CopyRole::Standing | CopyRole::Previous);
-    let mut records = copy.volumes.iter().filter_map(|volume| state.used_volume(&volume.name));
-    match records.find(|record| record.confirmed) {
-        Some(record) if may_be_last && state.supports(Feature::DataLineage) => {
-            record.volume.node == node.id
-        }
-        _ => copy.node == node.name,
+    match copy.volumes.iter().find_map(|volume| state.find_witness(copy, volume)) {
+        Some(witness) => witness == node.id,
+        None => copy.node == node.name,
     }
 }
 
@@ -291,7 +287,9 @@ pub fn plan_upkeep(
     let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
     let witnessed: Vec<_> = state.copies().filter(|copy| is_witness(state, copy, own)).collect();
     let removal = witnessed.iter().find_map(|copy| {
-        Some(RemoveCopy { id: copy.id.clone(), cause: find_deletion_cause(state, copy, now)? })
+        let cause = find_deletion_cause(state, copy, now)?;
+        let witness = state.supports(Feature::DataLineage).then_some(own.id);
+        Some(RemoveCopy { id: copy.id.clone(), cause, witness })
     });
 
     let mut due_transfers: Vec<_> = held

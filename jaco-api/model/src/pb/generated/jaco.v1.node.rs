@@ -6674,6 +6674,9 @@ pub struct RemoveCopy {
     /// Since 0.1.3; absent if an operator has named it.
     #[prost(string, optional, tag = "2")]
     pub cause: ::core::option::Option<::prost::alloc::string::String>,
+    /// Since 0.1.3: the node that has just seen that its volumes in the copy still exist.
+    #[prost(uint64, optional, tag = "3")]
+    pub witness: ::core::option::Option<u64>,
 }
 /// Records what a node has found on the disks of its volumes.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -95,7 +95,7 @@ pub(crate) fn remove_copy(
                 .with("hint", "`--purge` deletes it immediately"))
         }
         [copy] if copy.id == name || copy.volumes.len() == 1 => {
-            Ok(Some(Command::RemoveCopy(RemoveCopy { id: copy.id.clone(), cause })))
+            Ok(Some(Command::RemoveCopy(RemoveCopy::new(copy.id.clone(), cause))))
         }
         _ => Err(ApiError::new(
             ErrorCode::Conflict,

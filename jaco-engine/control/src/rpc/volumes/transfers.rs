@@ -162,11 +162,8 @@ impl VolumeTransfers for TransferService {
         // The client removes the copy of a group after its last download.
         if copy.role == CopyRole::Temporary && copy.volumes.len() == 1 {
             // The node keeps its files while they are open.
-            let command = Command::RemoveCopy(RemoveCopy {
-                id: copy.id.clone(),
-                cause: DeletionCause::Requested,
-            });
-            membership.submit(&who, "", command).await?;
+            let removal = RemoveCopy::new(copy.id.clone(), DeletionCause::Requested);
+            membership.submit(&who, "", Command::RemoveCopy(removal)).await?;
         }
         Ok(data::respond(&self.0, archive))
     }

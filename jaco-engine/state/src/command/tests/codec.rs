@@ -206,6 +206,7 @@ fn commands() -> Vec<Command> {
         Command::RemoveCopy(crate::command::RemoveCopy {
             id: "c".to_owned(),
             cause: jaco_model::model::DeletionCause::Expired,
+            witness: Some(NodeId(3)),
         }),
         Command::ExamineVolumes(crate::command::ExamineVolumes {
             node: NodeId(3),

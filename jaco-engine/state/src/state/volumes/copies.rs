@@ -1,6 +1,8 @@
 //! Reads the copies of volumes, and judges what their loss would cost.
 
-use jaco_model::model::{CopyRole, DeletionCause, NodeName, VolumeCopy, VolumeRef};
+use jaco_model::model::{
+    CopyRole, DeletionCause, Feature, NodeId, NodeName, VolumeCopy, VolumeRef,
+};
 
 use super::VolumeRecord;
 use crate::state::State;
@@ -74,6 +76,17 @@ impl State {
             }
             _ => false,
         }
+    }
+
+    /// Returns the node that must look at a volume before a rule deletes its data in a copy. Only
+    /// the volume's own node can see whether the copy has become the last one.
+    pub fn find_witness(&self, copy: &VolumeCopy, volume: &VolumeRef) -> Option<NodeId> {
+        let may_be_last = matches!(copy.role, CopyRole::Standing | CopyRole::Previous);
+        if !may_be_last || !self.supports(Feature::DataLineage) {
+            return None;
+        }
+        let record = self.used_volume(&volume.name)?;
+        record.confirmed.then_some(record.volume.node)
     }
 
     /// Returns the newest complete copy of a volume that is not just a step of a transfer.

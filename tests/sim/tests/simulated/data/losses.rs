@@ -1,7 +1,7 @@
 //! Tests what is left after a node or a volume is lost, and when a host returns.
 
 use jaco_api::model::CopyRole;
-use jaco_client::PromoteOptions;
+use jaco_client::{MoveOptions, PromoteOptions};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
 use super::*;
@@ -107,4 +107,43 @@ async fn a_volume_that_was_created_again_on_the_host_does_not_overwrite_its_copy
     shop.client().start(&name("shop")).await.unwrap();
     shop.settle().await;
     assert_eq!(shop.read("shop/data"), "copied");
+}
+
+/// Returns two volumes that have a copy in common, which expires, and that are now on `b` and `c`.
+async fn with_parted_volumes() -> Shop {
+    let shop = Shop::with(&pinned(database(&["data", "uploads"]), "b"), &json!({})).await;
+    shop.back_up("shop/data").await;
+    shop.write("shop/data", "rows");
+    shop.write("shop/uploads", "pictures");
+    shop.restore("shop/data").await;
+    shop.delete(false).await;
+
+    let options = MoveOptions::new().with_target_node(host_name(2));
+    shop.finish(shop.volume("shop/uploads").start_move(&options).await).await;
+    shop
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_of_parted_volumes_stays_if_either_of_them_has_vanished() {
+    for (key, host, content) in [("data", 1, "rows"), ("uploads", 2, "pictures")] {
+        let mut shop = with_parted_volumes().await;
+        let name = format!("jaco_shop_{key}");
+        let copy = shop.find_copy_with("rows").await;
+
+        shop.site.cluster.host(host).engine().remove_volume(&name).await.unwrap();
+        shop.skip(9 * DAY).await;
+
+        let kept = shop.site.state().copy(&copy.id).cloned().expect("the copy stays");
+        assert!(kept.find_volume(&name).is_some(), "{kept:?}");
+        let file = shop.site.locate_copy(&kept.node, &kept.id).join(&name).join("file");
+        assert_eq!(fs::read_to_string(file).unwrap(), content);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_of_parted_volumes_expires_if_both_exist() {
+    let mut shop = with_parted_volumes().await;
+    let copy = shop.find_copy_with("rows").await;
+    shop.skip(9 * DAY).await;
+    shop.wait_until("the end of the copy", |state| state.copy(&copy.id).is_none()).await;
 }

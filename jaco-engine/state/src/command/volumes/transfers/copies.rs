@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeName, Span, Timestamp, TransferKind,
-    TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
+    AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span, Timestamp,
+    TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
 use crate::{
@@ -31,9 +31,24 @@ pub struct RemoveCopy {
     pub id: String,
     /// The reason. Older members know only [`DeletionCause::Requested`].
     pub cause: DeletionCause,
+    /// The node that has just seen that its volumes still exist. It cannot see those of other nodes,
+    /// which therefore stay in the copy until their own node has looked.
+    pub witness: Option<NodeId>,
 }
 
 impl RemoveCopy {
+    /// Returns the removal of a whole copy, whatever has become of its volumes.
+    #[must_use]
+    pub const fn new(id: String, cause: DeletionCause) -> Self {
+        Self { id, cause, witness: None }
+    }
+
+    /// Returns whether a volume must stay in the copy, because the witness cannot have seen it.
+    fn leaves(&self, state: &State, copy: &VolumeCopy, volume: &VolumeRef) -> bool {
+        let Some(witness) = self.witness else { return false };
+        state.find_witness(copy, volume).is_some_and(|node| node != witness)
+    }
+
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         let uses_copy = |transfer: &&VolumeTransfer| {
             transfer.is_undecided()
@@ -59,9 +74,12 @@ impl RemoveCopy {
             )));
         }
 
+        let volumes = copy.volumes.iter().cloned();
+        let (left, removed): (Vec<_>, Vec<_>) =
+            volumes.partition(|volume| self.leaves(tx.view(), &copy, volume));
+
         // A temporary copy is a detail of its transfer, which is audited itself.
-        let audited =
-            if copy.role == CopyRole::Temporary { Vec::new() } else { copy.volumes.clone() };
+        let audited = if copy.role == CopyRole::Temporary { Vec::new() } else { removed };
         for VolumeRef { id, deployment, .. } in audited {
             let mut facts = payload([
                 ("deployment", deployment.to_string()),
@@ -72,6 +90,13 @@ impl RemoveCopy {
                 facts.insert("reason".to_owned(), self.cause.to_string());
             }
             tx.audit(AuditType::VolumeCopyRemove, facts);
+        }
+
+        if !left.is_empty() {
+            copy.lineages.0.retain(|name, _| left.iter().any(|volume| volume.name == *name));
+            copy.volumes = left;
+            tx.put_copy(copy);
+            return Ok(Outcome::Done);
         }
 
         // What may exist nowhere else gets the same week as a deleted volume.
