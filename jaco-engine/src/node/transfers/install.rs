@@ -16,11 +16,12 @@ use jaco_runtime::{
 use jaco_volumes::{CopyError, Mirror};
 
 use super::{
-    NodeTransfers, error::TransferError, marks::write_mark, step::InstallPlan,
-    store::locate_data_in_copy,
+    NodeTransfers, description::Arrival, error::TransferError, marks::write_mark,
+    step::InstallPlan, store::locate_data_in_copy,
 };
 use crate::{
     admission::open_definition,
+    command::role_of_replaced,
     durable,
     state::{State, StorageCondition, is_host_path},
 };
@@ -35,16 +36,22 @@ struct DataExchange {
     staged: PathBuf,
     /// The copy that gets the volume's current data, if that is kept.
     previous: Option<PathBuf>,
+    /// What that copy records about the data, if the volume has a row.
+    arrival: Option<Arrival>,
 }
 
 impl DataExchange {
-    fn run(self) -> Result<(), CopyError> {
+    fn run(self, store: &Path) -> Result<(), CopyError> {
         let directory = fs::read_link(&self.link)?;
 
         // An earlier attempt may have done both renames already.
         if self.staged.try_exists()? {
             if let Some(previous) = &self.previous {
-                Mirror::open(previous)?.take_over(&self.name, &directory)?;
+                let mut previous = Mirror::open(previous)?;
+                if let Some(arrival) = self.arrival {
+                    arrival.describe(store)?;
+                }
+                previous.take_over(&self.name, &directory)?;
             }
             fs::rename(&self.staged, &directory)?;
         }
@@ -125,13 +132,18 @@ impl NodeTransfers {
                     .await?;
             }
 
+            let state = self.state();
+            let replaced = state.volume_record(&installed.volume.name, self.membership.id);
+            let role = role_of_replaced(transfer);
             let exchange = DataExchange {
                 name: transferred_volume_name(&installed.volume.name),
                 link,
                 staged,
                 previous: installed.keeps_previous.then(|| store.join(&transfer.id)),
+                arrival: replaced.map(|record| Arrival::new(&state, record, &transfer.id, role)),
             };
-            mirror.run(move |_| exchange.run()).await?;
+            let store = store.to_owned();
+            mirror.run(move |_| exchange.run(&store)).await?;
 
             if let Some(lineage) = transfer.lineages.0.get(&installed.volume.name) {
                 // The volume has its new data, so the only way is forward.

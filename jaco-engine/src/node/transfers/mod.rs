@@ -15,6 +15,7 @@
 mod backups;
 mod calls;
 mod checks;
+mod description;
 mod driver;
 mod dumps;
 mod error;

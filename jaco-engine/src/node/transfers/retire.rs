@@ -9,10 +9,10 @@ use jaco_volumes::Mirror;
 use tokio::time::{sleep, timeout};
 
 use super::{
-    NodeTransfers, error::TransferError, files::FileWorker, store::locate_data_in_copy,
-    writers::STOP_POLL_INTERVAL,
+    NodeTransfers, description::Arrival, error::TransferError, files::FileWorker,
+    store::locate_data_in_copy, writers::STOP_POLL_INTERVAL,
 };
-use crate::durable;
+use crate::{command::role_of_replaced, durable};
 
 /// The time in which the agent removes the containers of ended jobs and runs.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -36,7 +36,8 @@ impl NodeTransfers {
                 continue;
             };
 
-            self.set_aside(&name, directory, &previous).await?;
+            let arrival = Arrival::new(&state, record, &transfer.id, role_of_replaced(transfer));
+            self.set_aside(&name, directory, &previous, arrival).await?;
             self.remove_emptied_volume(&name).await;
         }
         Ok(())
@@ -48,9 +49,12 @@ impl NodeTransfers {
         name: &str,
         directory: PathBuf,
         copy: &FileWorker<Mirror>,
+        arrival: Arrival,
     ) -> Result<(), TransferError> {
         let root = name.to_owned();
+        let store = self.open_store().await?;
         copy.run(move |copy| {
+            arrival.describe(&store)?;
             copy.take_over(&root, &directory)?;
             // The engine expects the directory when it removes the volume.
             Ok(fs::create_dir_all(directory)?)

@@ -15,15 +15,19 @@ use jaco_api::model::{
 };
 use jaco_volumes::{CopyError, Mirror};
 
-use super::{NodeTransfers, error::TransferError, files::FileWorker, store::CACHE_SUFFIX};
+use super::{
+    NodeTransfers,
+    description::{read_description, write_description},
+    error::TransferError,
+    files::FileWorker,
+    store::CACHE_SUFFIX,
+};
 use crate::{
     command::{Command, ReportStore},
     durable,
     state::State,
 };
 
-/// The file in which a copy keeps its row, so that a node can report it without the state.
-const DESCRIPTION: &str = "copy.json";
 /// The owner of found data whose name does not tell one.
 const UNKNOWN_OWNER: &str = "unknown";
 /// The time for which a restored cluster with older members keeps copies that it does not know.
@@ -198,20 +202,6 @@ fn list_roots_with_files(copy: &Path) -> io::Result<Vec<String>> {
     }
     roots.sort();
     Ok(roots)
-}
-
-fn write_description(directory: &Path, copy: &VolumeCopy) -> io::Result<()> {
-    let file = directory.join(DESCRIPTION);
-    let description = serde_json::to_vec(copy)?;
-    if copy.role == CopyRole::Temporary || fs::read(&file).is_ok_and(|old| old == description) {
-        return Ok(());
-    }
-    durable::write_file(&file, 0o600, &description)
-}
-
-/// Returns `None` for a copy of 0.1.2. The data matters more than a description that is damaged.
-fn read_description(directory: &Path) -> Option<VolumeCopy> {
-    serde_json::from_slice(&fs::read(directory.join(DESCRIPTION)).ok()?).ok()
 }
 
 /// Describes a volume of which only the name in the engine is known.

@@ -1,10 +1,12 @@
 //! Moves deleted volumes into this node's trash, and empties that when the disk is filling up.
 //! Each step may be repeated after a crash.
 
-use jaco_api::model::DeletionCause;
+use jaco_api::model::{CopyRole, DeletionCause};
 use jaco_runtime::container::{Capability, EngineVolume, label};
 
-use super::{NodeTransfers, error::TransferError, store::locate_data_in_copy};
+use super::{
+    NodeTransfers, description::Arrival, error::TransferError, store::locate_data_in_copy,
+};
 use crate::{
     command::{Command, RecordTrash, RemoveCopy},
     node::containers::volumes::inventory::has_random_name,
@@ -56,7 +58,8 @@ impl NodeTransfers {
         }
 
         let trash = self.open_mirror(id).await?;
-        self.set_aside(&name, directory.unwrap_or_default(), &trash).await?;
+        let arrival = Arrival::new(&self.state(), record, id, CopyRole::Trash);
+        self.set_aside(&name, directory.unwrap_or_default(), &trash, arrival).await?;
         Ok(true)
     }
 

@@ -80,7 +80,10 @@ pub use volumes::findings::{ExamineVolumes, ReportStore, VolumeFinding};
 pub use volumes::records::STORAGE_CHANGED;
 pub use volumes::records::{AdoptVolumes, ApplyWithVolumes, ForgetVolume, RecordVolumes};
 pub use volumes::removal::VolumeRemoval;
-pub use volumes::transfers::{AdvanceTransfer, StartTransfer, TransferEvent, copies::RemoveCopy};
+pub use volumes::transfers::{
+    AdvanceTransfer, StartTransfer, TransferEvent,
+    copies::{RemoveCopy, role_of_replaced},
+};
 pub use volumes::trash::{PurgeVolumes, RecordTrash};
 
 use crate::state::{State, Transaction, row::Row};

@@ -197,6 +197,16 @@ pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
     }
 }
 
+/// Returns the role of the copy that gets the data which a transfer replaces.
+#[must_use]
+pub fn role_of_replaced(transfer: &VolumeTransfer) -> CopyRole {
+    if transfer.kind == TransferKind::Failover || transfer.has_lost_source {
+        CopyRole::Diverged
+    } else {
+        CopyRole::Previous
+    }
+}
+
 /// Records the data that a transfer has replaced on a node. `replaced` has the former rows.
 pub(super) fn keep_previous(
     tx: &mut Transaction<'_>,
@@ -209,7 +219,7 @@ pub(super) fn keep_previous(
     }
 
     let volumes: Vec<_> = replaced.iter().map(|(volume, _)| volume.clone()).collect();
-    let mut copy = VolumeCopy::new(&transfer.id, CopyRole::Previous, node, &volumes);
+    let mut copy = VolumeCopy::new(&transfer.id, role_of_replaced(transfer), node, &volumes);
     copy.taken_at = Some(transfer.changed_at);
     copy.attempted_at = tx.at();
     for (volume, record) in replaced {
@@ -218,9 +228,8 @@ pub(super) fn keep_previous(
             .extend(record.lineage.clone().map(|lineage| (volume.name.clone(), lineage)));
     }
 
-    if transfer.kind == TransferKind::Failover || transfer.has_lost_source {
+    if copy.role == CopyRole::Diverged {
         // It has writes that exist nowhere else, so it never expires.
-        copy.role = CopyRole::Diverged;
         if transfer.kind == TransferKind::Restore {
             copy.reason = Some(format!("{node} was down during a restore"));
         }
