@@ -66,6 +66,9 @@ impl<'a> TransferPlanner<'a> {
             self.check_path(volume, &from)?;
         }
 
+        // A volume may have another id by now. The caller must learn which one is replaced.
+        let volumes: Vec<_> = volumes.into_iter().map(|volume| self.update_id(volume)).collect();
+
         let group = self.gather_group(&volumes);
         if let Some(reason) = self.find_obstacle(copy, &group, replaced) {
             let message = format!("cannot restore {} on {}: {reason}", named.id, copy.node);
@@ -91,6 +94,11 @@ impl<'a> TransferPlanner<'a> {
             return None;
         }
         self.state.used_volume(&volume.name)
+    }
+
+    /// Gives a volume of a copy the id that the volume with its name has now.
+    fn update_id(&self, volume: VolumeRef) -> VolumeRef {
+        self.state.used_volume(&volume.name).map_or(volume, |record| self.state.volume_ref(record))
     }
 
     /// Returns the named volume, and the others in its copy that replace nothing or belong to it.

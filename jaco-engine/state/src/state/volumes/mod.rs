@@ -250,6 +250,14 @@ impl State {
         if !record.key.is_empty() {
             return record.key.clone();
         }
+        // A host that joins again brings volumes of which only the name is known.
+        let mut namesakes = self.volume_records_named(name);
+        if let Some(keyed) =
+            namesakes.find(|other| other.volume.deployment == *deployment && !other.key.is_empty())
+        {
+            return keyed.key.clone();
+        }
+
         let in_force = self.active_revision(deployment);
         let is_free = |key: &&str| {
             let is_used = |key: VolumeName| in_force.is_some_and(|r| r.volumes.contains_key(&key));

@@ -141,3 +141,26 @@ async fn an_undeleted_volume_is_not_credited_with_the_backups_of_its_successor()
     let plan = data.plan_restore(&RestoreOptions::new()).await.unwrap();
     assert!(format!("{plan:?}").contains("of another volume that had the name"), "{plan:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undelete_names_the_volume_that_it_replaces_by_its_present_id() {
+    let with_name = |key: &str| {
+        let mut compose = pinned(database(&[key]), "b");
+        compose["volumes"][key] = json!({"name": "pgdata"});
+        compose
+    };
+    let shop = Shop::with(&with_name("old"), &json!({})).await;
+    shop.write("shop/old", "rows");
+    shop.delete(true).await;
+    shop.apply(&with_name("data"), &json!({})).await;
+    shop.write("shop/data", "new");
+
+    let deleted = shop.volume("shop/old");
+    let refusal = deleted.start_undelete(&UndeleteOptions::new()).await.unwrap_err();
+    assert!(refusal.to_string().contains("shop/data"), "{refusal}");
+
+    let options = UndeleteOptions::new().with_allowed([Hazard::VolumeReplaced]);
+    let done = shop.finish(deleted.start_undelete(&options).await).await;
+    assert_eq!(done.volumes[0].id, "shop/data");
+    assert_eq!(shop.read("shop/data"), "rows");
+}
