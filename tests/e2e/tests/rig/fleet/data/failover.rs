@@ -65,10 +65,20 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
     let log = fleet.scratch()?.join(&server.id);
     // This client shares the server's side of the partition.
     let script = r"printf 'select pay() \\watch 0.01' | psql -U orders -qAt";
-    let mut load = Process::start(
-        &mut fleet.engine(source).command(&["exec", &server.id, "sh", "-c", script]),
-        &log,
-    )?;
+    let start_load = || {
+        let mut command = fleet.engine(source).command(&["exec", &server.id, "sh", "-c", script]);
+        Process::start(&mut command, &log)
+    };
+    let mut load = start_load()?;
+    until(Timeout::NORMAL, "the first write of the load", || {
+        // The engine refuses a command while the container is paused for a copy.
+        if !load.alive() {
+            load = start_load().map_err(|error| error.to_string())?;
+        }
+        let output = fs::read_to_string(&log).map_err(|error| error.to_string())?;
+        if output.lines().any(|id| id.parse::<u64>().is_ok()) { Ok(()) } else { Err(output) }
+    })?;
+
     let mut taken = Value::Null;
     for _ in 0..3 {
         taken = wait_for_row(fleet, witness, &["volume", "copies"], |copy| {
