@@ -44,6 +44,14 @@ impl Postgres {
     }
 
     fn execute(&self, command: &[&str]) -> Outcome<String> {
-        Ok(self.engine.docker(&[&["exec", &self.container], command].concat())?)
+        let arguments = [&["exec", &self.container], command].concat();
+        // The engine refuses a command while the container is paused for a copy.
+        let result = until(Timeout::NORMAL, "the end of a pause", || {
+            match self.engine.docker(&arguments) {
+                Err(error) if error.to_string().contains("is paused") => Err(error.to_string()),
+                result => Ok(result),
+            }
+        })?;
+        Ok(result?)
     }
 }
