@@ -30,6 +30,13 @@ pub(super) struct OpenTransfer {
     faults_before: Option<u32>,
 }
 
+impl OpenTransfer {
+    /// Returns whether it replaces a volume whose data the operator could see.
+    pub(super) fn replaces(&self, volume: &str) -> bool {
+        self.faults_before.is_some() && self.installs.contains_key(volume)
+    }
+}
+
 fn find_service(volume: &str) -> Option<&'static str> {
     let (_, key) = volume.split_once('/')?;
     VOLUMES.iter().find(|(own, _)| *own == key).map(|(_, service)| *service)
