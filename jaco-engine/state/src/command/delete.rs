@@ -5,8 +5,8 @@ use std::sync::Arc;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, Replica, RevisionOrigin,
-        Volume,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, FILE_VOLUME_PREFIX, Feature,
+        Replica, RevisionOrigin, Volume,
     },
     pb,
 };
@@ -78,6 +78,20 @@ pub fn has_left_volumes(state: &State, name: &DeploymentName) -> bool {
 /// Returns whether JACO has taken a volume over. Deleting its deployment leaves such a volume.
 fn is_adopted(state: &State, volume: &Volume) -> bool {
     state.volume_record(&volume.name, volume.node).is_some_and(|record| record.adopted)
+}
+
+/// Returns whether a volume has appeared after the command that deletes its deployment, for example
+/// with a host that joins again. That command has not named it.
+fn has_come_later(state: &State, volume: &Volume) -> bool {
+    let Some(record) = state.volume_record(&volume.name, volume.node) else { return false };
+    let is_named = record.disposal.deleted_by.is_some() || volume.removing;
+
+    // Nodes report these some time after a replica has begun to use them.
+    let is_of_replica = volume.name.starts_with(FILE_VOLUME_PREFIX)
+        || state.is_anonymous(&state.volume_ref(record));
+    let is_disposable = is_of_replica || state.preview(&volume.deployment).is_some();
+
+    state.supports(Feature::DataLineage) && !is_named && !is_disposable
 }
 
 /// Returns whether all members can remove the volumes of a deleted deployment.
@@ -203,7 +217,7 @@ pub(super) fn finish(tx: &mut Transaction<'_>, name: &DeploymentName) {
                 leftovers::remove_volume(tx, &volume.name, volume.node);
                 continue;
             }
-            if is_adopted(tx.view(), &volume) {
+            if is_adopted(tx.view(), &volume) || has_come_later(tx.view(), &volume) {
                 continue;
             }
             waits = true;

@@ -4,7 +4,7 @@ use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ApiError,
-    model::{AuditType, DeploymentName, DeploymentPhase, PreviewSpec, Timestamp},
+    model::{AuditType, DeploymentName, PreviewSpec, Timestamp},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -115,10 +115,7 @@ impl State {
                 .transfers()
                 .filter(|t| t.is_undecided())
                 .filter_map(|t| t.destination.as_ref());
-            filled.all(|volume| volume.deployment != **name)
-                && self
-                    .deployment(name)
-                    .is_none_or(|row| row.phase != DeploymentPhase::Deleting { volumes: true })
+            filled.all(|volume| volume.deployment != **name) && !self.is_deleting_volumes(name)
         })
     }
 }

@@ -34,3 +34,9 @@ impl Rejection {
         Self { audit: Some((kind, payload)), ..self }
     }
 }
+
+impl From<ApiError> for Rejection {
+    fn from(error: ApiError) -> Self {
+        Self { error, audit: None }
+    }
+}

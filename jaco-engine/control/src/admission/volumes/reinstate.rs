@@ -3,7 +3,7 @@
 
 use jaco_api::{
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{DeploymentPhase, TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{TransferKind, VolumeCopy, VolumeRef, VolumeTransfer},
 };
 
 use super::{
@@ -130,8 +130,7 @@ impl<'a> TransferPlanner<'a> {
         let state = self.state;
         let VolumeRef { id, name, deployment } = volume;
 
-        let phase = state.deployment(deployment).map(|deployment| &deployment.phase);
-        if phase == Some(&DeploymentPhase::Deleting { volumes: true })
+        if state.is_deleting_volumes(deployment)
             || state.volume_records_named(name).any(|record| record.volume.removing)
         {
             return Err(ApiError::new(ErrorCode::Conflict, format!("{id} is still being deleted"))

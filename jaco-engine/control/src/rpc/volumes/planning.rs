@@ -82,6 +82,7 @@ impl TransferService {
             }
             _ => return Err(refuse_volumes()),
         };
+        planner.state.check_pending_deletion(&planned)?;
         Ok(vec![self.check_nodes(vec![planned]).await?])
     }
 
@@ -104,6 +105,7 @@ impl TransferService {
             planner.plan_restore(&chosen.volume_name, chosen.backup, destination, &self.0.node)?;
 
         let mut restore = self.check_nodes(alternatives).await?;
+        planner.state.check_pending_deletion(&restore)?;
         restore.is_partial = request.partial;
         restore.warnings.extend(chosen.warning);
         Ok(restore)

@@ -8,8 +8,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditType, CopyRole, DeletionCause, DeploymentName, DeploymentPhase, Digest, Feature,
-        Identity, NodeId, NodeName, Volume, VolumeCopy, VolumeRef,
+        AuditType, CopyRole, DeletionCause, DeploymentName, Digest, Feature, Identity, NodeId,
+        NodeName, Volume, VolumeCopy, VolumeRef,
     },
     pb,
 };
@@ -166,8 +166,7 @@ impl PurgeVolumes {
         let selects = |record: &VolumeRecord| {
             self.selects(&state.volume_ref(record), &state.node_name(record.volume.node))
         };
-        let phase = state.deployment(&self.deployment).map(|deployment| &deployment.phase);
-        let is_next = phase == Some(&DeploymentPhase::Deleting { volumes: true })
+        let is_next = state.is_deleting_volumes(&self.deployment)
             && !record.adopted
             && !record.volume.external;
 

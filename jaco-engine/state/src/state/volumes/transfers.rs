@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{
-    Feature, Intent, Mode, NodeId, NodeName, Replica, ServiceDefinition, TransferKind,
-    TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
+use jaco_model::{
+    error::{ApiError, ErrorCode},
+    model::{
+        DeploymentName, DeploymentPhase, Feature, Intent, Mode, NodeId, NodeName, Replica,
+        ServiceDefinition, TransferKind, TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
+    },
 };
 
 use super::{ServiceInForce, StorageCondition, VolumeRecord};
@@ -50,6 +53,36 @@ impl State {
     pub fn live_volume(&self, name: &str, node: &NodeName) -> Option<&VolumeRecord> {
         let record = self.volume_record(name, self.node_named(node)?.id)?;
         (!record.spare && !record.volume.removing).then_some(record)
+    }
+
+    /// Returns whether the deletion of a deployment with its volumes is under way. It may wait for
+    /// days, if a node is down.
+    pub fn is_deleting_volumes(&self, deployment: &DeploymentName) -> bool {
+        let phase = self.deployment(deployment).map(|deployment| &deployment.phase);
+        phase == Some(&DeploymentPhase::Deleting { volumes: true })
+    }
+
+    /// Refuses to put data into a volume whose deletion is under way. The deletion would take that
+    /// data too, although nobody has named it.
+    ///
+    /// # Errors
+    /// A conflict that names the volume.
+    pub fn check_pending_deletion(&self, transfer: &VolumeTransfer) -> Result<(), ApiError> {
+        let filled = match transfer.kind {
+            TransferKind::Restore => &transfer.volumes[..],
+            _ => transfer.filled_volumes(),
+        };
+        let target = self.node_named(&transfer.to);
+
+        for VolumeRef { id, name, deployment } in filled {
+            let replaced = target.and_then(|node| self.volume_on(name, node.id));
+            if self.is_deleting_volumes(deployment) || replaced.is_some_and(|own| own.removing) {
+                let message = format!("{id} is still being deleted");
+                let hint = "try again when `jaco ls` and `jaco volume list` no longer show it";
+                return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
+            }
+        }
+        Ok(())
     }
 
     /// Describes a volume for a transfer.

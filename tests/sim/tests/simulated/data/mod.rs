@@ -27,6 +27,8 @@ use tokio::time::sleep;
 const DAY: Duration = Duration::from_hours(24);
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A seed whose site has a fourth host.
+const FOUR_HOSTS: u64 = 4;
 
 /// Returns the compose file of a database whose volumes are mounted at `/<key>`.
 fn database(keys: &[&str]) -> Value {
@@ -76,8 +78,12 @@ struct Shop {
 
 impl Shop {
     async fn start() -> Self {
+        Self::start_with_seed(1).await
+    }
+
+    async fn start_with_seed(seed: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let site = Box::pin(Site::start(directory.path(), 1)).await;
+        let site = Box::pin(Site::start(directory.path(), seed)).await;
         let shop = Self { site, _directory: directory };
         shop.wait_until("a whole cluster", |_| shop.site.is_whole()).await;
 

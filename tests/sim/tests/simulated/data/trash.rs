@@ -1,7 +1,7 @@
 //! Tests the trash.
 
 use jaco_api::model::CopyRole;
-use jaco_client::{ErrorCode, MoveOptions, RemoveVolumeOptions, UndeleteOptions};
+use jaco_client::{CloneOptions, ErrorCode, MoveOptions, RemoveVolumeOptions, UndeleteOptions};
 
 use super::*;
 
@@ -163,4 +163,60 @@ async fn an_undelete_names_the_volume_that_it_replaces_by_its_present_id() {
     let done = shop.finish(deleted.start_undelete(&options).await).await;
     assert_eq!(done.volumes[0].id, "shop/data");
     assert_eq!(shop.read("shop/data"), "rows");
+}
+
+/// Returns the compose file of a database on `b` and a web server on `c`, each with a volume.
+fn spread_over_b_and_c() -> Value {
+    let mut compose = pinned(database(&["data"]), "b");
+    let on_c = json!({"placement": {"constraints": ["node.hostname == c"]}});
+    compose["services"]["web"] =
+        json!({"image": "nginx:1", "volumes": ["uploads:/uploads"], "deploy": on_c});
+    compose["volumes"]["uploads"] = json!({});
+    compose
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_fills_a_volume_whose_deletion_waits_for_a_node() {
+    let mut shop = Shop::with(&spread_over_b_and_c(), &json!({})).await;
+    shop.write("shop/data", "rows");
+    shop.back_up("shop/data").await;
+    let other = pinned(database(&["data"]), "b");
+    shop.try_apply("stage", &other, &json!({}), &[]).await.unwrap();
+    shop.settle().await;
+
+    shop.lose(&host_name(2)).await;
+    shop.client().delete(&name("shop"), true).await.unwrap();
+
+    let data = shop.volume("shop/data");
+    let refusals = [
+        shop.import("shop/data", archive(&[("file", "new")]), &ImportOptions::new()).await,
+        data.start_clone_from("stage/data", &CloneOptions::new()).await,
+        data.start_restore(&RestoreOptions::new()).await,
+    ];
+    for refusal in refusals {
+        let refusal = refusal.unwrap_err().to_string();
+        assert!(refusal.contains("shop/data is still being deleted"), "{refusal}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_leaves_the_volume_of_a_host_that_joins_while_it_waits() {
+    let mut shop = Shop::start_with_seed(FOUR_HOSTS).await;
+    shop.apply(&spread_over_b_and_c(), &json!({})).await;
+    shop.write("shop/data", "rows");
+    let (_, directory) = shop.locate("shop/data");
+    let b = host_name(1);
+    shop.lose(&b).await;
+    shop.give_up(&b).await;
+    shop.wait_until("three voters", |_| shop.site.is_whole()).await;
+
+    shop.lose(&host_name(2)).await;
+    shop.client().delete(&name("shop"), true).await.unwrap();
+    shop.site.join(1).await.unwrap();
+    shop.wait_until("the found volume", |state| state.volume("jaco_shop_data").is_some()).await;
+
+    shop.site.switch_on(2).await;
+    shop.wait_until("the deletion", |state| state.deployment(&name("shop")).is_none()).await;
+    shop.skip(9 * DAY).await;
+    assert_eq!(fs::read_to_string(directory.join("file")).unwrap(), "rows");
 }

@@ -96,6 +96,9 @@ impl StartTransfer {
         }
 
         switch::check_source(tx.view(), &transfer)?;
+        if tx.view().supports(Feature::DataLineage) {
+            tx.view().check_pending_deletion(&transfer)?;
+        }
         recovery::end_stranded_transfers(tx, &transfer);
         check_queue(tx.view(), &transfer)?;
 
