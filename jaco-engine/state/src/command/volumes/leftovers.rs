@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{CopyRole, DeletionCause, Feature, NodeId, VolumeCopy};
 
-use super::trash::{move_to_trash, trash_standing_copies};
+use super::trash::{move_to_trash, trash_copies_instead};
 use crate::state::{Transaction, VolumeRecord};
 
 /// The time for which replaced and deleted data stays.
@@ -22,7 +22,7 @@ pub(in crate::command) fn remove_volume(tx: &mut Transaction<'_>, name: &str, no
         tx.remove_backup_status(name);
         if old.disposal.trash.is_some() {
             // Its node has left the cluster with the data.
-            trash_standing_copies(tx, &old);
+            trash_copies_instead(tx, &old);
         }
         delete_copies(tx, &old);
     } else if old.confirmed || !tx.view().supports(Feature::DataLineage) {

@@ -96,15 +96,21 @@ pub(super) fn move_to_trash(
     tx.put_copy(copy);
 }
 
-/// Puts the standing copies of a volume into the trash, because its own data does not get there.
-pub(super) fn trash_standing_copies(tx: &mut Transaction<'_>, record: &VolumeRecord) {
-    let standing = tx.select_copies(|copy| {
-        copy.role == CopyRole::Standing
-            && copy.taken_at.is_some()
-            && copy.find_volume(&record.volume.name).is_some()
+/// Gives the copies of a deleted volume the week that its own data does not get, because that data
+/// does not reach the trash.
+pub(super) fn trash_copies_instead(tx: &mut Transaction<'_>, record: &VolumeRecord) {
+    let copies = tx.select_copies(|copy| {
+        copy.taken_at.is_some() && copy.find_volume(&record.volume.name).is_some()
     });
-    for copy in standing {
-        move_to_trash(tx, copy, record.disposal.deleted_by.clone());
+    let in_a_week = tx.at().after(RETENTION_TIME);
+
+    for copy in copies {
+        if copy.role == CopyRole::Standing {
+            move_to_trash(tx, copy, record.disposal.deleted_by.clone());
+        } else if copy.role == CopyRole::Previous && copy.expires_at.is_some() {
+            // It follows when none of its volumes is in use any more.
+            tx.edit_copy(&copy.id, |copy| copy.expires_at = Some(in_a_week));
+        }
     }
 }
 
@@ -130,7 +136,7 @@ impl RecordTrash {
             }
             let is_saved = is_moved && record.has_data();
             if !record.spare && !is_saved {
-                trash_standing_copies(tx, record);
+                trash_copies_instead(tx, record);
             }
             edit_disposal(tx, &record.volume, |disposal| disposal.trash = None);
         }

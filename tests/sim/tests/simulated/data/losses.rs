@@ -147,3 +147,49 @@ async fn a_copy_of_parted_volumes_expires_if_both_exist() {
     shop.skip(9 * DAY).await;
     shop.wait_until("the end of the copy", |state| state.copy(&copy.id).is_none()).await;
 }
+
+/// Returns a database that no longer mounts `uploads`, which is still in its standing copy.
+async fn with_dropped_volume() -> Shop {
+    let policy = json!({"data": {"copy": "1h"}});
+    let mut shop = Shop::with(&pinned(database(&["data", "uploads"]), "b"), &policy).await;
+    shop.write("shop/data", "rows");
+    shop.write("shop/uploads", "pictures");
+    shop.skip(Duration::from_hours(2)).await;
+
+    shop.apply(&pinned(database(&["data"]), "b"), &policy).await;
+    shop
+}
+
+fn list_copies_of(shop: &Shop, volume: &str) -> Vec<VolumeCopy> {
+    let state = shop.site.state();
+    state.copies().filter(|copy| copy.find_volume(volume).is_some()).cloned().collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_newer_standing_copy_leaves_the_last_copy_of_a_volume_that_it_lacks() {
+    let mut shop = with_dropped_volume().await;
+    shop.site.cluster.host(1).engine().remove_volume("jaco_shop_uploads").await.unwrap();
+    shop.skip(Duration::from_hours(2)).await;
+    shop.skip(9 * DAY).await;
+
+    let kept = list_copies_of(&shop, "shop/uploads").pop().expect("the copy stays");
+    let file = shop.site.locate_copy(&kept.node, &kept.id).join("jaco_shop_uploads/file");
+    assert_eq!(fs::read_to_string(&file).unwrap(), "pictures");
+
+    // Although it has long expired, it gets its week in the trash.
+    shop.delete(true).await;
+    shop.skip(6 * DAY).await;
+    assert!(file.exists());
+    shop.skip(2 * DAY).await;
+    assert!(!file.exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_superseded_copy_is_removed_if_all_its_volumes_exist() {
+    let mut shop = with_dropped_volume().await;
+    assert_eq!(list_copies_of(&shop, "shop/uploads").len(), 1);
+
+    shop.skip(Duration::from_hours(2)).await;
+    assert_eq!(list_copies_of(&shop, "shop/uploads"), []);
+    assert_eq!(list_copies_of(&shop, "shop/data").len(), 1);
+}

@@ -166,14 +166,31 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
         other.id != own.id && overlaps && are_standing
     });
     for other in superseded {
-        // It may also have a volume that the new copy lacks.
-        if tx.view().supports(Feature::DataLineage) && tx.view().is_last_copy(&other) {
-            keep_for_good(tx, other, "one of its volumes is out of reach");
-        } else {
-            tx.discard_copy(&other.id, DeletionCause::Superseded);
-        }
+        supersede(tx, other, &own);
     }
     tx.put_copy(own);
+}
+
+/// Ends a standing copy in favour of a newer one.
+fn supersede(tx: &mut Transaction<'_>, mut older: VolumeCopy, newer: &VolumeCopy) {
+    if !tx.view().supports(Feature::DataLineage) {
+        return tx.discard_copy(&older.id, DeletionCause::Superseded);
+    }
+    if tx.view().is_last_copy(&older) {
+        return keep_for_good(tx, older, "one of its volumes is out of reach");
+    }
+
+    let is_covered = older.volumes.iter().all(|volume| newer.find_volume(&volume.name).is_some());
+    if is_covered || older.taken_at.is_none() {
+        return tx.discard_copy(&older.id, DeletionCause::Superseded);
+    }
+
+    // The other volumes may have vanished unnoticed. Their node looks before a copy expires.
+    older.role = CopyRole::Previous;
+    older.expires_at = Some(tx.at());
+    older.error = None;
+    older.reason = Some("the newer standing copy lacks one of its volumes".to_owned());
+    tx.put_copy(older);
 }
 
 /// Removes the copy of a failed transfer. A standing copy stays, unless a move may have installed it.
