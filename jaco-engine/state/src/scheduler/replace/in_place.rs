@@ -135,7 +135,11 @@ impl<'a> Steps<'_, 'a> {
                     self.remove(&outgoing.replica.id);
                 }
                 NextStep::Skip => {}
-                NextStep::Now(_) if stops && spare == 0 && !outgoing.forced => {}
+                NextStep::Now(step) if stops && spare == 0 && !outgoing.forced => {
+                    if let InPlaceStep::Move(node) = step {
+                        self.unused_node = Some(node);
+                    }
+                }
                 NextStep::Now(step) => {
                     slots -= 1;
                     // Fetching an image stops nothing.
@@ -226,7 +230,7 @@ impl<'a> Steps<'_, 'a> {
     /// Finds a node for the successor of a replica that cannot stay. Without one, the replica is
     /// not removed.
     fn next_of_move(&mut self, pass: &mut Pass<'a>) -> NextStep {
-        match self.find_node(pass) {
+        match self.unused_node.take().or_else(|| self.find_node(pass)) {
             Some(node) => NextStep::Now(InPlaceStep::Move(node)),
             None => NextStep::Skip,
         }

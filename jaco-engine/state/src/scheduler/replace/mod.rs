@@ -40,6 +40,9 @@ struct Steps<'s, 'a> {
     unaddressed: Option<String>,
     /// The candidate nodes, after the first search.
     nodes: Option<CandidateNodes<'a>>,
+    /// The node that was found for a replica which may not stop yet. The next one that must move
+    /// takes it: otherwise, successors that are not created would fill the nodes.
+    unused_node: Option<NodeId>,
     /// True if a node was searched for.
     searched: bool,
     /// True if something will change without an action of this call.
@@ -67,6 +70,7 @@ pub(super) fn steps<'a>(
         unplaced: None,
         unaddressed: None,
         nodes: None,
+        unused_node: None,
         searched: false,
         waiting: false,
         left: u32::try_from(service.outgoing.len()).unwrap_or(u32::MAX),
