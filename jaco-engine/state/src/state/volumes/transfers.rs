@@ -221,8 +221,20 @@ impl State {
         })
     }
 
-    /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. A recovery
-    /// waits only for running jobs, because everything else may be waiting for the data.
+    /// Returns whether a service of a deployment cannot start until its data or the node with it is back.
+    fn waits_for_data(&self, deployment: &DeploymentName) -> bool {
+        let waits = |replica: &Arc<Replica>| {
+            let has_data = self.service_of_replica(replica).is_some_and(|s| s.schedule.has_data());
+            let is_stranded = has_data && is_cut_off(self, replica.node);
+            let has_work = replica.intent == Intent::Run && !replica.has_ended();
+            has_work && (is_stranded || self.find_awaited_volume(replica).is_some())
+        };
+        self.supports(Feature::DataLineage) && self.replicas_of(deployment).any(waits)
+    }
+
+    /// Returns what a transfer must wait for before it stops services: it interrupts no job, task or rollout. During a
+    /// recovery, or while a deployment waits for data, only running jobs count: everything else may be waiting for this
+    /// transfer, or for one that is queued behind it.
     pub fn find_stop_obstacle(&self, transfer: &VolumeTransfer) -> Option<String> {
         self.interrupted_replicas(transfer).iter().filter(|r| r.intent == Intent::Run).find_map(
             |replica| {
@@ -232,7 +244,9 @@ impl State {
                         .is_some_and(|s| s.schedule.mode == Mode::Job);
                 let is_running_job =
                     is_job && replica.is_running() && !is_cut_off(self, replica.node);
-                if transfer.kind.is_recovery() && !is_running_job {
+                let may_be_stalled =
+                    transfer.kind.is_recovery() || self.waits_for_data(&replica.id.deployment);
+                if may_be_stalled && !is_running_job {
                     return None;
                 }
                 if is_job && !replica.has_ended() {

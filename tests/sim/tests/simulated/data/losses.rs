@@ -89,6 +89,55 @@ async fn the_copy_of_a_volume_that_was_given_up_can_be_promoted() {
     assert_eq!(shop.read("shop/data"), "copied");
 }
 
+/// Applies a new version of the database, whose rollout cannot end.
+async fn begin_update(shop: &Shop, mut compose: Value, volumes: &Value) {
+    compose["services"]["db"]["environment"] = json!({"VERSION": "2"});
+    shop.try_apply("shop", &compose, volumes, &[]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_does_not_wait_for_the_rollout_or_the_job_that_waits_for_its_data() {
+    let mut with_job = database(&["data"]);
+    with_job["services"]["seed"] = json!({
+        "image": "app:1",
+        "volumes": ["data:/seed:ro"],
+        "deploy": {"mode": "replicated-job"},
+    });
+
+    for compose in [database(&["data"]), with_job] {
+        let (shop, node) = with_lost_node(&database(&["data"])).await;
+        shop.give_up(&node).await;
+        begin_update(&shop, compose, &json!({"data": {"copy": "1h"}})).await;
+        sleep(Duration::from_secs(5)).await;
+
+        let files = archive(&[("file", "imported")]);
+        let started = shop.import("shop/data", files, &ImportOptions::new()).await;
+        started.unwrap().wait_at_most(WAIT_TIMEOUT).await.unwrap();
+        shop.wait_until("the database", |state| state.replicas().all(|r| r.is_running())).await;
+        assert_eq!(shop.read("shop/data"), "imported");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_does_not_wait_for_a_rollout_that_waits_for_a_lost_node() {
+    let mut compose = pinned(database(&["data"]), "b");
+    compose["volumes"]["uploads"] = json!({});
+    compose["services"]["web"] = json!({
+        "image": "app:1",
+        "volumes": ["uploads:/uploads"],
+        "deploy": {"placement": {"constraints": ["node.hostname == a"]}},
+    });
+    let volumes = json!({"uploads": {"consistency": "stop"}});
+    let mut shop = Shop::with(&compose, &volumes).await;
+    shop.write("shop/uploads", "pictures");
+
+    shop.lose(&host_name(1)).await;
+    begin_update(&shop, compose, &volumes).await;
+    let started = shop.volume("shop/uploads").start_backup(&VolumeBackupOptions::new()).await;
+    let done = started.unwrap().wait_at_most(WAIT_TIMEOUT).await.unwrap();
+    assert!(done.backup.is_some());
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_volume_that_was_created_again_on_the_host_does_not_overwrite_its_copy() {
     let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
