@@ -22,7 +22,14 @@ pub(super) fn write_description(directory: &Path, copy: &VolumeCopy) -> io::Resu
 
 /// Returns `None` for a copy of 0.1.2. The data matters more than a description that is damaged.
 pub(super) fn read_description(directory: &Path) -> Option<VolumeCopy> {
-    serde_json::from_slice(&fs::read(directory.join(FILE_NAME)).ok()?).ok()
+    let file = directory.join(FILE_NAME);
+    let description = fs::read(&file).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
+    if let Err(error) = &description
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(file = %file.display(), %error, "the description of a copy cannot be read");
+    }
+    description.ok()
 }
 
 /// A volume whose data is moved into a copy. That copy gets its row only afterwards, and the node
