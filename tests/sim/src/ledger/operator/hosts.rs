@@ -78,9 +78,7 @@ impl Operator {
     /// Claims the standing copies of the volumes whose newest writes a fault has destroyed.
     fn note_destroyed(&mut self, lost: &BTreeSet<files::Write>) {
         let state = self.site.state();
-        let mut volumes = self.writes.destroy(lost);
-        // What a command is about to replace would have stayed only for a week.
-        volumes.retain(|volume| !self.transfers.iter().any(|open| open.replaces(volume)));
+        let volumes = self.writes.destroy(lost);
 
         for copy in state.copies().filter(|copy| copy.role == CopyRole::Standing) {
             for volume in copy.volumes.iter().filter(|volume| volumes.contains(&volume.id)) {
@@ -96,6 +94,9 @@ impl Operator {
                     && copy.taken_at.is_some()
                 {
                     self.writes.claim(&volume.id, last);
+                    for open in &mut self.transfers {
+                        open.note_survivor(&volume.id, last);
+                    }
                 }
             }
         }

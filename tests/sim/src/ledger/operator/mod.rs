@@ -11,7 +11,7 @@ use std::{fmt, time::Duration};
 use jaco_api::model::{Timestamp, VolumeDetails};
 use jaco_backup::RecoveryKey;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IteratorRandom as _};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use self::{deployments::Deletion, transfers::OpenTransfer};
 use super::{
@@ -31,6 +31,8 @@ const COMMANDS: usize = 22;
 const TICK: Duration = Duration::from_millis(700);
 /// The time for which the operator waits for the effect of a command.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
+/// The time after which a command counts as hung. Some commands wait several times.
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(10);
 /// The certificates of the nodes last longer.
 const MAX_SKIPPED_TIME: Duration = Duration::from_hours(6 * 7 * 24);
 
@@ -119,7 +121,11 @@ impl Operator {
     }
 
     async fn carry_out(&mut self, command: Command) -> Checked {
-        let attempt = Box::pin(self.dispatch(command)).await?;
+        let attempt = timeout(COMMAND_TIMEOUT, Box::pin(self.dispatch(command))).await;
+        let attempt = attempt.map_err(|_| Violation {
+            invariant: "a command returns",
+            what: format!("{command:?} still waits"),
+        })??;
         if attempt == Attempt::Made {
             let ticks = self.rng.random_range(2..10);
             self.pass(TICK * ticks).await?;

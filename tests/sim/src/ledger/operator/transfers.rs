@@ -1,6 +1,6 @@
 //! Carries out the commands for volumes, and follows their transfers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream;
 use jaco_api::model::{
@@ -28,12 +28,17 @@ pub(super) struct OpenTransfer {
     installs: BTreeMap<String, Option<Write>>,
     /// The number of faults at its start, if its source was up.
     faults_before: Option<u32>,
+    /// The writes that standing copies have kept of the replaced data, if a fault has destroyed it.
+    survivors: BTreeSet<Write>,
 }
 
 impl OpenTransfer {
-    /// Returns whether it replaces a volume whose data the operator could see.
-    pub(super) fn replaces(&self, volume: &str) -> bool {
-        self.faults_before.is_some() && self.installs.contains_key(volume)
+    /// Notes what is left of a destroyed volume, if it replaces that volume and the operator could
+    /// see its data.
+    pub(super) fn note_survivor(&mut self, volume: &str, write: Write) {
+        if self.faults_before.is_some() && self.installs.contains_key(volume) {
+            self.survivors.insert(write);
+        }
     }
 }
 
@@ -70,15 +75,22 @@ impl Operator {
 
         let faults = self.faults;
         let faults_before = self.site.is_up(self.site.find_host(&from)).then_some(faults);
-        self.transfers.push(OpenTransfer { id: id.clone(), installs, faults_before });
+        let survivors = BTreeSet::new();
+        self.transfers.push(OpenTransfer { id: id.clone(), installs, faults_before, survivors });
 
         if self.faults > 0 && self.rng.random_bool(0.2) {
             let milliseconds = self.rng.random_range(0..60);
             tokio::time::sleep(std::time::Duration::from_millis(milliseconds)).await;
             self.switch_off().await?;
         }
-        self.wait_until(|own| own.site.state().transfer(&id).is_none_or(|t| !t.is_undecided()))
-            .await?;
+        let is_decided =
+            |own: &Self| own.site.state().transfer(&id).is_none_or(|t| !t.is_undecided());
+        if !self.wait_until(is_decided).await? && self.site.is_whole() {
+            return Err(Violation {
+                invariant: "a transfer ends while all nodes are up",
+                what: format!("the {kind} {id} still waits"),
+            });
+        }
 
         let ended = self.site.state().transfer(&id).cloned();
         let failed = ended.filter(|transfer| transfer.phase == TransferPhase::Failed);
@@ -95,6 +107,11 @@ impl Operator {
             let Some(transfer) = state.transfer(&open.id) else { continue };
 
             if transfer.has_succeeded() {
+                // The destroyed data would have stayed only for a week.
+                let survivors = std::mem::take(&mut open.survivors);
+                let is_replaced = |volume: &str| open.installs.contains_key(volume);
+                self.writes.release(&survivors, is_replaced, self.in_a_week());
+
                 for (volume, last) in std::mem::take(&mut open.installs) {
                     match last {
                         Some(last) => self.writes.expect(&volume, Some(last)),
