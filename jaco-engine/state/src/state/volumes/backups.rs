@@ -62,8 +62,17 @@ impl State {
             id.split_once('/')
                 == Some((replica.id.deployment.as_str(), replica.id.service.as_str()))
         };
+        // A service that was added or renamed since the loss would start on an empty volume.
+        let mounts_placeholder = |name: &str| {
+            let placeholder = self.find_placeholder(name);
+            placeholder.is_some_and(|record| record.volume.node == replica.node)
+                && self.mounts_volume(replica, name)
+        };
         self.backup_statuses()
-            .find(|status| status.awaited_by.iter().any(is_own))
+            .filter(|status| !status.awaited_by.is_empty())
+            .find(|status| {
+                status.awaited_by.iter().any(is_own) || mounts_placeholder(&status.volume.name)
+            })
             .map(|status| &status.volume)
     }
 
