@@ -223,11 +223,20 @@ impl State {
 
     /// Returns whether a service of a deployment cannot start until its data or the node with it is back.
     fn waits_for_data(&self, deployment: &DeploymentName) -> bool {
+        let mut missing = Vec::from_iter(self.volume_records());
+        missing.retain(|record| record.condition == StorageCondition::Missing);
+
         let waits = |replica: &Arc<Replica>| {
             let has_data = self.service_of_replica(replica).is_some_and(|s| s.schedule.has_data());
             let is_stranded = has_data && is_cut_off(self, replica.node);
+            let misses_volume = missing.iter().any(|record| {
+                record.volume.node == replica.node
+                    && self.mounts_volume(replica, &record.volume.name)
+            });
+            let lacks_data = misses_volume || self.find_awaited_volume(replica).is_some();
+
             let has_work = replica.intent == Intent::Run && !replica.has_ended();
-            has_work && (is_stranded || self.find_awaited_volume(replica).is_some())
+            has_work && (is_stranded || lacks_data)
         };
         self.supports(Feature::DataLineage) && self.replicas_of(deployment).any(waits)
     }

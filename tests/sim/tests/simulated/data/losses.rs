@@ -119,6 +119,36 @@ async fn an_import_does_not_wait_for_the_rollout_or_the_job_that_waits_for_its_d
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_import_does_not_wait_for_a_rollout_that_misses_its_volume() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine().clone();
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.settle().await;
+    engine.remove_volume("jaco_shop_data").await.unwrap();
+    begin_update(&shop, database(&["data"]), &json!({})).await;
+    sleep(Duration::from_secs(5)).await;
+
+    let files = archive(&[("file", "imported")]);
+    shop.finish(shop.import("shop/data", files, &ImportOptions::new()).await).await;
+    assert_eq!(shop.read("shop/data"), "imported");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_that_is_renamed_after_a_loss_does_not_start_empty() {
+    let mut compose = database(&["data"]);
+    let (shop, node) = with_lost_node(&compose).await;
+    shop.give_up(&node).await;
+
+    compose["services"] = json!({"postgres": compose["services"]["db"]});
+    shop.try_apply("shop", &compose, &json!({"data": {"copy": "1h"}}), &[]).await.unwrap();
+    sleep(Duration::from_secs(20)).await;
+    assert!(shop.site.state().replicas().all(|replica| !replica.is_running()));
+
+    shop.restore("shop/data").await;
+    assert_eq!(shop.read("shop/data"), "old");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_backup_does_not_wait_for_a_rollout_that_waits_for_a_lost_node() {
     let mut compose = pinned(database(&["data"]), "b");
     compose["volumes"]["uploads"] = json!({});
