@@ -149,6 +149,9 @@ impl Operator {
                 if deletion == Deletion::Purge { self.site.now() } else { self.in_a_week() };
             self.writes.release(&named, is_own, until);
             self.writes.open(is_own);
+            for open in &mut self.transfers {
+                open.note_deletion(is_own);
+            }
         }
         for (key, _) in VOLUMES {
             let id = format!("{name}/{key}");

@@ -40,6 +40,13 @@ impl OpenTransfer {
             self.survivors.insert(write);
         }
     }
+
+    /// Notes that a later command deletes whatever it installs in the selected volumes.
+    pub(super) fn note_deletion(&mut self, selects: impl Fn(&str) -> bool) {
+        for (_, last) in self.installs.iter_mut().filter(|(volume, _)| selects(volume)) {
+            *last = None;
+        }
+    }
 }
 
 fn find_service(volume: &str) -> Option<&'static str> {
