@@ -241,6 +241,16 @@ impl Operator {
     }
 
     pub(super) async fn import(&mut self) -> Checked {
+        // The upload would wait in the queue for a node that only this operator can repair.
+        let state = self.site.state();
+        let awaits_node = |transfer: &VolumeTransfer| {
+            let is_up = |node| self.site.is_up(self.site.find_host(node));
+            transfer.is_undecided() && !(is_up(&transfer.from) && is_up(&transfer.to))
+        };
+        if state.transfers().any(awaits_node) {
+            return Ok(Attempt::Skipped);
+        }
+
         let volume = self.choose_declared();
         let write = self.writes.create_imported();
 
