@@ -83,8 +83,8 @@ pub enum Error {
     #[error("cannot scale services of several deployments at once: {0} and {1}")]
     TwoDeployments(String, String),
     /// A time has the wrong form.
-    #[error("{0:?} is neither a duration such as 1h30m nor a date or an RFC 3339 time")]
-    Time(String),
+    #[error(transparent)]
+    Time(#[from] crate::args::time::InvalidTime),
     /// A regular expression is invalid.
     #[error("--grep: {0}")]
     Pattern(#[from] regex::Error),

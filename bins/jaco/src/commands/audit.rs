@@ -6,7 +6,7 @@ use jaco_api::model::{AuditRecord, AuditType, Identity};
 use jaco_client::{AuditQuery, Client};
 
 use crate::{
-    args::time::point,
+    args::time::read_range,
     error::Error,
     output::{Output, table::Table},
 };
@@ -14,10 +14,10 @@ use crate::{
 /// The arguments of `jaco audit`.
 #[derive(Debug, Args)]
 pub struct AuditArgs {
-    /// Show entries since a relative time (such as 5m), a date or an RFC 3339 timestamp.
+    /// Show entries since this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46.
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// Show entries until a relative time (such as 5m), a date or an RFC 3339 timestamp.
+    /// Show entries until this time.
     #[arg(long, value_name = "TIME")]
     pub until: Option<String>,
     /// Filter by entry type (comma-separated).
@@ -36,10 +36,10 @@ pub struct AuditArgs {
 /// # Errors
 /// When a type does not exist.
 pub async fn run(args: &AuditArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
+    let (since, until) = read_range(args.since.as_deref(), args.until.as_deref(), out)?;
     let query = AuditQuery::default()
-        .with_since(time(&args.since)?)
-        .with_until(time(&args.until)?)
+        .with_since(since)
+        .with_until(until)
         .with_types(parse_types(&args.types)?)
         .with_identity(args.identity.clone())
         .with_follow(args.follow);

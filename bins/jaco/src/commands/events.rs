@@ -6,7 +6,7 @@ use jaco_api::model::{ReplicaEvent, ReplicaState};
 use jaco_client::{Client, EventQuery};
 
 use crate::{
-    args::{complete, target::Source, time::point},
+    args::{complete, target::Source, time::read_since},
     error::Error,
     output::{
         Output,
@@ -25,7 +25,7 @@ pub struct EventsArgs {
     /// Stream new events as they occur.
     #[arg(short, long)]
     pub follow: bool,
-    /// Show events since this time: an age such as 10m, a date, or an RFC 3339 timestamp.
+    /// Show events since this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46.
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
 }
@@ -42,7 +42,7 @@ pub async fn run(
 ) -> Result<(), Error> {
     let source: Option<Source> = project.resolve_filter(args.source.as_deref(), client).await?;
     let deployment = source.as_ref().map(|source| source.deployment().clone());
-    let since = args.since.as_deref().map(|text| point(text, out.now())).transpose()?;
+    let since = read_since(args.since.as_deref(), out)?;
     let query = EventQuery { deployment, follow: args.follow };
     let mut events = client.events(&query).await?.try_filter(move |event| {
         ready(

@@ -9,7 +9,7 @@ use jaco_client::{Client, LogGap, LogLine, LogQuery};
 use regex::Regex;
 
 use crate::{
-    args::{complete, time::point},
+    args::{complete, time::read_range},
     error::Error,
     output::{Output, Printable, style},
     project::{ProjectArgs, check_services},
@@ -27,10 +27,10 @@ pub struct LogsArgs {
     /// Follow log output.
     #[arg(short, long)]
     pub follow: bool,
-    /// Show logs since a relative time (such as 5m), a date or an RFC 3339 timestamp, including the logs of removed containers.
+    /// Show logs since this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, including the logs of removed containers.
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// Show logs before a relative time, a date or an RFC 3339 timestamp.
+    /// Show logs before this time.
     #[arg(long, value_name = "TIME", conflicts_with = "follow")]
     pub until: Option<String>,
     /// Number of lines to read from the end of each replica's log, or `all`.
@@ -55,9 +55,7 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     let grep = args.grep.as_deref().map(Regex::new).transpose()?;
-    let time = |text: &Option<String>| text.as_deref().map(|t| point(t, out.now())).transpose();
-    let since = time(&args.since)?;
-    let until = time(&args.until)?;
+    let (since, until) = read_range(args.since.as_deref(), args.until.as_deref(), out)?;
     let (query, services) = select(&args.sources, project, client).await?;
     let is_selected = |service: &ServiceName| services.is_empty() || services.contains(service);
     let tail = args.tail.filter(|lines| *lines != ALL_LINES);

@@ -11,7 +11,7 @@ use crate::{
     args::{
         complete,
         target::{Source, Target},
-        time::point,
+        time::read_since,
     },
     cli::duration,
     error::Error,
@@ -48,7 +48,7 @@ pub struct TopArgs {
     /// Sampling interval.
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "1s")]
     pub interval: Duration,
-    /// Show the recorded usage of nodes and services since this time, at most a week ago: an age such as 6h, a date, or an RFC 3339 timestamp.
+    /// Show the recorded usage of nodes and services since this time, such as 6h ago or yesterday, and at most a week ago.
     #[arg(long, value_name = "TIME", conflicts_with_all = ["watch", "interval"])]
     pub since: Option<String>,
 }
@@ -76,10 +76,12 @@ pub async fn run(
         project.resolve_filter(args.what.as_deref().filter(|_| section.is_none()), client).await?;
     let what = section.or(filter.is_some().then_some(TopSection::Replicas));
     let view = TopView { what, filter, watch: args.watch, interval: args.interval };
+    let Some(since) = read_since(args.since.as_deref(), out)? else {
+        return show(&view, client, out).await;
+    };
     let now = out.now();
-    let Some(since) = &args.since else { return show(&view, client, out).await };
     check_filter(&view, client).await?;
-    let history = read_history(&view, now.since(point(since, now)?), client).await?;
+    let history = read_history(&view, now.since(since), client).await?;
     for node in &history.missing_nodes {
         out.warn(&format!("no history from {node}"));
     }

@@ -22,6 +22,7 @@ use jaco_api::{
     model::{DeploymentName, Timestamp},
     sync::LockExt as _,
 };
+use jiff::tz::TimeZone;
 pub use printable::Printable;
 use serde::Serialize;
 
@@ -97,6 +98,8 @@ pub struct Output {
     pub answers: Option<Box<dyn BufRead + Send>>,
     /// The directory that remembers which warnings were shown; `None` if nothing is remembered.
     pub cache_directory: Option<PathBuf>,
+    /// Returns the local time zone.
+    pub(crate) time_zone: fn() -> TimeZone,
     now: fn() -> Timestamp,
 }
 
@@ -145,6 +148,7 @@ impl Output {
             has_redirected_input: crate::terminal::has_redirected_input,
             quiet: global.quiet,
             verbose: global.verbose,
+            time_zone: TimeZone::system,
             now: || Timestamp::from_system_time(std::time::SystemTime::now()),
         }
     }
@@ -172,6 +176,7 @@ impl Output {
             is_root: false,
             answers: None,
             cache_directory: None,
+            time_zone: || TimeZone::UTC,
             now,
         }
     }

@@ -10,8 +10,13 @@ use std::{
 use bytes::Bytes;
 use clap::Args;
 use futures::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
-use jaco_api::model::{CopyConsistency, CopyId, NodeName, VolumeId, VolumeRef, VolumeTransfer};
-use jaco_client::{Client, DumpOptions, ExportOptions, ImportOptions, StartedTransfer};
+use jaco_api::model::{
+    CopyConsistency, CopyId, NodeName, VolumeBackup, VolumeBackupId, VolumeId, VolumeRef,
+    VolumeTransfer,
+};
+use jaco_client::{
+    Client, DumpOptions, ExportOptions, ImportOptions, StartedTransfer, VolumeHandle,
+};
 use jaco_durable::{Draft, directory_of};
 use serde::Serialize;
 
@@ -23,7 +28,11 @@ use super::{
 };
 use crate::{
     archive::chunks::{CopyProgress, read_chunks},
-    args::{complete, hazards::AllowFlag, time},
+    args::{
+        complete,
+        hazards::AllowFlag,
+        time::{BackupChoice, read_backup_choice},
+    },
     cli::Format,
     error::Error,
     output::{Output, style},
@@ -53,7 +62,7 @@ pub struct ExportArgs {
     /// Write the volume's newest dump instead; see `jaco volume backups`.
     #[arg(long, conflicts_with_all = ["copy", "from", "node"])]
     dump: bool,
-    /// Use the newest dump up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
+    /// Use the newest dump up to this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, or the dump with this ID. A date alone stands for its start in UTC.
     #[arg(long, value_name = "TIME", requires = "dump")]
     at: Option<String>,
     // Replaces the global option, whose long name is taken here.
@@ -278,6 +287,18 @@ async fn wait_for_copy(export: &StartedTransfer, out: &Output) -> Result<VolumeT
     Ok(done)
 }
 
+/// Finds the dump whose id has this beginning.
+async fn find_dump(volume: &VolumeHandle, id: &VolumeBackupId) -> Result<VolumeBackup, Error> {
+    let mut backups = volume.backups().await?.backups.into_iter();
+    let dump = backups.find(|backup| backup.is_dump && backup.id.starts_with(id.as_str()));
+    dump.ok_or_else(|| {
+        Error::refused(
+            format!("the volume has no dump {id}"),
+            "`jaco volume backups` shows the IDs",
+        )
+    })
+}
+
 /// Returns the volume's dump, or its archive as soon as its node has prepared that.
 async fn open_download(
     args: &ExportArgs,
@@ -286,7 +307,12 @@ async fn open_download(
 ) -> Result<BoxStream<'static, Result<Bytes, jaco_client::Error>>, Error> {
     let volume = client.volume(&args.volume);
     if args.dump {
-        let latest_time = args.at.as_deref().map(|at| time::point(at, out.now())).transpose()?;
+        let latest_time =
+            match args.at.as_deref().map(|at| read_backup_choice(at, out)).transpose()? {
+                Some(BackupChoice::UpTo(time)) => Some(time),
+                Some(BackupChoice::Id(id)) => Some(find_dump(&volume, &id).await?.taken_at),
+                None => None,
+            };
         return Ok(volume.read_dump(&DumpOptions::new().with_latest_time(latest_time)).await?);
     }
 

@@ -12,7 +12,11 @@ use super::{
     transfers::TransferWait,
 };
 use crate::{
-    args::{complete, hazards::AllowFlag, time},
+    args::{
+        complete,
+        hazards::AllowFlag,
+        time::{BackupChoice, read_backup_choice},
+    },
     error::Error,
     output::{Output, style},
     resources::backups::describe_backup,
@@ -57,7 +61,7 @@ pub struct PromoteArgs {
 pub struct RestoreVolumeArgs {
     #[command(flatten)]
     subject: BackupVolumeArgs,
-    /// Use the newest backup up to this time: an RFC 3339 timestamp, a date, or an age such as 2d.
+    /// Use the newest backup up to this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, or the backup with this ID. A date alone stands for its start in UTC.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
     /// Use this backup instead of the newest one; see `jaco volume backups`.
@@ -122,11 +126,15 @@ pub(super) async fn restore(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let latest_time = args.at.map(|at| time::point(&at, out.now())).transpose()?;
+    let (latest_time, backup) = match args.at.map(|at| read_backup_choice(&at, out)).transpose()? {
+        Some(BackupChoice::UpTo(time)) => (Some(time), None),
+        Some(BackupChoice::Id(id)) => (None, Some(id)),
+        None => (None, args.backup),
+    };
     let mut options = RestoreOptions::new()
         .with_target_node(args.to.or(args.deprecated.read(out)))
         .with_latest_time(latest_time)
-        .with_backup(args.backup)
+        .with_backup(backup)
         .with_copy(args.copy)
         .with_partial(args.partial);
 

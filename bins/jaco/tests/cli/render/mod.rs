@@ -256,7 +256,7 @@ async fn what_is_not_there_is_an_error_with_its_code() {
         &["cert", "remove", "nope.example"],
         &["cluster", "get", "nope"],
         &["audit", "--type", "applied,apply"],
-        &["audit", "--since", "yesterday"],
+        &["audit", "--since", "last week"],
         &["logs", "shop", "--grep", "("],
         &["scale", "shop=3"],
         &["wait", "nope", "--for", "running"],
