@@ -13,10 +13,10 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use crate::{
+    AccessKey,
     error::{StoreError, StoreFailure},
     request::{BucketAccess, StoreRequest},
     responses::{InvalidList, ListPage, Refusal},
-    signature::AccessKey,
     upload::{UploadBody, UploadFile},
 };
 

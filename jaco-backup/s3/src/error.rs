@@ -19,15 +19,17 @@ pub(crate) enum StoreFailure {
     TimedOut { store: String },
     #[error(
         "the store {store} refuses to {operation}: {status} {refusal}{}",
-        suggest_remedy(*operation, *status)
+        suggest_remedy(*operation, *status, refusal)
     )]
     Refused { store: String, operation: Operation, status: StatusCode, refusal: Refusal },
     #[error("the store {store} returns another file than it has received")]
     Changed { store: String },
 }
 
-fn suggest_remedy(operation: Operation, status: StatusCode) -> &'static str {
-    if operation == Operation::List && status == StatusCode::NOT_FOUND {
+fn suggest_remedy(operation: Operation, status: StatusCode, refusal: &Refusal) -> &'static str {
+    if refusal.code == "ExpiredToken" {
+        "; store new credentials in the secret that `backup_credentials` names"
+    } else if operation == Operation::List && status == StatusCode::NOT_FOUND {
         "; write the target as s3://<host>/<bucket>, without the bucket in the host name"
     } else {
         ""

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![deny(missing_docs)]
 
+mod access_key;
 mod client;
 mod error;
 #[cfg(feature = "fuzzing")]
@@ -14,7 +15,7 @@ pub mod testing;
 mod tests;
 mod upload;
 
+pub use access_key::AccessKey;
 pub use client::{BucketClient, ListDepth};
 pub use error::StoreError;
-pub use signature::AccessKey;
 pub use upload::UploadFile;

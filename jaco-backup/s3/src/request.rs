@@ -12,8 +12,8 @@ use jaco_model::model::{BackupBucket, Digest, Timestamp};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::{
-    ListDepth,
-    signature::{AccessKey, CONTENT_HEADER, DATE_HEADER, SignedRequest, format_time},
+    AccessKey, ListDepth,
+    signature::{CONTENT_HEADER, DATE_HEADER, SignedRequest, TOKEN_HEADER, format_time},
     upload::UploadBody,
 };
 
@@ -124,6 +124,9 @@ impl BucketAccess {
             .header(DATE_HEADER, time);
         if let Some(md5) = md5 {
             builder = builder.header("content-md5", md5);
+        }
+        if let Some(token) = &self.key.session_token {
+            builder = builder.header(TOKEN_HEADER, token.as_str());
         }
 
         match request {

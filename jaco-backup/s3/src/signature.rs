@@ -1,28 +1,17 @@
 //! Signs requests to S3-compatible stores (AWS Signature Version 4).
 
-use std::fmt;
-
 use aws_lc_rs::hmac;
 use jaco_model::model::{Digest, Timestamp};
 use zeroize::Zeroizing;
 
+use crate::AccessKey;
+
 /// The headers that a signature covers, besides `host`.
 pub(crate) const CONTENT_HEADER: &str = "x-amz-content-sha256";
 pub(crate) const DATE_HEADER: &str = "x-amz-date";
+pub(crate) const TOKEN_HEADER: &str = "x-amz-security-token";
 const SIGNED_HEADERS: &str = "host;x-amz-content-sha256;x-amz-date";
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-
-/// The access key of a store.
-pub struct AccessKey {
-    id: String,
-    secret: Zeroizing<String>,
-}
-
-impl fmt::Debug for AccessKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "AccessKey({})", self.id)
-    }
-}
 
 /// The parts of a request that its signature covers.
 #[derive(Debug, Clone, Copy)]
@@ -43,17 +32,6 @@ pub(crate) struct SignedRequest<'a> {
 }
 
 impl AccessKey {
-    /// Parses `<access key>:<secret key>`. Returns `None` if it is something else.
-    #[must_use]
-    pub fn parse(text: &[u8]) -> Option<Self> {
-        let (id, secret) = std::str::from_utf8(text).ok()?.trim().split_once(':')?;
-        let is_valid = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_graphic());
-        if !is_valid(id) || !is_valid(secret) {
-            return None;
-        }
-        Some(Self { id: id.to_owned(), secret: Zeroizing::new(secret.to_owned()) })
-    }
-
     /// Returns the value of the header `authorization`.
     pub(crate) fn sign(&self, request: &SignedRequest<'_>, region: &str) -> String {
         let SignedRequest { method, path, query, host, content, md5, time } = request;
@@ -65,6 +43,10 @@ impl AccessKey {
         if let Some(md5) = md5 {
             headers.insert_str(0, &format!("content-md5:{md5}\n"));
             names.insert_str(0, "content-md5;");
+        }
+        if let Some(token) = &self.session_token {
+            headers += &format!("{TOKEN_HEADER}:{}\n", token.as_str());
+            names += &format!(";{TOKEN_HEADER}");
         }
         let canonical = format!("{method}\n{path}\n{query}\n{headers}\n{names}\n{content}");
 
@@ -135,17 +117,25 @@ mod tests {
     }
 
     #[test]
-    fn a_time_has_the_basic_format() {
-        assert_eq!(format_time(Timestamp(1_369_353_600_500)), "20130524T000000Z");
+    fn a_signature_covers_the_session_token() {
+        let request = SignedRequest {
+            md5: None,
+            method: "GET",
+            path: "/",
+            query: "",
+            host: "store.test",
+            content: Digest::of(b""),
+            time: "20130524T000000Z",
+        };
+        let sign = |key: &[u8]| AccessKey::parse(key).unwrap().sign(&request, "us-east-1");
+
+        let signed = sign(b"id:secret\ntoken");
+        assert!(signed.contains(";x-amz-date;x-amz-security-token, "), "{signed}");
+        assert_ne!(signed, sign(b"id:secret\nother"));
     }
 
     #[test]
-    fn an_access_key_has_two_parts_and_shows_one() {
-        let key = AccessKey::parse(b"id:se:cret").unwrap();
-        assert_eq!(format!("{key:?}"), "AccessKey(id)");
-        for text in [&b"id"[..], b"id:", b":secret", b"id:sec ret", b"i\nd:secret", b"\xff:secret"]
-        {
-            assert!(AccessKey::parse(text).is_none(), "{text:?}");
-        }
+    fn a_time_has_the_basic_format() {
+        assert_eq!(format_time(Timestamp(1_369_353_600_500)), "20130524T000000Z");
     }
 }

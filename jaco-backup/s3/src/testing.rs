@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 
 use crate::{
     AccessKey, BucketClient,
-    signature::{CONTENT_HEADER, DATE_HEADER, SignedRequest},
+    signature::{CONTENT_HEADER, DATE_HEADER, SignedRequest, TOKEN_HEADER},
 };
 
 /// Number of files in one response of the store.
@@ -152,7 +152,9 @@ fn is_signed(method: &Method, path: &str, query: &str, headers: &HeaderMap, body
         content,
         time: text(DATE_HEADER),
     };
+    let token = if headers.contains_key(TOKEN_HEADER) { text(TOKEN_HEADER) } else { "" };
+    let key = access_key(&format!("right\n{token}"));
     text(CONTENT_HEADER) == content.to_string()
         && md5.as_ref().is_none_or(|md5| text("content-md5") == md5)
-        && text("authorization") == access_key("right").sign(&signed, "us-east-1")
+        && text("authorization") == key.sign(&signed, "us-east-1")
 }

@@ -22,3 +22,11 @@ async fn the_bucket_can_be_in_the_host_name() {
     assert!(client.list("", ListDepth::OneLevel).await.unwrap().contains_key("file"));
     assert_eq!(client.download("file", Some(3..99)).await.unwrap(), b"tent");
 }
+
+#[tokio::test]
+async fn the_token_of_a_temporary_key_is_sent_and_signed() {
+    // The store accepts a signature that covers a token only together with that token.
+    let (store, client) = FakeStore::start("right\ntoken").await;
+    client.upload("file", "content".into()).await.unwrap();
+    assert_eq!(store.names(), ["jaco/file"]);
+}

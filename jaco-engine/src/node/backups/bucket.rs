@@ -40,7 +40,10 @@ pub(crate) enum CredentialsError {
     NotSet,
     #[error("the secret {0}, which `backup_credentials` refers to, does not exist")]
     Missing(FileName),
-    #[error("the secret {0} is not of the form <access key>:<secret key>")]
+    #[error(
+        "the secret {0} is not of the form <access key>:<secret key>, nor an environment file with \
+         one AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in UTF-8"
+    )]
     Invalid(FileName),
     #[error("the access key of the store cannot be decrypted")]
     Seal(#[from] seal::SealError),
