@@ -26,8 +26,15 @@ impl Cancellation {
         self.0.store(true, Ordering::Relaxed);
     }
 
+    /// Returns whether the work was cancelled.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_cancelled(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn check(&self) -> Result<()> {
-        if self.0.load(Ordering::Relaxed) { Err(CopyError::Cancelled) } else { Ok(()) }
+        if self.is_cancelled() { Err(CopyError::Cancelled) } else { Ok(()) }
     }
 }
 

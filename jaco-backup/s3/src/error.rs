@@ -6,6 +6,10 @@ use http::StatusCode;
 
 use crate::{request::Operation, responses::Refusal};
 
+/// The errors of a server that do not pass by themselves. MinIO reports a full disk as the second.
+const FINAL_SERVER_ERRORS: [StatusCode; 2] =
+    [StatusCode::NOT_IMPLEMENTED, StatusCode::INSUFFICIENT_STORAGE];
+
 /// The reason why a request to a store has failed. It contains no secret.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
@@ -47,13 +51,21 @@ impl StoreError {
     #[must_use]
     pub fn is_transient(&self) -> bool {
         match &self.0 {
-            StoreFailure::Request { .. } => true,
-            StoreFailure::Refused { status, .. } => {
-                status.is_server_error() || *status == StatusCode::TOO_MANY_REQUESTS
+            StoreFailure::Request { .. } | StoreFailure::TimedOut { .. } => true,
+            StoreFailure::Refused { status, refusal, .. } => {
+                // AWS reports a stalled upload with the status 400.
+                (status.is_server_error() && !FINAL_SERVER_ERRORS.contains(status))
+                    || [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(status)
+                    || refusal.code == "RequestTimeout"
             }
-            // A request that timed out has already kept its backup waiting for long.
-            StoreFailure::TimedOut { .. } | StoreFailure::Changed { .. } => false,
+            StoreFailure::Changed { .. } => false,
         }
+    }
+
+    /// Returns whether the connection has failed, or the response was not that of a store.
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self.0, StoreFailure::Request { .. })
     }
 
     /// Returns whether the store has refused the request with this status.

@@ -39,6 +39,13 @@ pub enum Fault {
     Damage,
     /// Redirects every request.
     Redirect,
+    /// Refuses some requests, and then behaves correctly.
+    Refuse {
+        /// The status of the responses.
+        status: u16,
+        /// The number of requests that it still refuses.
+        requests: usize,
+    },
 }
 
 /// A bucket in memory that checks signatures.
@@ -116,6 +123,10 @@ async fn respond(State(store): State<Arc<FakeStore>>, request: Request) -> Respo
     let bucket = if head.headers["host"] == "backups.store.test" { "/" } else { "/backups/" };
     let file = head.uri.path().strip_prefix(bucket).unwrap_or_default().to_owned();
     match (fault, head.method) {
+        (Fault::Refuse { status, requests: requests @ 1.. }, _) => {
+            *store.fault.lock().unwrap() = Fault::Refuse { status, requests: requests - 1 };
+            respond(StatusCode::from_u16(status).unwrap(), Vec::new())
+        }
         (Fault::Redirect, _) => respond(StatusCode::TEMPORARY_REDIRECT, Vec::new()),
         (_, Method::PUT) => {
             let mut body = body.to_vec();

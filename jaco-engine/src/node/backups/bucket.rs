@@ -16,10 +16,13 @@ use jaco_api::{
 use jaco_backup::check_archive;
 use jaco_s3::{AccessKey, BucketClient, ListDepth, UploadFile};
 use jaco_volumes::backup::BackupStore;
-use tokio::runtime::Handle;
 
 use super::{
-    blocking::run_blocking, bucket_store::BucketStore, error::TargetError, target::OpenTarget,
+    blocking::run_blocking,
+    bucket_store::BucketStore,
+    error::TargetError,
+    retries::{RequestContext, RequestRetries, repeat_briefly},
+    target::{OpenTarget, StoreUser},
 };
 use crate::{backup::BackupSource, clock::Clock, rpc::Membership, seal, state::State};
 
@@ -67,28 +70,37 @@ impl BucketTarget {
 #[async_trait]
 impl OpenTarget for BucketTarget {
     async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
-        let path = self.scratch.join(LOCAL_COPY);
-        let copy = run_blocking(move || write_local_copy(&source, &path)).await?;
-        let bytes = copy.bytes();
-        self.client.upload_checked(name, copy).await.map_err(TargetError::Store)?;
-        Ok(bytes)
+        let source = Arc::new(source);
+        let mut retries = RequestRetries::new(RequestContext::FirstContact);
+        loop {
+            // An attempt that has failed may still be reading its copy.
+            let source = Arc::clone(&source);
+            let path = self.scratch.join(LOCAL_COPY);
+            let copy = run_blocking(move || write_local_copy(&source, &path)).await?;
+
+            let bytes = copy.bytes();
+            match self.client.upload_checked(name, copy).await {
+                Ok(()) => return Ok(bytes),
+                Err(error) => retries.wait(error).await.map_err(TargetError::Store)?,
+            }
+        }
     }
 
     async fn list(&self, beginning: &str) -> Result<Vec<String>, ApiError> {
-        let files = self.client.list(beginning, ListDepth::OneLevel).await;
+        let files = repeat_briefly(|| self.client.list(beginning, ListDepth::OneLevel)).await;
         Ok(files.map_err(TargetError::Store)?.into_keys().collect())
     }
 
     async fn delete(&self, name: &str) -> Result<(), ApiError> {
-        Ok(self.client.delete(name).await.map_err(TargetError::Store)?)
+        Ok(repeat_briefly(|| self.client.delete(name)).await.map_err(TargetError::Store)?)
     }
 
     fn location(&self, _node: &str, name: &str) -> String {
         self.client.bucket().url_of(name)
     }
 
-    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore> {
-        Arc::new(BucketStore { client: Arc::new(self.client), runtime: Handle::current() })
+    fn into_store(self: Box<Self>, user: StoreUser) -> Arc<dyn BackupStore> {
+        Arc::new(BucketStore::new(self.client, user))
     }
 }
 

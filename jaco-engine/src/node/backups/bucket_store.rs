@@ -1,24 +1,31 @@
 //! Lets a repository of volume backups, whose calls block, use a bucket.
 
-use std::{collections::BTreeMap, fmt, io, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt, io,
+    ops::Range,
+    sync::{Arc, Mutex},
+};
 
 use bytes::Bytes;
-use jaco_api::error::ApiError;
+use jaco_api::{error::ApiError, sync::LockExt as _};
 use jaco_s3::{BucketClient, ListDepth, StoreError};
-use jaco_volumes::backup::BackupStore;
+use jaco_volumes::{Cancellation, backup::BackupStore};
 use tokio::runtime::Handle;
 
-use super::{blocking::wait_for, error::TargetError};
-use crate::retry::Backoff;
-
-/// A backup has thousands of requests, and stores expect clients to repeat a few of them.
-const MAX_ATTEMPTS: usize = 5;
-const FIRST_RETRY_DELAY: Duration = Duration::from_millis(500);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(8);
+use super::{
+    blocking::wait_for,
+    error::TargetError,
+    retries::{RequestContext, RequestRetries},
+    target::StoreUser,
+};
 
 pub(super) struct BucketStore {
-    pub(super) client: Arc<BucketClient>,
-    pub(super) runtime: Handle,
+    client: Arc<BucketClient>,
+    runtime: Handle,
+    /// The context of the next request.
+    context: Mutex<RequestContext>,
+    cancellation: Cancellation,
 }
 
 impl fmt::Debug for BucketStore {
@@ -28,6 +35,15 @@ impl fmt::Debug for BucketStore {
 }
 
 impl BucketStore {
+    pub(super) fn new(client: BucketClient, user: StoreUser) -> Self {
+        let (context, cancellation) = match user {
+            StoreUser::Command => (RequestContext::Interactive, Cancellation::default()),
+            StoreUser::Transfer(cancellation) => (RequestContext::FirstContact, cancellation),
+        };
+        let context = Mutex::new(context);
+        Self { client: Arc::new(client), runtime: Handle::current(), context, cancellation }
+    }
+
     /// Sends a request about a path, and repeats it after transient errors.
     fn call<T: Send + 'static, F>(
         &self,
@@ -37,23 +53,38 @@ impl BucketStore {
     where
         F: Future<Output = Result<T, StoreError>> + Send + 'static,
     {
-        let mut delays = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
-        let mut attempt = 1;
+        let mut retries = RequestRetries::new(*self.context.lock_anyway());
         loop {
             let response = request(Arc::clone(&self.client), path.to_owned());
             let error = match wait_for(&self.runtime, response)? {
-                Ok(response) => return Ok(response),
+                Ok(response) => {
+                    self.note_response();
+                    return Ok(response);
+                }
+                Err(error) if self.cancellation.is_cancelled() => {
+                    return Err(convert_store_error(error));
+                }
                 Err(error) => error,
             };
-            if !error.is_transient() || attempt == MAX_ATTEMPTS {
-                return Err(convert_store_error(error));
-            }
 
-            tracing::debug!(%error, path, attempt, "repeating a request to the store");
-            let delay = delays.pause();
+            let delay = retries.choose_delay(error).map_err(|error| self.give_up(error))?;
             wait_for(&self.runtime, async move { tokio::time::sleep(delay).await })?;
-            attempt += 1;
         }
+    }
+
+    fn note_response(&self) {
+        let mut context = self.context.lock_anyway();
+        if *context == RequestContext::FirstContact {
+            *context = RequestContext::Ongoing;
+        }
+    }
+
+    fn give_up(&self, error: StoreError) -> io::Error {
+        // The requests that clean up must not delay the report of the failure by more minutes.
+        if error.is_transient() {
+            *self.context.lock_anyway() = RequestContext::Interactive;
+        }
+        convert_store_error(error)
     }
 }
 

@@ -11,7 +11,11 @@ use jaco_api::error::ApiError;
 use jaco_backup::OutputFile;
 use jaco_volumes::backup::{BackupStore, DirectoryStore};
 
-use super::{blocking::run_blocking, error::TargetError, target::OpenTarget};
+use super::{
+    blocking::run_blocking,
+    error::TargetError,
+    target::{OpenTarget, StoreUser},
+};
 use crate::{
     backup::BackupSource,
     durable,
@@ -58,7 +62,7 @@ impl OpenTarget for DirectoryTarget {
         format!("{node}:{}", self.0.join(name).display())
     }
 
-    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore> {
+    fn into_store(self: Box<Self>, _: StoreUser) -> Arc<dyn BackupStore> {
         Arc::new(DirectoryStore(self.0))
     }
 }

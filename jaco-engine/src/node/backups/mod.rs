@@ -12,6 +12,8 @@ mod bucket;
 mod bucket_store;
 mod directory;
 mod error;
+#[cfg(feature = "s3")]
+mod retries;
 mod target;
 #[cfg(all(test, feature = "s3"))]
 mod tests;
@@ -26,7 +28,10 @@ use jaco_api::{
     sync::LockExt as _,
 };
 
-pub(super) use self::{blocking::wait_for, target::OpenTarget};
+pub(super) use self::{
+    blocking::wait_for,
+    target::{OpenTarget, StoreUser},
+};
 use self::{directory::DirectoryTarget, error::TargetError};
 use crate::{
     backup::schedule::{file_name, outdated_files},

@@ -4,9 +4,18 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use jaco_api::error::ApiError;
-use jaco_volumes::backup::BackupStore;
+use jaco_volumes::{Cancellation, backup::BackupStore};
 
 use crate::backup::BackupSource;
+
+/// The work that uses a store. It decides for how long failed requests are repeated.
+#[cfg_attr(not(feature = "s3"), expect(dead_code, reason = "only buckets repeat requests"))]
+pub(in crate::node) enum StoreUser {
+    /// A command that should fail quickly.
+    Command,
+    /// A backup or a restore, which outlasts an outage of the store unless it is cancelled.
+    Transfer(Cancellation),
+}
 
 /// A target of backups that this node can use.
 #[async_trait]
@@ -24,5 +33,5 @@ pub(in crate::node) trait OpenTarget: Send + Sync {
     fn location(&self, node: &str, name: &str) -> String;
 
     /// Returns the target as the store of a repository of volume backups.
-    fn into_store(self: Box<Self>) -> Arc<dyn BackupStore>;
+    fn into_store(self: Box<Self>, user: StoreUser) -> Arc<dyn BackupStore>;
 }

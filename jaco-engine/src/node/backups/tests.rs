@@ -74,6 +74,32 @@ async fn a_backup_that_a_store_damages_or_refuses_does_not_count() {
 }
 
 #[tokio::test]
+async fn a_backup_outlasts_a_busy_store_unless_it_is_cancelled() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, client) = FakeStore::start("right").await;
+    let refuse = |requests| *store.fault.lock().unwrap() = Fault::Refuse { status: 503, requests };
+    let target = Box::new(BucketTarget { client, scratch: dir.path().to_owned() });
+
+    refuse(1);
+    target.write(source(dir.path()), "cluster").await.unwrap();
+    refuse(1);
+    assert_eq!(target.list("").await.unwrap(), ["cluster"]);
+
+    let cancellation = jaco_volumes::Cancellation::default();
+    let repository = target.into_store(StoreUser::Transfer(cancellation.clone()));
+    let write = || {
+        let repository = Arc::clone(&repository);
+        tokio::task::spawn_blocking(move || repository.write("volume", b"rows"))
+    };
+    refuse(1);
+    write().await.unwrap().unwrap();
+
+    refuse(usize::MAX);
+    cancellation.cancel();
+    assert!(write().await.unwrap().unwrap_err().to_string().contains("503"));
+}
+
+#[tokio::test]
 async fn a_directory_is_created_for_the_daemon_alone() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("backups/jaco");

@@ -55,11 +55,20 @@ impl<T: Send + 'static> FileWorker<T> {
         node: &NodeName,
         open: impl Fn(Cancellation) -> Result<T, CopyError> + Clone + Send + 'static,
     ) -> Result<Self, TransferError> {
+        Self::open_with(node, Cancellation::default(), open).await
+    }
+
+    /// Works like [`Self::open`], for a value whose parts already know its cancellation.
+    pub(super) async fn open_with(
+        node: &NodeName,
+        cancellation: Cancellation,
+        open: impl Fn(Cancellation) -> Result<T, CopyError> + Clone + Send + 'static,
+    ) -> Result<Self, TransferError> {
         let worker = Self {
             node: node.clone(),
             value: Arc::default(),
             thread: start_thread(),
-            cancellation: Cancellation::default(),
+            cancellation,
             is_urgent: false,
         };
 

@@ -12,14 +12,19 @@ use jaco_api::{
     model::{BackupTarget, DeploymentName, VolumeBackup, VolumeBackupList},
 };
 use jaco_volumes::{
-    CopyError,
+    Cancellation, CopyError,
     backup::{BackupSnapshot, BackupStore, Repository, SnapshotMark},
 };
 use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
 
 use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store::RemoteStore};
-use crate::{node::backups::OpenTarget, rpc::BackupListQuery, seal, state::covers};
+use crate::{
+    node::backups::{OpenTarget, StoreUser},
+    rpc::BackupListQuery,
+    seal,
+    state::covers,
+};
 
 /// Returns the backups in a repository, without the snapshots that restic has made. A damaged
 /// snapshot does not hide the others.
@@ -131,9 +136,13 @@ impl NodeTransfers {
         secret.as_ref().try_into().map(Zeroizing::new).map_err(TransferError::fail)
     }
 
-    fn open_own_store(&self, location: &str) -> Result<Arc<dyn BackupStore>, TransferError> {
+    fn open_own_store(
+        &self,
+        location: &str,
+        user: StoreUser,
+    ) -> Result<Arc<dyn BackupStore>, TransferError> {
         let target = location.parse().map_err(TransferError::fail)?;
-        Ok(self.open_target(&target)?.into_store())
+        Ok(self.open_target(&target)?.into_store(user))
     }
 
     /// Opens the repository of a backup, on whichever node it is.
@@ -141,12 +150,15 @@ impl NodeTransfers {
         &self,
         backup: &VolumeBackup,
     ) -> Result<FileWorker<Repository>, TransferError> {
+        let cancellation = Cancellation::default();
         let store = match &backup.node {
             Some(node) if *node != self.api.node => {
                 let api = Arc::clone(&self.api);
                 Arc::new(RemoteStore::new(api, node.clone(), backup.repository.clone()))
             }
-            _ => self.open_own_store(&backup.repository)?,
+            _ => {
+                self.open_own_store(&backup.repository, StoreUser::Transfer(cancellation.clone()))?
+            }
         };
 
         let Some(first) = backup.volumes.first() else {
@@ -156,7 +168,7 @@ impl NodeTransfers {
         let scratch = self.open_store().await?;
 
         let repository = Repository::new(store, &secret, &scratch);
-        FileWorker::open(&self.api.node, move |cancellation| {
+        FileWorker::open_with(&self.api.node, cancellation, move |cancellation| {
             Ok(repository.clone().with_cancellation(cancellation))
         })
         .await
@@ -168,7 +180,7 @@ impl NodeTransfers {
         location: &str,
         job: impl FnOnce(Arc<dyn BackupStore>) -> io::Result<T> + Send + 'static,
     ) -> Result<T, TransferError> {
-        let store = self.open_own_store(location)?;
+        let store = self.open_own_store(location, StoreUser::Command)?;
         let result = spawn_blocking(|| job(store)).await.map_err(TransferError::fail)?;
 
         result.map_err(|error| {
