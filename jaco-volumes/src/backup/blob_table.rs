@@ -112,6 +112,11 @@ impl BlobTable {
         live
     }
 
+    /// Returns the size of the packs that have not been dropped.
+    pub(super) fn total_bytes(&self) -> u64 {
+        self.packs.iter().filter(|pack| !pack.is_dropped).map(|pack| pack.size).sum()
+    }
+
     /// Adds a pack as not indexed, and returns its position.
     pub(super) fn add(&mut self, id: Option<ContentId>, blobs: &[PackedBlob]) -> io::Result<usize> {
         let first = self.next_record();

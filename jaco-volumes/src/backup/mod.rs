@@ -5,6 +5,7 @@
 //! reverse, so an interruption never damages an existing snapshot.
 
 mod blob_table;
+mod budget;
 mod crypto;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
@@ -24,6 +25,8 @@ mod tree;
 mod upkeep;
 mod writer;
 
+#[doc(hidden)]
+pub use budget::DownloadBudget;
 pub use repository::{BackupSnapshot, Repository, SnapshotMark};
 pub use restore::DamagedFiles;
 pub use store::{BackupStore, DirectoryStore};

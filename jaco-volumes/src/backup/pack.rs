@@ -49,9 +49,16 @@ impl PackedBlob {
         self.offset as usize..self.offset as usize + self.length as usize
     }
 
-    /// Decrypts the blob from the bytes of its pack, unless they are damaged or too few.
-    pub(super) fn decrypt(&self, key: &RepositoryKey, pack: &[u8]) -> Option<Vec<u8>> {
-        key.open(pack.get(self.range())?)
+    /// Decrypts the blob from the part of its pack that begins at `start`, unless those bytes are
+    /// damaged or too few.
+    pub(super) fn decrypt(
+        &self,
+        key: &RepositoryKey,
+        part: &[u8],
+        start: usize,
+    ) -> Option<Vec<u8>> {
+        let range = self.range();
+        key.open(part.get(range.start.checked_sub(start)?..range.end - start)?)
     }
 
     /// Returns its entry in the header of a pack.
@@ -95,7 +102,13 @@ pub(super) fn measure_pack(blobs: &[PackedBlob]) -> u64 {
     blobs.iter().map(measure).sum::<u64>() + EMPTY_HEADER_BYTES
 }
 
-/// Lists the blobs of a pack, unless its header is damaged.
+/// Returns the size of a pack's header and of its length, from the end of the pack.
+pub(super) fn measure_header(end: &[u8]) -> Option<u64> {
+    let length: &[u8; 4] = end.last_chunk()?;
+    Some(u64::from(u32::from_le_bytes(*length)) + length.len() as u64)
+}
+
+/// Lists the blobs of a pack, of which the end is enough, unless its header is damaged.
 pub(super) fn read_header(key: &RepositoryKey, pack: &[u8]) -> Option<Vec<PackedBlob>> {
     let (rest, length) = pack.split_last_chunk()?;
     let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize)?;

@@ -1,12 +1,12 @@
 //! Deletes snapshots, and the data that no other snapshot needs.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use super::{
     BackupSnapshot, RepositoryWriter,
     blob_table::{BlobTable, LivePack},
     crypto::ContentId,
-    pack::{BlobKind, PackedBlob, pack_path},
+    pack::{BlobKind, PackedBlob, measure_pack, pack_path},
     reader::BlobReader,
     repository::ORIGINALS,
 };
@@ -14,6 +14,8 @@ use crate::error::{CopyError, Result};
 
 /// A pack is rewritten when more than this percentage of it is unused.
 const MAX_UNUSED_PERCENT: u64 = 30;
+/// A request of its own takes longer than this many unused bytes between two blobs.
+const MAX_SKIPPED_BYTES: usize = 32 << 10;
 
 /// The records of a [`BlobTable`] that a snapshot needs.
 struct UsedRecords(Vec<bool>);
@@ -36,6 +38,23 @@ impl UsedRecords {
     }
 }
 
+/// A pack of which too much is unused.
+struct WastefulPack {
+    pack: LivePack,
+    used_bytes: u64,
+}
+
+/// Groups blobs that are close enough to each other for one request.
+fn group_for_reading(blobs: &[PackedBlob]) -> impl Iterator<Item = (Range<usize>, &[PackedBlob])> {
+    let is_close = |first: &PackedBlob, second: &PackedBlob| {
+        let end = first.range().end;
+        (end..=end + MAX_SKIPPED_BYTES).contains(&second.range().start)
+    };
+    blobs
+        .chunk_by(is_close)
+        .map(|group| (group[0].range().start..group[group.len() - 1].range().end, group))
+}
+
 impl RepositoryWriter {
     /// Deletes the snapshots with these ids, and frees their space.
     ///
@@ -43,45 +62,68 @@ impl RepositoryWriter {
     /// Fails before it deletes anything if another snapshot cannot be read, because that may need
     /// any blob.
     pub fn prune(&mut self, forgotten: &[String]) -> Result<()> {
-        let snapshots = self.repository.snapshots()?.into_iter().collect::<Result<Vec<_>>>()?;
-        let (forgotten, kept): (Vec<_>, Vec<_>) =
-            snapshots.into_iter().partition(|snapshot| forgotten.contains(&snapshot.id));
+        let (forgotten, kept) = self.split_snapshots(forgotten)?;
         let used = self.mark_used(kept.iter().map(|snapshot| snapshot.tree).collect())?;
 
         // Snapshots are deleted first, then index files, then packs, so that nothing ever refers to
         // a missing file.
-        for snapshot in &forgotten {
-            self.repository.store.remove(&format!("snapshots/{}", snapshot.id))?;
-        }
-        self.remove_stray_originals(&kept)?;
-
-        let mut obsolete = Vec::new();
-        for pack in self.table.list_packs() {
-            self.lock.keep()?;
-            if self.drop_if_wasteful(pack, &used)? {
-                obsolete.push(pack.id);
-            }
+        self.remove_snapshots(&forgotten, &kept)?;
+        let obsolete = self.drop_wasteful(&used)?;
+        if obsolete.is_empty() {
+            return Ok(());
         }
 
-        if !obsolete.is_empty() {
-            self.flush()?;
-            self.repository.rewrite_index(&mut self.table)?;
-        }
-
+        self.flush()?;
+        self.repository.rewrite_index(&mut self.table)?;
         for id in &obsolete {
             self.lock.keep()?;
             self.repository.store.remove(&pack_path(*id))?;
         }
-
-        if !forgotten.is_empty() || !obsolete.is_empty() {
-            tracing::info!(
-                deleted_snapshots = forgotten.len(),
-                kept_snapshots = kept.len(),
-                deleted_packs = obsolete.len(),
-                "pruned the backup repository"
-            );
-        }
+        tracing::info!(deleted_packs = obsolete.len(), "pruned the backup repository");
         Ok(())
+    }
+
+    /// Works like [`prune`](Self::prune), but under a download budget it frees space only once a
+    /// day, because that reads the directories of all snapshots.
+    ///
+    /// # Errors
+    /// The same as `prune`.
+    #[doc(hidden)]
+    pub fn expire(&mut self, forgotten: &[String]) -> Result<()> {
+        let Some(budget) = self.repository.budget else { return self.prune(forgotten) };
+
+        let mut record = self.repository.read_budget_record(budget)?;
+        if record.is_swept {
+            let (forgotten, kept) = self.split_snapshots(forgotten)?;
+            return self.remove_snapshots(&forgotten, &kept);
+        }
+
+        record.is_swept = true;
+        self.repository.write_budget_record(&record)?;
+        self.prune(forgotten)
+    }
+
+    /// Returns the snapshots with these ids, and the others.
+    fn split_snapshots(
+        &self,
+        ids: &[String],
+    ) -> Result<(Vec<BackupSnapshot>, Vec<BackupSnapshot>)> {
+        let snapshots = self.repository.snapshots()?.into_iter().collect::<Result<Vec<_>>>()?;
+        Ok(snapshots.into_iter().partition(|snapshot| ids.contains(&snapshot.id)))
+    }
+
+    fn remove_snapshots(
+        &self,
+        forgotten: &[BackupSnapshot],
+        kept: &[BackupSnapshot],
+    ) -> Result<()> {
+        for snapshot in forgotten {
+            self.repository.store.remove(&format!("snapshots/{}", snapshot.id))?;
+        }
+        if !forgotten.is_empty() {
+            tracing::info!(deleted = forgotten.len(), kept = kept.len(), "deleted snapshots");
+        }
+        self.remove_stray_originals(kept)
     }
 
     /// Deletes the second copies of snapshots that are gone, whoever has deleted these.
@@ -95,39 +137,69 @@ impl RepositoryWriter {
         Ok(())
     }
 
-    /// Drops a pack if too much of it is unused, after copying the rest to an open pack. Returns
-    /// whether it was dropped.
-    fn drop_if_wasteful(&mut self, pack: LivePack, used: &UsedRecords) -> Result<bool> {
-        let known = &self.table.packs[pack.position];
+    /// Drops the packs of which too much is unused, after copying the rest to open packs. Returns
+    /// their ids.
+    fn drop_wasteful(&mut self, used: &UsedRecords) -> Result<Vec<ContentId>> {
+        let total_bytes = self.table.total_bytes();
+        let budget = self.repository.budget;
+        let mut allowed_bytes = budget.map_or(u64::MAX, |budget| budget.measure(total_bytes));
+
+        let mut dropped = Vec::new();
+        for WastefulPack { pack, .. } in self.list_wasteful(used)? {
+            self.lock.keep()?;
+
+            let needed = self.list_used(pack, used)?;
+            let cost: u64 = group_for_reading(&needed).map(|(range, _)| range.len() as u64).sum();
+            let Some(left_bytes) = allowed_bytes.checked_sub(cost) else { continue };
+            allowed_bytes = left_bytes;
+
+            self.copy_blobs(pack.id, &needed)?;
+            self.table.packs[pack.position].is_dropped = true;
+            dropped.push(pack.id);
+        }
+        Ok(dropped)
+    }
+
+    /// Lists the packs that are worth rewriting, the cheapest first.
+    fn list_wasteful(&self, used: &UsedRecords) -> Result<Vec<WastefulPack>> {
+        let mut wasteful = Vec::new();
+        for pack in self.table.list_packs() {
+            let needed = self.list_used(pack, used)?;
+            let used_bytes = measure_pack(&needed);
+            let size = self.table.packs[pack.position].size;
+
+            if needed.is_empty() || (size - used_bytes) * 100 > size * MAX_UNUSED_PERCENT {
+                wasteful.push(WastefulPack { pack, used_bytes });
+            }
+        }
+        wasteful.sort_by_key(|wasteful| wasteful.used_bytes);
+        Ok(wasteful)
+    }
+
+    /// Lists the blobs of a pack that a snapshot needs, by their offsets.
+    fn list_used(&self, pack: LivePack, used: &UsedRecords) -> Result<Vec<PackedBlob>> {
+        let records = self.table.packs[pack.position].records.clone();
         let mut needed = Vec::new();
-        let mut unused_bytes = 0;
-        for (record, blob) in known.records.clone().zip(self.table.list_blobs(pack.position)?) {
+        for (record, blob) in records.zip(self.table.list_blobs(pack.position)?) {
             if used.contains(record) {
                 needed.push(blob);
-            } else {
-                unused_bytes += u64::from(blob.length);
             }
         }
-
-        if !needed.is_empty() {
-            if unused_bytes * 100 <= known.size * MAX_UNUSED_PERCENT {
-                return Ok(false);
-            }
-            self.copy_blobs(pack.id, needed)?;
-        }
-        self.table.packs[pack.position].is_dropped = true;
-        Ok(true)
+        needed.sort_by_key(|blob| blob.offset);
+        Ok(needed)
     }
 
     /// Copies blobs of a stored pack to the open packs.
-    fn copy_blobs(&mut self, pack: ContentId, blobs: Vec<PackedBlob>) -> Result<()> {
+    fn copy_blobs(&mut self, pack: ContentId, blobs: &[PackedBlob]) -> Result<()> {
         let path = pack_path(pack);
-        let bytes = self.repository.read(&path, None)?;
-        for blob in blobs {
-            let Some(content) = blob.decrypt(&self.repository.key, &bytes) else {
-                return Err(CopyError::Damaged(path));
-            };
-            self.add_blob(blob, &content)?;
+        for (range, group) in group_for_reading(blobs) {
+            let part = self.repository.read(&path, Some(range.start as u64..range.end as u64))?;
+            for &blob in group {
+                let Some(content) = blob.decrypt(&self.repository.key, &part, range.start) else {
+                    return Err(CopyError::Damaged(path));
+                };
+                self.add_blob(blob, &content)?;
+            }
         }
         Ok(())
     }

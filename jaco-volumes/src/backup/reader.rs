@@ -23,7 +23,7 @@ use crate::error::{CopyError, Result};
 const WINDOW_BYTES: usize = 256 << 10;
 /// restic's chunks have at most 8 MiB, and ours less. An index must not make a reader allocate
 /// more.
-const MAX_CHUNK_BYTES: u32 = 8 << 20;
+pub(super) const MAX_CHUNK_BYTES: u32 = 8 << 20;
 /// A reader that reaches the end of a window probably continues, so the next window has this many
 /// times its size in addition.
 const READ_AHEAD_FACTOR: usize = 4;
@@ -65,11 +65,8 @@ impl<'a> BlobReader<'a> {
         let pack = location.pack.id.ok_or_else(missing)?;
         let blob = location.blob;
 
-        let range = blob.range();
-        let window = self.take_window(pack, &range)?;
-        // The window is too short if the pack is truncated.
-        let sealed = window.bytes.get(range.start - window.start..range.end - window.start);
-        let content = sealed.and_then(|sealed| self.repository.key.open(sealed));
+        let window = self.take_window(pack, &blob.range())?;
+        let content = blob.decrypt(&self.repository.key, &window.bytes, window.start);
         self.cache_window(window);
 
         let content = content.ok_or_else(|| CopyError::Damaged(pack_path(pack)))?;

@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
-    BackupStore,
+    BackupStore, DownloadBudget,
     crypto::{ContentId, RepositoryKey},
+    pack::{PackedBlob, measure_header, pack_path, read_header},
 };
 use crate::{
     error::{CopyError, Result},
@@ -28,6 +29,11 @@ const COMPRESSED: u8 = 2;
 const MAX_JSON_BYTES: u64 = 128 << 20;
 /// restic requires an irreducible polynomial, although it only uses it for its own backups.
 const CHUNKER_POLYNOMIAL: &str = "3da3358b4dc173";
+
+/// The end of a pack that has its whole header, unless its blobs are unusually small.
+const USUAL_HEADER_BYTES: u64 = 8 << 10;
+/// The end of a new pack that is read back from a store which charges for downloads.
+const COMPARED_PACK_BYTES: usize = 64;
 
 /// The directory with a second copy of each snapshot. restic drops the description from a snapshot
 /// that it changes.
@@ -85,6 +91,8 @@ pub struct Repository {
     pub(super) key: RepositoryKey,
     pub(super) scratch: PathBuf,
     pub(super) cancellation: Cancellation,
+    /// Present if the store charges for downloads.
+    pub(super) budget: Option<DownloadBudget>,
 }
 
 impl Repository {
@@ -97,6 +105,7 @@ impl Repository {
             key: RepositoryKey::from_secret(secret),
             scratch: scratch.to_owned(),
             cancellation: Cancellation::default(),
+            budget: None,
         }
     }
 
@@ -104,6 +113,14 @@ impl Repository {
     #[must_use]
     pub fn with_cancellation(self, cancellation: Cancellation) -> Self {
         Self { cancellation, ..self }
+    }
+
+    /// Limits what writers download. The store must refuse a file that does not arrive as it was
+    /// sent, because new packs are not read back in full.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_download_budget(self, budget: DownloadBudget) -> Self {
+        Self { budget: Some(budget), ..self }
     }
 
     /// Lists the snapshots. One that cannot be read does not hide the others.
@@ -232,6 +249,26 @@ impl Repository {
         })
     }
 
+    /// Lists the blobs of a pack of this size by reading its end, unless its header is damaged.
+    pub(super) fn read_pack_header(
+        &self,
+        id: ContentId,
+        size: u64,
+    ) -> Result<Option<Vec<PackedBlob>>> {
+        let read_end = |bytes: u64| -> Result<Vec<u8>> {
+            let end = self.read(&pack_path(id), Some(size.saturating_sub(bytes)..size));
+            Ok(tolerate_damage(end)?.unwrap_or_default())
+        };
+
+        let mut end = read_end(USUAL_HEADER_BYTES)?;
+        if let Some(needed) = measure_header(&end)
+            && (USUAL_HEADER_BYTES + 1..=size).contains(&needed)
+        {
+            end = read_end(needed)?;
+        }
+        Ok(read_header(&self.key, &end))
+    }
+
     /// Reads an encrypted file, which may be compressed.
     pub(super) fn read_json<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let damaged = || CopyError::Damaged(path.to_owned());
@@ -257,7 +294,7 @@ impl Repository {
         self.write_by_id("snapshots", &sealed)
     }
 
-    fn seal_json(&self, value: &impl Serialize) -> Result<Vec<u8>> {
+    pub(super) fn seal_json(&self, value: &impl Serialize) -> Result<Vec<u8>> {
         let json = serde_json::to_vec(value).map_err(io::Error::from)?;
         let mut plain = vec![COMPRESSED];
         plain.extend(zstd::bulk::compress(&json, zstd::DEFAULT_COMPRESSION_LEVEL)?);
@@ -275,11 +312,29 @@ impl Repository {
     /// # Errors
     /// [`CopyError::NotStored`], or the error of the store.
     pub fn write_checked(&self, path: &str, bytes: &[u8]) -> Result<()> {
+        self.write_and_compare(path, bytes, 0)
+    }
+
+    /// Writes a pack, and reads back as much of it as the store's price allows.
+    pub(super) fn write_pack(&self, bytes: &[u8]) -> Result<ContentId> {
+        let id = ContentId::of(bytes);
+        let start = match self.budget {
+            Some(_) => bytes.len().saturating_sub(COMPARED_PACK_BYTES),
+            None => 0,
+        };
+        self.write_and_compare(&pack_path(id), bytes, start)?;
+        Ok(id)
+    }
+
+    /// Writes a file, and reads it back from an offset to its end.
+    fn write_and_compare(&self, path: &str, bytes: &[u8], start: usize) -> Result<()> {
         self.cancellation.check()?;
         self.store.write(path, bytes)?;
 
-        let stored = tolerate_damage(self.read(path, None))?;
-        if stored.as_deref() == Some(bytes) {
+        // The further byte shows whether the stored file is longer.
+        let range = (start > 0).then(|| start as u64..bytes.len() as u64 + 1);
+        let stored = tolerate_damage(self.read(path, range))?;
+        if stored.as_deref() == Some(&bytes[start..]) {
             return Ok(());
         }
 

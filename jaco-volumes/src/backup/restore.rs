@@ -3,13 +3,8 @@
 use std::{collections::BTreeMap, fmt, io::Write, sync::mpsc, thread};
 
 use super::{
-    BackupSnapshot, Repository,
-    blob_table::BlobTable,
-    crypto::ContentId,
-    pack::{pack_path, read_header},
-    reader::BlobReader,
-    repository::tolerate_damage,
-    tree::TreeNode,
+    BackupSnapshot, Repository, blob_table::BlobTable, crypto::ContentId, reader::BlobReader,
+    repository::tolerate_damage, tree::TreeNode,
 };
 use crate::{
     Mirror,
@@ -78,13 +73,11 @@ struct Extraction<'a> {
 
 impl Repository {
     /// Loads the index. The headers of the packs replace lost index files.
-    fn load_all_blobs(&self) -> Result<BlobTable> {
+    pub(super) fn load_all_blobs(&self) -> Result<BlobTable> {
         let (mut table, survey) = self.load_index()?;
-        for id in survey.unlisted.into_keys() {
+        for (id, size) in survey.unlisted {
             // The files that need a pack without a readable header are reported as damaged later.
-            if let Some(pack) = tolerate_damage(self.read(&pack_path(id), None))?
-                && let Some(blobs) = read_header(&self.key, &pack)
-            {
+            if let Some(blobs) = self.read_pack_header(id, size)? {
                 table.add(Some(id), &blobs)?;
             }
         }

@@ -16,7 +16,7 @@ use super::{
     blob_table::BlobTable,
     crypto::ContentId,
     lock::RepositoryLock,
-    pack::{BlobKind, PackBuilder, PackedBlob, pack_path},
+    pack::{BlobKind, PackBuilder, PackedBlob},
     tree::{TreeBuilder, TreeNode},
 };
 use crate::{
@@ -386,12 +386,8 @@ impl RepositoryWriter {
         let position = self.table.add(None, &pack.blobs)?;
 
         let repository = self.repository.clone();
-        let thread = thread::Builder::new().spawn(move || {
-            let bytes = pack.finish(&repository.key);
-            let id = ContentId::of(&bytes);
-            repository.write_checked(&pack_path(id), &bytes)?;
-            Ok(id)
-        })?;
+        let upload = move || repository.write_pack(&pack.finish(&repository.key));
+        let thread = thread::Builder::new().spawn(upload)?;
         self.upload = Some(PackUpload { position, thread });
         Ok(())
     }

@@ -11,8 +11,8 @@ use std::{
 };
 
 use jaco_volumes::backup::{
-    BackupSnapshot, BackupStore, DamagedFiles, DirectoryStore, Repository, RepositoryWriter,
-    SnapshotMark,
+    BackupSnapshot, BackupStore, DamagedFiles, DirectoryStore, DownloadBudget, Repository,
+    RepositoryWriter, SnapshotMark,
 };
 
 use super::*;
@@ -62,11 +62,11 @@ impl CopyFixture {
         Repository::new(Arc::new(store), &[7; 32], self.0.path())
     }
 
-    fn repository(&self) -> Repository {
+    pub(super) fn repository(&self) -> Repository {
         self.failing_repository(i32::MAX, false)
     }
 
-    fn try_backup(
+    pub(super) fn try_backup(
         &self,
         repository: Repository,
     ) -> Result<(RepositoryWriter, BackupSnapshot), CopyError> {
@@ -90,7 +90,7 @@ impl CopyFixture {
         self.run(&format!("command -v restic || exit 0; {RESTIC} {script}"));
     }
 
-    fn assert_whole(&self, snapshot: &BackupSnapshot) {
+    pub(super) fn assert_whole(&self, snapshot: &BackupSnapshot) {
         assert_eq!(self.restore(snapshot).count, 0);
         self.assert_same("mirror/data/v");
         self.run_restic("check --read-data");
@@ -149,9 +149,15 @@ fn an_interruption_at_any_step_leaves_every_snapshot_whole() {
 #[test]
 fn a_store_that_loses_what_it_accepts_fails_the_backup() {
     for changes in 0..6 {
-        let fixture = CopyFixture::in_memory();
-        let error = fixture.try_backup(fixture.failing_repository(changes, true)).unwrap_err();
-        assert!(matches!(error, CopyError::NotStored(_)), "{error}");
+        for budget in [None, Some(DownloadBudget::new(1, SystemTime::now()))] {
+            let fixture = CopyFixture::in_memory();
+            let mut repository = fixture.failing_repository(changes, true);
+            if let Some(budget) = budget {
+                repository = repository.with_download_budget(budget);
+            }
+            let error = fixture.try_backup(repository).unwrap_err();
+            assert!(matches!(error, CopyError::NotStored(_)), "{error}");
+        }
     }
 }
 

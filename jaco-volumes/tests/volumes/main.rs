@@ -3,6 +3,7 @@
 
 mod archives;
 mod backups;
+mod budgets;
 mod copies;
 mod properties;
 
