@@ -90,6 +90,8 @@ features! {
     (0, 1, 3) => {
         /// Data has a lineage, is deleted only on a tombstone, and keeps its protection in a row of its own.
         DataLineage,
+        /// The cluster has a setting for the downloads from buckets.
+        DownloadBudget,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

@@ -56,8 +56,13 @@ pub fn set(
         if state.supports(feature) { Ok(()) } else { Err(error) }
     };
     if BackupSettings::KEYS.contains(&key.as_str()) {
-        let is_newer = key.starts_with("volume_") || key == "backup_s3_style";
-        require(if is_newer { Feature::VolumeTransfers } else { Feature::ScheduledBackups })?;
+        require(match key.as_str() {
+            "volume_backup_download_budget" => Feature::DownloadBudget,
+            "volume_backup_schedule" | "volume_backup_target" | "backup_s3_style" => {
+                Feature::VolumeTransfers
+            }
+            _ => Feature::ScheduledBackups,
+        })?;
         let next = state.backup_settings().with(&key, &value).map_err(invalid)?;
         check_credentials(state, &key, &next)?;
         check_schedule(&key, &next, "backup_schedule", &next.schedule, &next.target)?;

@@ -253,7 +253,7 @@ fn delete_superseded(
     if superseded.is_empty() {
         return Ok(());
     }
-    writer.prune(&superseded)
+    writer.expire(&superseded)
 }
 
 impl NodeTransfers {

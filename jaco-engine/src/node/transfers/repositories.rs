@@ -13,7 +13,7 @@ use jaco_api::{
 };
 use jaco_volumes::{
     Cancellation, CopyError,
-    backup::{BackupSnapshot, BackupStore, Repository, SnapshotMark},
+    backup::{BackupSnapshot, BackupStore, DownloadBudget, Repository, SnapshotMark},
 };
 use tokio::task::spawn_blocking;
 use zeroize::Zeroizing;
@@ -167,7 +167,14 @@ impl NodeTransfers {
         let secret = self.derive_secret("repository", &first.volume.deployment)?;
         let scratch = self.open_store().await?;
 
-        let repository = Repository::new(store, &secret, &scratch);
+        let mut repository = Repository::new(store, &secret, &scratch);
+        let is_in_bucket = backup.node.is_none();
+        if is_in_bucket {
+            let percent = self.state().backup_settings().volume_download_percent;
+            let budget = DownloadBudget::new(percent, self.api.clock.now().to_system_time());
+            repository = repository.with_download_budget(budget);
+        }
+
         FileWorker::open_with(&self.api.node, cancellation, move |cancellation| {
             Ok(repository.clone().with_cancellation(cancellation))
         })

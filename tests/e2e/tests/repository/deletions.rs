@@ -8,8 +8,13 @@ use crate::source_text::{shipped_sources, workspace};
 const NODE_CODE: [&str; 2] = ["jaco-engine", "jaco-runtime/src/reconcile"];
 
 /// The calls that delete data.
-const CALLS: [&str; 4] =
-    ["runtime.remove_volume(", "Mirror::delete(", "writer.prune(", "AnonymousVolumes::Remove"];
+const CALLS: [&str; 5] = [
+    "runtime.remove_volume(",
+    "Mirror::delete(",
+    "writer.prune(",
+    "writer.expire(",
+    "AnonymousVolumes::Remove",
+];
 
 /// Returns the files in the table of the design page.
 fn list_documented() -> BTreeSet<String> {

@@ -122,6 +122,8 @@ pub struct BackupSettings {
     pub volume_schedule: Option<String>,
     /// The place for backups of volumes; absent means another node.
     pub volume_target: Option<BackupTarget>,
+    /// The percentage of each repository in a bucket that may be downloaded per day to check it, and again to repack it.
+    pub volume_download_percent: u8,
 }
 
 impl Default for BackupSettings {
@@ -135,6 +137,7 @@ impl Default for BackupSettings {
             is_host_style: false,
             volume_schedule: None,
             volume_target: None,
+            volume_download_percent: 1,
         }
     }
 }
@@ -148,6 +151,7 @@ impl BackupSettings {
         "backup_schedule",
         "backup_target",
         "recovery_key",
+        "volume_backup_download_budget",
         "volume_backup_schedule",
         "volume_backup_target",
     ];
@@ -164,6 +168,7 @@ impl BackupSettings {
             is_host_style,
             volume_schedule,
             volume_target,
+            volume_download_percent,
         } = self;
         let recipients: Vec<_> = recipients.iter().map(ToString::to_string).collect();
         BTreeMap::from([
@@ -176,6 +181,7 @@ impl BackupSettings {
             ("backup_target", target.as_ref().map(ToString::to_string).unwrap_or_default()),
             ("recovery_key", recipients.join(",")),
             ("backup_s3_style", if *is_host_style { "host" } else { "path" }.to_owned()),
+            ("volume_backup_download_budget", format!("{volume_download_percent}%")),
             ("volume_backup_schedule", volume_schedule.clone().unwrap_or_default()),
             (
                 "volume_backup_target",
@@ -229,6 +235,13 @@ impl BackupSettings {
             },
             "backup_schedule" => next.schedule = parse_schedule("backup_schedule")?,
             "backup_target" => next.target = parse_target("backup_target")?,
+            "volume_backup_download_budget" => {
+                let percent = value.trim_end_matches('%').trim_end().parse().ok();
+                let expected = "a whole percentage from 0% to 100%";
+                next.volume_download_percent = percent
+                    .filter(|percent| *percent <= 100)
+                    .ok_or_else(|| invalid("volume_backup_download_budget", expected))?;
+            }
             "volume_backup_schedule" => {
                 next.volume_schedule = parse_schedule("volume_backup_schedule")?
             }
@@ -285,6 +298,17 @@ mod tests {
         assert_eq!(changed.with("recovery_key", ""), Ok(settings.clone()));
         assert!(settings.with("recovery_key", "jaco-recovery-secret-12").is_err());
         assert!(settings.with("recovery_kee", "").is_err());
+    }
+
+    #[test]
+    fn the_download_budget_is_a_percentage() {
+        let set = |value| BackupSettings::default().with("volume_backup_download_budget", value);
+        for (value, percent) in [("0", 0), ("5%", 5), ("100 %", 100)] {
+            assert_eq!(set(value).unwrap().volume_download_percent, percent);
+        }
+        for value in ["", "101%", "0.5%", "-1", "1GiB"] {
+            assert!(set(value).is_err(), "{value}");
+        }
     }
 
     #[test]
