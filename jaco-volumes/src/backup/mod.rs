@@ -18,6 +18,7 @@ mod prune;
 mod reader;
 mod repository;
 mod restore;
+mod size;
 mod store;
 #[cfg(test)]
 mod tests;

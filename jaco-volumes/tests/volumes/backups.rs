@@ -110,6 +110,18 @@ fn every_kind_of_file_is_restored_with_and_without_restic() {
 }
 
 #[test]
+fn the_size_of_a_restore_counts_no_holes_and_each_hard_linked_file_once() {
+    let fixture = CopyFixture::in_memory();
+    fixture.run("mkdir base; head -c 1M /dev/urandom > base/table; cp base/table equal");
+    fixture.run("ln base/table linked; truncate -s 10M sparse; yes | head -c 1M > compressible");
+    let snapshot = fixture.back_up();
+
+    let measure = |root: &str| fixture.repository().measure_restore(&snapshot, &[root.to_owned()]);
+    assert_eq!(measure("data").unwrap(), 3 << 20);
+    assert_eq!(measure("other").unwrap(), 0);
+}
+
+#[test]
 fn a_second_backup_stores_what_has_changed_whatever_the_times_say() {
     let fixture = CopyFixture::new();
     fixture.run("head -c 20M /dev/urandom > table; touch -d 2020-01-01 table; echo old > log");

@@ -114,7 +114,7 @@ impl NodeTransfers {
             self.require_recovery_key()?;
             self.open_target(&self.name_target())?;
         }
-        self.check_space(planned, operation.space_need(), &store)?;
+        self.check_space(planned, &operation, &store).await?;
 
         // Whether the replaced data is missing decides what becomes of its copies.
         self.examine_named(operation.list_installed(&planned.volumes)).await?;
@@ -125,17 +125,17 @@ impl NodeTransfers {
         Ok(())
     }
 
-    fn check_space(
+    async fn check_space(
         &self,
         planned: &VolumeTransfer,
-        need: SpaceNeed,
+        operation: &TransferOperation,
         store: &Path,
     ) -> Result<(), TransferError> {
         let node = &self.api.node;
         let usable = jaco_volumes::usable_bytes(store)
             .map_err(|error| TransferError::from_copy(node, error.into()))?;
 
-        let needs_space = match need {
+        let needs_space = match operation.space_need() {
             SpaceNeed::Nothing => false,
             SpaceNeed::WholeCopy => true,
             SpaceNeed::UnlessStandingCopy => !self
@@ -147,10 +147,19 @@ impl NodeTransfers {
             return Ok(());
         }
 
+        // The size of a backup includes the holes of sparse files, and each of a file's hard links.
+        let needed_bytes = match operation {
+            TransferOperation::Restore { backup, .. } => self.measure_restore(backup).await?,
+            _ => planned.total_bytes,
+        };
+        if usable > needed_bytes {
+            return Ok(());
+        }
+
         let message = format!(
             "{} needs {} MiB, but {node} can spare only {} MiB",
             VolumeRef::join(&planned.volumes),
-            planned.total_bytes.div_ceil(1 << 20),
+            needed_bytes.div_ceil(1 << 20),
             usable >> 20
         );
         let hint = "free some space; `jaco volume copies` and `jaco volume list --trash` show what \

@@ -47,6 +47,20 @@ impl NodeTransfers {
         }
     }
 
+    /// Returns the disk space that the volumes of a backup take once they are restored.
+    pub(super) async fn measure_restore(
+        &self,
+        backup: &VolumeBackup,
+    ) -> Result<u64, TransferError> {
+        let id = backup.id.clone();
+        let roots: Vec<_> = backup.volumes.iter().map(|stored| stored.path.clone()).collect();
+
+        let repository = self.open_repository(backup).await?;
+        repository
+            .run(move |repository| repository.measure_restore(&repository.snapshot(&id)?, &roots))
+            .await
+    }
+
     /// Checks that an existing copy can be installed.
     pub(super) async fn check_copy(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;

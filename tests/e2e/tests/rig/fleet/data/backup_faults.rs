@@ -105,5 +105,9 @@ pub(crate) fn backups_and_restores_survive_crashes_and_full_disks(fleet: &mut Fl
         );
         cli.try_run(&["volume", "remove", &text(&ended, "id")])?;
     }
-    Ok(cli.run(&back_up).map(drop)?)
+
+    // The file is longer than the disk.
+    rig.locate()?.1.run(&["sh", "-c", "dd of=/data/sparse bs=1M seek=700 count=0"])?;
+    cli.run(&back_up)?;
+    Ok(cli.run(&["volume", "restore", "shop/data", WAIT]).map(drop)?)
 }
