@@ -32,7 +32,7 @@ pub enum InvalidTime {
     )]
     Form(String),
     /// Its zone is unknown.
-    #[error("{0:?} is not a time zone; write it like UTC, local, +01:00 or Europe/Berlin")]
+    #[error("{0:?} is not a known time zone; write it like UTC, local, +01:00 or Europe/Berlin")]
     Zone(String),
     /// The clocks change at that time.
     #[error("{0:?} is skipped or repeated when the clocks change; add an offset such as +01:00")]
@@ -148,10 +148,23 @@ impl TimeReader<'_> {
         match &*name.to_ascii_lowercase() {
             "local" => Some(self.zone.clone()),
             "z" | "utc" | "gmt" => Some(TimeZone::UTC),
-            // An abbreviation such as CET or IST has several meanings.
             region if region.contains('/') => TimeZone::get(region).ok(),
-            offset => parse_offset(offset).map(TimeZone::fixed),
+            other => parse_offset(other).or_else(|| self.expand(other)).map(TimeZone::fixed),
         }
+    }
+
+    /// Returns the offset for an abbreviation of the local zone, in winter or in summer. Others are
+    /// not accepted, because one such as IST has several meanings.
+    fn expand(&self, abbreviation: &str) -> Option<Offset> {
+        let now = jiff::Timestamp::from_millisecond(self.now.0.try_into().ok()?).ok()?;
+        let current = self.zone.to_offset_info(now);
+        if current.abbreviation().eq_ignore_ascii_case(abbreviation) {
+            return Some(current.offset());
+        }
+
+        let mut seasons = self.zone.preceding(now).take(2);
+        let other = seasons.find(|season| season.abbreviation().eq_ignore_ascii_case(abbreviation));
+        other.map(|season| season.offset())
     }
 }
 

@@ -71,6 +71,8 @@ fn one_instant_has_many_forms() {
         "2026-12-28 23:46:00 local",
         "2026-12-28 22:46 UTC",
         "2026-12-29 7:46 asia/tokyo",
+        "2026-12-28 23:46:00 CET",
+        "2026-12-29 00:46 cest",
         "23:46",
         " 23:46:00\r",
         "22:46z",
@@ -101,7 +103,7 @@ fn a_text_that_is_not_one_instant_is_refused_with_its_cause() {
     for text in ["", "never", "ago", "2026-13-01", "2026-12", "24:10", "28.12.2026", "٢٣:٤٦"] {
         assert_eq!(read(text, DayEdge::Start), Err(InvalidTime::Form(text.to_owned())));
     }
-    for (text, zone) in [("23:46 CET", "CET"), ("11:46pm", "pm"), ("23:46+99:00", "+99:00")] {
+    for (text, zone) in [("23:46 IST", "IST"), ("11:46pm", "pm"), ("23:46+99:00", "+99:00")] {
         assert_eq!(read(text, DayEdge::Start), Err(InvalidTime::Zone(zone.to_owned())));
     }
     for text in ["2026-10-25 02:30", "2026-03-29 02:30"] {
