@@ -128,10 +128,18 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
     assert!(summary["orders"] == 100_000 && summary["consistent"] == true, "{summary}");
 
     let before = project.find_container("db")?;
+    // The store hangs for longer than one request may take.
     minio.process.signal(Signal::STOP);
-    let hung = testbed.laptop.try_run(&["volume", "backup", "orders/pgdata", WAIT]);
+    let hung = testbed.laptop.try_run(&["volume", "backup", "orders/pgdata", "--wait=45s"]);
     minio.process.signal(Signal::CONT);
-    assert_mentions(&hung?, &["did not respond in time"]);
+    assert_mentions(&hung?, &["the backup continues"]);
+    testbed.fleet.cluster().wait_everywhere(
+        &[0],
+        Timeout::LONG,
+        "the end of the backup",
+        &["volume", "transfers"],
+        |all| all.as_array().is_some_and(|all| all.iter().all(|own| own["phase"] == "done")),
+    )?;
     project.assert_untouched("db", &before)?;
 
     // The second time, a single host with a new name replaces all three.
