@@ -1,6 +1,6 @@
 //! Tests what is left after a node or a volume is lost, and when a host returns.
 
-use jaco_api::model::CopyRole;
+use jaco_api::model::{CopyRole, TransferKind};
 use jaco_client::{MoveOptions, PromoteOptions};
 use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 
@@ -168,18 +168,52 @@ async fn a_backup_does_not_wait_for_a_rollout_that_waits_for_a_lost_node() {
     assert!(done.backup.is_some());
 }
 
+/// Deletes the volume `shop/data` in the engine of a host, and creates an empty one of its name.
+async fn replace_with_namesake(shop: &Shop, host: usize) {
+    let engine = shop.site.cluster.host(host).engine();
+    engine.remove_volume("jaco_shop_data").await.unwrap();
+    let namesake = VolumeRequest { name: "jaco_shop_data".to_owned(), ..VolumeRequest::default() };
+    engine.create_volume(&namesake).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_namesake_is_noticed_although_its_node_failed_right_after_an_installation() {
+    for kind in [TransferKind::Restore, TransferKind::Import, TransferKind::Move] {
+        let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+        shop.write("shop/data", "written");
+        shop.back_up("shop/data").await;
+        shop.client().stop(&name("shop")).await.unwrap();
+        shop.settle().await;
+
+        let volume = shop.volume("shop/data");
+        let started = match kind {
+            TransferKind::Restore => volume.start_restore(&RestoreOptions::new()).await,
+            TransferKind::Move => volume.start_move(&MoveOptions::new()).await,
+            _ => shop.import("shop/data", archive(&[("file", "new")]), &ImportOptions::new()).await,
+        };
+        let done = started.unwrap().wait_at_most(WAIT_TIMEOUT).await.unwrap();
+        let host = shop.site.find_host(&done.to);
+        shop.site.switch_off(host).await;
+        replace_with_namesake(&shop, host).await;
+        shop.site.switch_on(host).await;
+
+        shop.wait_until(&format!("missing data after the {kind}"), |state| {
+            state.used_volume("jaco_shop_data").is_some_and(|record| !record.has_data())
+        })
+        .await;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_volume_that_was_created_again_on_the_host_does_not_overwrite_its_copy() {
     let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
     shop.write("shop/data", "copied");
     shop.skip(Duration::from_hours(2)).await;
-    let engine = shop.site.cluster.host(shop.locate("shop/data").0).engine().clone();
+    let host = shop.locate("shop/data").0;
     shop.client().stop(&name("shop")).await.unwrap();
     shop.settle().await;
 
-    engine.remove_volume("jaco_shop_data").await.unwrap();
-    let namesake = VolumeRequest { name: "jaco_shop_data".to_owned(), ..VolumeRequest::default() };
-    engine.create_volume(&namesake).await.unwrap();
+    replace_with_namesake(&shop, host).await;
     shop.skip(9 * DAY).await;
 
     shop.finish(shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;

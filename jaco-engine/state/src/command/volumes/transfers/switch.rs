@@ -143,13 +143,15 @@ pub(super) fn stop_replicas(
 fn relocate(record: &VolumeRecord, transfer: &VolumeTransfer, node: NodeId) -> VolumeRecord {
     let name = &record.volume.name;
     let external = record.volume.external && !is_host_path(name);
+    let installed = transfer.lineages.0.get(name);
     VolumeRecord {
         volume: Arc::new(Volume { node, external, ..Volume::clone(&record.volume) }),
         confirmed: true,
         spare: false,
-        lineage: transfer.lineages.0.get(name).or(record.lineage.as_ref()).cloned(),
-        // The node reports whether it could mark the new data.
-        is_marked: false,
+        lineage: installed.or(record.lineage.as_ref()).cloned(),
+        // The mark is part of the installation. A node that fails right afterwards could not report
+        // it, and would take an empty namesake for the installed data.
+        is_marked: installed.is_some(),
         condition: StorageCondition::Present,
         ..record.clone()
     }
@@ -424,6 +426,7 @@ pub(super) fn record_leftovers(tx: &mut Transaction<'_>, transfer: &VolumeTransf
             tx.put_volume_record(VolumeRecord {
                 spare: true,
                 confirmed: false,
+                is_marked: false,
                 ..relocate(record, transfer, to)
             });
         }
