@@ -40,6 +40,8 @@ pub struct AdmittedManifest {
     pub(super) moved_images: BTreeMap<ServiceName, BTreeSet<String>>,
     /// The volumes that the nodes have reported, and a digest of the facts on which the choice of storage relied.
     pub(super) found: Option<(Vec<VolumeRecord>, Digest)>,
+    /// The `name` in the compose file for which a provisional volume stands, by its own name.
+    aliases: BTreeMap<String, String>,
     /// The services of inactive profiles, which are stored for one-off tasks.
     pub(crate) inactive: Option<InactiveServices>,
     preview: Option<PreviewSpec>,
@@ -53,6 +55,7 @@ impl AdmittedManifest {
             Some((volumes, basis)) => Command::ApplyWithVolumes(Box::new(ApplyWithVolumes {
                 apply: self.command,
                 volumes,
+                aliases: self.aliases,
                 basis,
                 inactive: self.inactive,
                 preview: self.preview,
@@ -273,6 +276,7 @@ impl<'a> RequestedManifest<'a> {
             command,
             moved_images: BTreeMap::new(),
             found,
+            aliases: choice.aliases,
             inactive: None,
             preview: self.storage.preview.clone().map(|preview| preview.spec),
         })

@@ -72,7 +72,7 @@ pub use volumes::of_replicas::ReplicaVolume;
 pub(crate) use volumes::protection::VolumeProtection;
 pub use volumes::transfers::DataGroup;
 pub(crate) use volumes::transfers::unbind_from_paths;
-pub use volumes::{DataLoss, Disposal, StorageCondition, VolumeBinding, VolumeRecord};
+pub use volumes::{DataLoss, Disposal, StorageCondition, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
 
 /// The row that exists once a cluster is initialised.

@@ -102,6 +102,7 @@ fn full() -> State {
         name: "shop_data".to_owned(),
         policy: Default::default(),
         writers: [name("db")].into(),
+        alias: Some("pgdata".to_owned()),
     };
     s.state.protections.put((name("shop"), "shop_data".to_owned()), Arc::new(protection));
     s.state.copies.put(copy.id.clone(), Arc::new(copy));

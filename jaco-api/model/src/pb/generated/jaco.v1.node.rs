@@ -5495,6 +5495,9 @@ pub struct ProtectionRow {
     /// The services that write to the volume.
     #[prost(string, repeated, tag = "4")]
     pub writers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The `name` in the compose file for which the volume stands.
+    #[prost(string, optional, tag = "5")]
+    pub alias: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Tells a node to delete a directory of its copies.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6070,12 +6073,9 @@ pub struct VolumeRow {
     /// The copy into which its node must move the data before it removes the volume.
     #[prost(string, optional, tag = "15")]
     pub trash: ::core::option::Option<::prost::alloc::string::String>,
-    /// A transfer has filled it before any manifest has mounted it.
+    /// It has data, but no manifest has said yet what its name is.
     #[prost(bool, tag = "16")]
     pub provisional: bool,
-    /// The `name` in the compose file for which it stands.
-    #[prost(string, optional, tag = "17")]
-    pub alias: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Data of a service that an operator has given up.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6626,6 +6626,12 @@ pub struct ApplyWithVolumes {
     /// As JSON; absent unless the deployment is a preview.
     #[prost(bytes = "vec", optional, tag = "5")]
     pub preview: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The `name` in the compose file for which a volume stands from now on, by the volume's own name.
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub aliases: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -129,7 +129,7 @@ pub(crate) fn adopt_volumes(
         Ok(VolumeRecord {
             condition,
             key: known.key.clone(),
-            binding: known.binding.clone(),
+            is_provisional: known.is_provisional,
             adopted: found.is_foreign(),
             confirmed: true,
             ..record

@@ -16,7 +16,7 @@ use super::{
     StorageChoice, list_names,
     stores::{PathStore, StoreLocation},
 };
-use crate::state::{VolumeBinding, VolumeRecord};
+use crate::state::VolumeRecord;
 
 /// The entries of a sent directory, each with a digest of its content. Owners are left out, because
 /// they differ between machines.
@@ -169,7 +169,7 @@ impl<'a> StorageChoice<'a> {
     }
 
     fn is_provisional(&self, name: &str) -> bool {
-        self.state.used_volume(name).is_some_and(|own| own.binding == VolumeBinding::Provisional)
+        self.state.used_volume(name).is_some_and(|own| own.is_provisional)
     }
 
     /// Explains why a volume keeps its files.

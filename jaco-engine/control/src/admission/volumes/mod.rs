@@ -73,6 +73,8 @@ pub(super) struct StorageChoice<'a> {
     pub(super) bindings: StorageBindings,
     /// The rows of volumes that nodes have found.
     pub(super) records: Vec<VolumeRecord>,
+    /// The `name` in the compose file for which a provisional volume stands, by its own name.
+    pub(super) aliases: BTreeMap<String, String>,
     /// Warnings and hazards.
     pub(super) warnings: Vec<Diagnostic>,
 }
@@ -87,8 +89,9 @@ impl<'a> StorageChoice<'a> {
         let mut bindings = StorageBindings::default();
         bindings.describe = state.supports(Feature::VolumeIdentity);
         let records = Vec::new();
+        let aliases = BTreeMap::new();
         let warnings = Vec::new();
-        Self { state, keyring, deployment, in_force, facts, bindings, records, warnings }
+        Self { state, keyring, deployment, in_force, facts, bindings, records, aliases, warnings }
     }
 
     /// Chooses the storage for a request. `proposed` is the manifest with the client's proposals.

@@ -12,10 +12,7 @@ use jaco_api::{
 };
 
 use super::{FoundVolume, StorageChoice, VolumeCreator};
-use crate::{
-    admission::sealing::open_values,
-    state::{VolumeBinding, VolumeRecord},
-};
+use crate::admission::sealing::open_values;
 
 const REMOVE_BINDING: &str =
     "its data is in an ordinary volume, not in the `device`; remove `driver_opts` to stay with it";
@@ -99,29 +96,29 @@ impl<'a> StorageChoice<'a> {
     /// Returns the volume that has the id of a declaration, but not its `name`, because it was
     /// filled before any manifest said what that is.
     fn bind_by_id(&mut self, key: &VolumeName, declared: &DeclaredVolume) -> Option<String> {
-        let wanted = &declared.spec.engine_name;
-        let mut records = self.own_records().into_iter().filter(|record| !record.spare);
-        let record = records.find(|record| self.state.volume_key(record) == key.as_str())?;
-        let name = &record.volume.name;
-        if !declared.has_name || name == wanted {
+        if !declared.has_name {
             return None;
         }
-
-        match &record.binding {
-            VolumeBinding::Alias(alias) if alias == wanted => {}
-            VolumeBinding::Provisional => {
-                let binding = VolumeBinding::Alias(wanted.clone());
-                self.records.push(VolumeRecord { binding, ..record.clone() });
-
-                let id = self.state.volume_id(record);
-                let message = format!(
-                    "{id} was filled before this apply, so it stays in the volume {name} instead \
-                     of {wanted}"
-                );
-                self.warn(message, format!("other projects that mount it need `name: {name}`"));
-            }
-            _ => return None,
+        let wanted = &declared.spec.engine_name;
+        if let Some(name) = self.state.resolve_alias(self.deployment, wanted) {
+            return Some(name.to_owned());
         }
+
+        let mut records = self.own_records();
+        records.retain(|record| !record.spare && self.state.volume_key(record) == key.as_str());
+        if records.iter().any(|record| record.volume.name == *wanted) {
+            return None;
+        }
+        let record = records.into_iter().find(|record| record.is_provisional)?;
+        let name = &record.volume.name;
+        self.aliases.insert(name.clone(), wanted.clone());
+
+        let id = self.state.volume_id(record);
+        let message = format!(
+            "{id} was filled before this apply, so it stays in the volume {name} instead of \
+             {wanted}"
+        );
+        self.warn(message, format!("other projects that mount it need `name: {name}`"));
         Some(name.clone())
     }
 

@@ -170,6 +170,7 @@ fn commands() -> Vec<Command> {
             Some(name("ci")),
         )),
         is_marked: true,
+        is_provisional: true,
         condition: crate::state::StorageCondition::Missing,
         ..VolumeRecord::new("shop_data", NodeId(3), &deployment(), true)
     };
@@ -178,6 +179,7 @@ fn commands() -> Vec<Command> {
             preview: jaco_model::model::PreviewSpec::new(name("shop"), "pr-1", Span::secs(9)).ok(),
             apply: stack.clone(),
             volumes: vec![record.clone()],
+            aliases: [("shop_data".to_owned(), "pgdata".to_owned())].into(),
             basis: Digest::of(b"basis"),
             inactive: Some(crate::testing::builders::inactive_services()),
         })),

@@ -10,7 +10,7 @@ use jaco_model::{
     error::ErrorCode,
     model::{
         AuditType, DeploymentName, Digest, FILE_VOLUME_PREFIX, Feature, Intent, NodeId,
-        PreviewSpec, Replica, ReplicaState, TransferKind, VolumeRef, VolumeTransfer,
+        PreviewSpec, Replica, ReplicaState, TransferKind, VolumeKind, VolumeRef, VolumeTransfer,
         volume_location,
     },
     pb,
@@ -26,8 +26,8 @@ use crate::{
         volumes,
     },
     state::{
-        InactiveServices, State, StorageCondition, Transaction, VolumeBinding, VolumeRecord,
-        key_in_revision, list_claims, payload,
+        InactiveServices, State, StorageCondition, Transaction, VolumeRecord, key_in_revision,
+        list_claims, payload,
         row::{Row, digest, from_json, json, optional, required},
     },
 };
@@ -42,6 +42,8 @@ pub struct ApplyWithVolumes {
     pub apply: ApplyDefinition,
     /// The volumes that nodes have, and that the state lacks or has on the wrong node.
     pub volumes: Vec<VolumeRecord>,
+    /// The `name` in the compose file for which a volume stands from now on, by its own name.
+    pub aliases: BTreeMap<String, String>,
     /// Digest of the facts on which the choice of storage relied.
     pub basis: Digest,
     /// The services of inactive profiles.
@@ -111,19 +113,25 @@ impl ApplyWithVolumes {
         }
         name_volumes(tx, &self.apply.deployment);
         confirm_bindings(tx, &self.apply.deployment);
+        for (name, alias) in &self.aliases {
+            tx.set_alias(&self.apply.deployment, name, alias);
+        }
         Ok(outcome)
     }
 }
 
-/// Records that a manifest mounts volumes under the names that transfers have guessed.
+/// Returns whether no manifest says what a volume is called, so that its name may be a guess.
+pub(super) fn is_unclaimed(state: &State, record: &VolumeRecord) -> bool {
+    state.supports(Feature::DataLineage) && state.volume_users(record).next().is_none()
+}
+
+/// Records that a manifest mounts provisional volumes.
 fn confirm_bindings(tx: &mut Transaction<'_>, deployment: &DeploymentName) {
     let state = tx.view().clone();
     for record in state.volume_records().filter(|own| own.volume.deployment == *deployment) {
-        if record.binding == VolumeBinding::Provisional
-            && state.volume_users(record).next().is_some()
-        {
-            let binding = VolumeBinding::Declared;
-            tx.put_volume_record(VolumeRecord { binding, ..VolumeRecord::clone(record) });
+        if record.is_provisional && !is_unclaimed(&state, record) {
+            let confirmed = VolumeRecord { is_provisional: false, ..VolumeRecord::clone(record) };
+            tx.put_volume_record(confirmed);
         }
     }
 }
@@ -150,7 +158,10 @@ impl RecordVolumes {
             let is_file = name.starts_with(FILE_VOLUME_PREFIX);
             // Replicas on several nodes may have written to their copies of a file.
             let spare = tx.view().volume(name).is_some() && (self.is_inventory || !is_file);
-            tx.put_volume_record(VolumeRecord { spare, ..record.clone() });
+            // If the volume stood for another `name`, the cluster has forgotten that with the node.
+            let is_provisional = tx.view().volume_kind(record) == VolumeKind::Named
+                && is_unclaimed(tx.view(), record);
+            tx.put_volume_record(VolumeRecord { spare, is_provisional, ..record.clone() });
             volumes::restore_anonymous_volume(tx, &record.volume);
             if is_file {
                 volumes::bind_to_file(tx, record);
@@ -425,6 +436,7 @@ impl Row for ApplyWithVolumes {
         pb::ApplyWithVolumes {
             apply: Some(self.apply.write()),
             volumes: write_rows(&self.volumes),
+            aliases: self.aliases.clone(),
             basis: self.basis.0.to_vec(),
             inactive: self.inactive.as_ref().map(Row::write),
             preview: self.preview.as_ref().map(json),
@@ -434,6 +446,7 @@ impl Row for ApplyWithVolumes {
         Ok(Self {
             apply: ApplyDefinition::read(required("apply", m.apply)?)?,
             volumes: read_rows(m.volumes)?,
+            aliases: m.aliases,
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,

@@ -13,8 +13,7 @@ use jaco_model::{
 
 use super::{Row, digest, enumeration, from_json, json};
 use crate::state::{
-    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeBinding,
-    VolumeProtection, VolumeRecord,
+    DataLoss, Disposal, ReplicaVolume, StorageCondition, Tombstone, VolumeProtection, VolumeRecord,
 };
 
 impl Row for ReplicaVolume {
@@ -52,11 +51,7 @@ impl Row for VolumeRecord {
             deleted_by: self.disposal.deleted_by.as_ref().map(ToString::to_string),
             purged: self.disposal.is_purged,
             trash: self.disposal.trash.clone(),
-            provisional: self.binding == VolumeBinding::Provisional,
-            alias: match &self.binding {
-                VolumeBinding::Alias(name) => Some(name.clone()),
-                _ => None,
-            },
+            provisional: self.is_provisional,
         }
     }
     fn read(m: pb::VolumeRow) -> Result<Self, InvalidMessage> {
@@ -76,11 +71,7 @@ impl Row for VolumeRecord {
             lineage: m.lineage.map(TryInto::try_into).transpose()?,
             is_marked: m.marked,
             condition: Row::read(m.condition)?,
-            binding: match m.alias {
-                Some(name) => VolumeBinding::Alias(name),
-                None if m.provisional => VolumeBinding::Provisional,
-                None => VolumeBinding::Declared,
-            },
+            is_provisional: m.provisional,
             disposal: Disposal {
                 deleted_by: m
                     .deleted_by
@@ -142,6 +133,7 @@ impl Row for VolumeProtection {
             name: self.name.clone(),
             policy: json(&self.policy),
             writers: self.writers.iter().map(ToString::to_string).collect(),
+            alias: self.alias.clone(),
         }
     }
     fn read(m: pb::ProtectionRow) -> Result<Self, InvalidMessage> {
@@ -150,6 +142,7 @@ impl Row for VolumeProtection {
             deployment: parse("deployment", &m.deployment)?,
             policy: from_json("policy", &m.policy)?,
             writers: writers.collect::<Result<_, _>>()?,
+            alias: m.alias,
             name: m.name,
         })
     }

@@ -10,10 +10,19 @@ use crate::state::VolumeProtection;
 impl Transaction<'_> {
     /// Gives the volumes of a deployment the rules of its active revision. Only an apply does this.
     pub(crate) fn set_protection(&mut self, deployment: &DeploymentName) {
-        for row in self.read_active_protection(deployment) {
+        for mut row in self.read_active_protection(deployment) {
+            let old = self.state.protection(deployment, &row.name);
+            row.alias = old.and_then(|old| old.alias.clone());
             self.put_protection(row);
         }
         self.tidy_protection(deployment);
+    }
+
+    /// Records that a volume of the active revision stands for a `name` in the compose file.
+    pub(crate) fn set_alias(&mut self, deployment: &DeploymentName, name: &str, alias: &str) {
+        if let Some(row) = self.state.protection(deployment, name) {
+            self.put_protection(VolumeProtection { alias: Some(alias.to_owned()), ..row.clone() });
+        }
     }
 
     /// Stores the rules that volumes have only from their active revision, before that changes.

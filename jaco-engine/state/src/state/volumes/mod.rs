@@ -40,20 +40,9 @@ pub struct VolumeRecord {
     pub condition: StorageCondition,
     /// The way in which its data is deleted, once that was requested.
     pub disposal: Disposal,
-    /// The relation between its name and the compose file.
-    pub binding: VolumeBinding,
-}
-
-/// The relation between the name of a volume and the compose file. Its id is what counts.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub enum VolumeBinding {
-    /// The name follows from the file.
-    #[default]
-    Declared,
-    /// A transfer has filled the volume before any file has mounted it, and had to guess the name.
-    Provisional,
-    /// The guess was wrong, and the volume stands for this `name` in the file.
-    Alias(String),
+    /// True if it was filled or found while no manifest mounted it. The next apply then goes by its
+    /// id, whatever `name` the compose file has.
+    pub is_provisional: bool,
 }
 
 /// The way in which the data of a volume is deleted.
@@ -151,7 +140,7 @@ impl From<Volume> for VolumeRecord {
             is_marked: false,
             condition: StorageCondition::Present,
             disposal: Disposal::default(),
-            binding: VolumeBinding::Declared,
+            is_provisional: false,
         }
     }
 }

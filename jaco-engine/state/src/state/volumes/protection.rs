@@ -21,6 +21,9 @@ pub(crate) struct VolumeProtection {
     pub(crate) policy: CopyPolicy,
     /// The services that wrote to it. They group its backups after their deployment is deleted.
     pub(crate) writers: BTreeSet<ServiceName>,
+    /// The `name` in the compose file for which it stands, if it had data before that was known.
+    /// The volume's own row cannot keep this, because it leaves the cluster with its node.
+    pub(crate) alias: Option<String>,
 }
 
 impl VolumeProtection {
@@ -45,6 +48,7 @@ impl VolumeProtection {
             name: name.to_owned(),
             policy: find_policy(revision, name).cloned().unwrap_or_default(),
             writers: writers.map(|(service, _)| service.clone()).collect(),
+            alias: None,
         })
     }
 }
@@ -64,6 +68,14 @@ impl State {
         name: &str,
     ) -> Option<&VolumeProtection> {
         self.protections.find(&(owner.clone(), name.to_owned())).map(|row| &**row)
+    }
+
+    /// Returns the name of the volume that stands for a `name` in the compose file of a deployment.
+    pub fn resolve_alias(&self, owner: &DeploymentName, alias: &str) -> Option<&str> {
+        let mut rows = self.protections.iter().map(|(_, row)| row);
+        let row =
+            rows.find(|row| row.deployment == *owner && row.alias.as_deref() == Some(alias))?;
+        Some(&row.name)
     }
 
     /// Returns the policy that its owner has set for a volume, without the cluster's defaults.

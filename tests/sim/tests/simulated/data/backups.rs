@@ -179,6 +179,56 @@ async fn a_volume_that_is_restored_before_the_apply_is_mounted_whatever_its_name
     assert_eq!(shop.read("shop/data"), "rows");
 }
 
+/// Returns a database that was imported before its compose file gave the volume a `name`, and that
+/// file. The volume has a backup.
+async fn with_renamed_import() -> (Shop, Value) {
+    let shop = Shop::start().await;
+    let imported = archive(&[("file", "imported")]);
+    shop.finish(shop.import("shop/data", imported, &ImportOptions::new()).await).await;
+
+    let mut compose = database(&["data"]);
+    compose["volumes"]["data"] = json!({"name": "pgdata"});
+    shop.apply(&compose, &json!({})).await;
+    shop.back_up("shop/data").await;
+    (shop, compose)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_still_stands_for_its_name_after_the_loss_of_its_node() {
+    let (mut shop, compose) = with_renamed_import().await;
+    let node = shop.node_of("shop/data");
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.restore("shop/data").await;
+
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/data"), "imported");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_still_stands_for_its_name_when_its_host_outlives_the_deployment() {
+    let (mut shop, compose) = with_renamed_import().await;
+    let node = shop.node_of("shop/data");
+    shop.delete(false).await;
+    shop.lose(&node).await;
+    shop.give_up(&node).await;
+    shop.join(&node).await;
+    shop.settle().await;
+
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/data"), "imported");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_still_stands_for_its_name_under_another_key() {
+    let (shop, _) = with_renamed_import().await;
+
+    let mut compose = database(&["files"]);
+    compose["volumes"]["files"] = json!({"name": "pgdata"});
+    shop.apply(&compose, &json!({})).await;
+    assert_eq!(shop.read("shop/files"), "imported");
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_node_with_the_newest_backup_leaves_once_there_is_another() {
     let shop = Shop::with(&database(&["data"]), &json!({"data": {"backup": "@daily"}})).await;

@@ -25,8 +25,8 @@ use crate::{
     },
     scheduler::transfers::refuse_target,
     state::{
-        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeBinding,
-        VolumeRecord, is_host_path, unbind_from_paths,
+        ReplicaVolume, State, StorageCondition, StoredRevision, Transaction, VolumeRecord,
+        is_host_path, unbind_from_paths,
     },
 };
 
@@ -359,9 +359,7 @@ fn describe_new_volume(state: &State, volume: &VolumeRef, node: NodeId) -> Volum
     let mut record = VolumeRecord::new(&volume.name, node, &volume.deployment, false);
     record.key = key.to_owned();
 
-    if state.supports(Feature::DataLineage) && state.volume_users(&record).next().is_none() {
-        record.binding = VolumeBinding::Provisional;
-    }
+    record.is_provisional = records::is_unclaimed(state, &record);
     record
 }
 
