@@ -15,7 +15,7 @@ use crate::{
     assignment::trash_to_fill,
     command::{Command, RemoveCopy, StartTransfer},
     scheduler::transfers::plan_upkeep,
-    state::{State, Tombstone, VolumeRecord},
+    state::{State, Tombstone, VolumeRecord, misses_volume},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -77,8 +77,28 @@ struct TrashUpkeep {
     measured_at: Option<Instant>,
 }
 
-/// The volumes that this process has examined, each with the lineage and the mark of its row.
-type ExaminedVolumes = BTreeSet<(String, String, bool)>;
+/// What the state says about a volume. Each change calls for another look at its storage.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ExaminationTrigger {
+    name: String,
+    lineage: String,
+    is_marked: bool,
+    /// True if a replica that mounts it misses some volume. The agent looks before each start.
+    is_suspect: bool,
+}
+
+impl ExaminationTrigger {
+    fn from_state(state: &State, record: &VolumeRecord) -> Self {
+        let name = record.volume.name.clone();
+        let is_suspect = state
+            .replicas_on(record.volume.node)
+            .any(|replica| misses_volume(replica) && state.mounts_volume(replica, &name));
+        Self { name, lineage: record.data_lineage().id, is_marked: record.is_marked, is_suspect }
+    }
+}
+
+/// The volumes that this process has examined.
+type ExaminedVolumes = BTreeSet<ExaminationTrigger>;
 
 impl NodeTransfers {
     /// Runs until the state machine stops, or this node is no longer a member.
@@ -132,9 +152,7 @@ impl NodeTransfers {
 
     /// Examines the volumes whose rows are new to this process. Returns false if that has failed.
     async fn examine_changed(&self, state: &State, examined: &mut ExaminedVolumes) -> bool {
-        let describe = |record: &VolumeRecord| {
-            (record.volume.name.clone(), record.data_lineage().id, record.is_marked)
-        };
+        let describe = |record: &VolumeRecord| ExaminationTrigger::from_state(state, record);
         let current: ExaminedVolumes =
             self.list_examinable(state).into_iter().map(describe).collect();
 

@@ -70,8 +70,8 @@ pub use volumes::copies::Tombstone;
 pub use volumes::instant::InstantGroup;
 pub use volumes::of_replicas::ReplicaVolume;
 pub(crate) use volumes::protection::VolumeProtection;
-pub use volumes::transfers::DataGroup;
 pub(crate) use volumes::transfers::unbind_from_paths;
+pub use volumes::transfers::{DataGroup, misses_volume};
 pub use volumes::{DataLoss, Disposal, StorageCondition, VolumeRecord};
 pub use volumes::{ServiceInForce, host_path_name, is_host_path, key_in_revision};
 

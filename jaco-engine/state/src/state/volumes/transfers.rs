@@ -229,11 +229,13 @@ impl State {
         let waits = |replica: &Arc<Replica>| {
             let has_data = self.service_of_replica(replica).is_some_and(|s| s.schedule.has_data());
             let is_stranded = has_data && is_cut_off(self, replica.node);
-            let misses_volume = missing.iter().any(|record| {
+            let mounts_missing = missing.iter().any(|record| {
                 record.volume.node == replica.node
                     && self.mounts_volume(replica, &record.volume.name)
             });
-            let lacks_data = misses_volume || self.find_awaited_volume(replica).is_some();
+            let lacks_data = mounts_missing
+                || misses_volume(replica)
+                || self.find_awaited_volume(replica).is_some();
 
             let has_work = replica.intent == Intent::Run && !replica.has_ended();
             has_work && (is_stranded || lacks_data)
@@ -291,6 +293,13 @@ impl State {
                 || (other.started_at, &other.id) < (transfer.started_at, &transfer.id)
         })
     }
+}
+
+/// Returns whether the node of a replica has reported that a volume or a host path of it is gone.
+#[must_use]
+pub fn misses_volume(replica: &Replica) -> bool {
+    let reason = replica.observed.reason.as_ref();
+    reason.is_some_and(|reason| reason.code == Some(ErrorCode::VolumeMissing))
 }
 
 /// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.

@@ -204,6 +204,41 @@ async fn a_namesake_is_noticed_although_its_node_failed_right_after_an_installat
     }
 }
 
+/// Returns a database whose volume was replaced while it was stopped, and whose rollout waits.
+/// Only its replica has noticed, because no transfer has looked at the volume since.
+async fn with_unexamined_namesake() -> Shop {
+    let compose = database(&["data", "wal"]);
+    let volumes = json!({"data": {"copy": "1h"}});
+    let mut shop = Shop::with(&compose, &volumes).await;
+    shop.write("shop/data", "copied");
+    shop.skip(Duration::from_hours(2)).await;
+    let host = shop.locate("shop/data").0;
+    shop.client().stop(&name("shop")).await.unwrap();
+    shop.settle().await;
+
+    replace_with_namesake(&shop, host).await;
+    begin_update(&shop, compose, &volumes).await;
+    sleep(Duration::from_secs(5)).await;
+    shop
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_import_does_not_wait_for_a_rollout_that_has_found_a_namesake_of_another_volume() {
+    let shop = with_unexamined_namesake().await;
+
+    let files = archive(&[("file", "imported")]);
+    let started = shop.import("shop/wal", files, &ImportOptions::new()).await;
+    started.unwrap().wait_at_most(Duration::from_secs(20)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_copy_of_a_volume_can_be_promoted_as_soon_as_its_replica_suggests_that() {
+    let shop = with_unexamined_namesake().await;
+
+    shop.finish(shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;
+    assert_eq!(shop.read("shop/data"), "copied");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_volume_that_was_created_again_on_the_host_does_not_overwrite_its_copy() {
     let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
