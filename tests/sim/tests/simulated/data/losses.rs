@@ -205,8 +205,8 @@ async fn a_namesake_is_noticed_although_its_node_failed_right_after_an_installat
 }
 
 /// Returns a database whose volume was replaced while it was stopped, and whose rollout waits.
-/// Only its replica has noticed, because no transfer has looked at the volume since.
-async fn with_unexamined_namesake() -> Shop {
+/// No transfer has looked at the volume since, so only its replica can have told the node.
+async fn with_reported_namesake() -> Shop {
     let compose = database(&["data", "wal"]);
     let volumes = json!({"data": {"copy": "1h"}});
     let mut shop = Shop::with(&compose, &volumes).await;
@@ -218,13 +218,16 @@ async fn with_unexamined_namesake() -> Shop {
 
     replace_with_namesake(&shop, host).await;
     begin_update(&shop, compose, &volumes).await;
-    sleep(Duration::from_secs(5)).await;
+    shop.wait_until("the examination", |state| {
+        state.used_volume("jaco_shop_data").is_some_and(|record| !record.has_data())
+    })
+    .await;
     shop
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_import_does_not_wait_for_a_rollout_that_has_found_a_namesake_of_another_volume() {
-    let shop = with_unexamined_namesake().await;
+    let shop = with_reported_namesake().await;
 
     let files = archive(&[("file", "imported")]);
     let started = shop.import("shop/wal", files, &ImportOptions::new()).await;
@@ -232,8 +235,8 @@ async fn an_import_does_not_wait_for_a_rollout_that_has_found_a_namesake_of_anot
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_copy_of_a_volume_can_be_promoted_as_soon_as_its_replica_suggests_that() {
-    let shop = with_unexamined_namesake().await;
+async fn the_copy_of_a_volume_can_be_promoted_once_its_replica_has_missed_it() {
+    let shop = with_reported_namesake().await;
 
     shop.finish(shop.volume("shop/data").start_promotion(&PromoteOptions::new()).await).await;
     assert_eq!(shop.read("shop/data"), "copied");
