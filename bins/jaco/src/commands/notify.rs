@@ -56,7 +56,7 @@ pub struct AddTargetArgs {
     /// Publish to a topic of ntfy.
     #[arg(long, value_name = "URL", group = "kind")]
     ntfy: Option<String>,
-    /// Request this URL every minute, so that another service notices if the cluster is gone.
+    /// Request this URL every 30 seconds, so that another service notices if the cluster is gone.
     #[arg(long, value_name = "URL", group = "kind")]
     heartbeat: Option<String>,
     /// Send e-mail to these addresses, separated by commas.

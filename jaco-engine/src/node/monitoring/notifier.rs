@@ -19,7 +19,8 @@ use crate::{
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Chat services accept about one message per second.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(1);
-const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
+/// Services that expect a request each minute allow no delay, for example by an election.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 

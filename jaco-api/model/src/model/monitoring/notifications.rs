@@ -21,7 +21,7 @@ named_enum! {
         Ntfy = "ntfy",
         /// E-mail through an SMTP server.
         Email = "email",
-        /// A GET request every minute, instead of messages.
+        /// A GET request every 30 seconds, instead of messages.
         Heartbeat = "heartbeat",
     }
 }
