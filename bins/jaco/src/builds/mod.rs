@@ -87,7 +87,9 @@ pub(crate) async fn provide_images(
     client.resolve(manifest).await?;
     // Podman does not report its platform in the same way, so it always gets `--platform`.
     let platforms = platforms(client).await?;
-    let own = docker::platform().await.ok();
+    // With this variable, the engine builds for another platform than its own unless it is told.
+    let has_other_default = std::env::var_os("DOCKER_DEFAULT_PLATFORM").is_some();
+    let own = if has_other_default { None } else { docker::platform().await.ok() };
     let prepare = |build| Ok((choose_platform(build, &platforms)?, read_secrets(build, manifest)?));
     let prepared = builds.iter().map(prepare).collect::<Result<Vec<_>, Error>>()?;
     for (build, (platform, secrets)) in builds.iter().zip(prepared) {

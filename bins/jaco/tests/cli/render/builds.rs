@@ -106,3 +106,16 @@ async fn an_included_service_is_built_in_its_own_directory() {
     laptop.write("api/compose.yaml", "services: {web: {build: {target: release}}}");
     laptop.check("jaco apply --build", 0, "/shop/api/Dockerfile ").await;
 }
+
+#[tokio::test]
+async fn the_default_platform_of_the_laptop_does_not_decide_what_is_built() {
+    let laptop = Laptop::with_compose(WEB);
+    laptop.fake.edit(|t| {
+        let node = t.nodes[0].node.as_mut().unwrap();
+        node.facts.get_or_insert_default().platform = "linux/amd64".to_owned();
+    });
+
+    let line = "DOCKER_DEFAULT_PLATFORM=linux/arm64 jaco diff --build";
+    laptop.check(line, 0, "linux/amd64").await;
+    assert!(!laptop.check("jaco diff --build", 0, "Building").await.contains("--platform"));
+}
