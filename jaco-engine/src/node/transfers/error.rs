@@ -1,5 +1,7 @@
 //! The errors of transfers. The place where one arises decides whether another attempt can help.
 
+use std::io;
+
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::NodeName,
@@ -55,6 +57,11 @@ impl TransferError {
         match error {
             CopyError::Busy | CopyError::Cancelled => Self::retry(ErrorCode::Conflict, message),
             _ if error.is_disk_full() => Self::Fail(ApiError::new(ErrorCode::DiskFull, message)),
+            _ if is_read_only(&error) => Self::fail(format!(
+                "{message}; the daemon must be able to write to the volumes of the container \
+                 engine and to the target: under systemd, add their directories to \
+                 `ReadWritePaths`"
+            )),
             _ => Self::fail(message),
         }
     }
@@ -68,6 +75,11 @@ impl TransferError {
         let (Self::Retry(error) | Self::Fail(error)) = self;
         &error.message
     }
+}
+
+fn is_read_only(error: &CopyError) -> bool {
+    let (CopyError::File { source, .. } | CopyError::Io(source)) = error else { return false };
+    source.kind() == io::ErrorKind::ReadOnlyFilesystem
 }
 
 impl From<TransferError> for ApiError {
@@ -100,8 +112,6 @@ impl From<MalformedTransfer> for TransferError {
 
 #[cfg(test)]
 mod tests {
-    use std::io;
-
     use super::*;
 
     #[test]
@@ -120,6 +130,16 @@ mod tests {
         for (error, is_retried) in cases {
             assert_eq!(matches!(error, TransferError::Retry(_)), is_retried, "{error}");
             assert_eq!(TransferError::from_peer(error.clone().into()), error);
+        }
+    }
+
+    #[test]
+    fn a_read_only_directory_is_reported_with_its_remedy() {
+        let cause = || io::Error::from(io::ErrorKind::ReadOnlyFilesystem);
+        let of_file = CopyError::File { path: "./table".to_owned(), source: cause() };
+        for error in [of_file, CopyError::Io(cause())] {
+            let error = TransferError::from_copy(&"b".parse().unwrap(), error);
+            assert!(error.message().contains("`ReadWritePaths`"), "{error}");
         }
     }
 
