@@ -33,6 +33,7 @@ mod networks;
 mod node;
 mod notifications;
 mod ports;
+mod protection;
 mod retry;
 mod routes;
 mod ssh;
@@ -84,6 +85,7 @@ pub use manifest::{
 };
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
+pub use protection::ProtectOptions;
 pub use ssh::{InvalidSshDestination, SshDestination};
 pub use status_view::StatusView;
 pub use tasks::{CreatedTask, TaskOptions};

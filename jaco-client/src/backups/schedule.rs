@@ -37,14 +37,16 @@ pub struct ScheduledBackup {
     pub location: String,
 }
 
+impl From<pb::ScheduledBackup> for ScheduledBackup {
+    fn from(message: pb::ScheduledBackup) -> Self {
+        let pb::ScheduledBackup { taken_at, index, bytes, location, .. } = message;
+        Self { taken_at: Timestamp(taken_at), index, bytes, location }
+    }
+}
+
 impl From<pb::BackupStatusResponse> for BackupScheduleStatus {
     fn from(message: pb::BackupStatusResponse) -> Self {
-        let last = message.last.map(|last| ScheduledBackup {
-            taken_at: Timestamp(last.taken_at),
-            index: last.index,
-            bytes: last.bytes,
-            location: last.location,
-        });
+        let last = message.last.map(Into::into);
         Self { last, failure: message.failure, next: message.next.map(Timestamp) }
     }
 }

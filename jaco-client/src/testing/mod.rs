@@ -14,6 +14,7 @@ mod members;
 mod modes;
 mod monitoring;
 mod networks;
+mod protection;
 mod recovery;
 mod serve;
 #[cfg(feature = "tls")]

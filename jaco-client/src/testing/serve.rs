@@ -11,11 +11,11 @@ use jaco_api::pb::{
     files_server::FilesServer, images_server::ImagesServer, logs_server::LogsServer,
     monitoring_server::MonitoringServer, networks_server::NetworksServer,
     nodes_server::NodesServer, notifications_server::NotificationsServer,
-    registries_server::RegistriesServer, resources_server::ResourcesServer,
-    routes_server::RoutesServer, tasks_server::TasksServer, token_server::TokenServer,
-    transfer_progress_server::TransferProgressServer, upgrades_server::UpgradesServer,
-    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
-    watch_server::WatchServer,
+    protection_server::ProtectionServer, registries_server::RegistriesServer,
+    resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
+    token_server::TokenServer, transfer_progress_server::TransferProgressServer,
+    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
+    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -34,6 +34,7 @@ impl FakeCluster {
             .add_service(WatchServer::new(self.clone()))
             .add_service(LogsServer::new(self.clone()))
             .add_service(VolumeTransfersServer::new(self.clone()))
+            .add_service(ProtectionServer::new(self.clone()))
             .add_service(VolumeRecoveryServer::new(self.clone()))
             .add_service(TransferProgressServer::new(self.clone()))
             .add_service(MonitoringServer::new(self.clone()))

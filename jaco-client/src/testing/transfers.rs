@@ -33,6 +33,8 @@ pub struct TransferTables {
     pub backups: Vec<pb::VolumeBackup>,
     /// The gaps in the protection of volumes.
     pub gaps: Vec<pb::ProtectionGap>,
+    /// What the loss of hosts would cost. Without it, the cluster responds like one of 0.1.2.
+    pub exposure: Option<pb::Exposure>,
     /// The content of volumes as tar archives or dumps, by id.
     pub archives: BTreeMap<String, Vec<u8>>,
     /// Leaves new transfers queued, until the test sets their phase or they are cancelled. Their

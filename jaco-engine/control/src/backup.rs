@@ -3,6 +3,7 @@
 //! In: one state, the data keys, and the files of manifests on this node. Out: an archive from which `jaco restore`
 //! creates the cluster again. Only a recovery key opens it, and writing it needs none.
 
+pub(crate) mod exposure;
 pub mod schedule;
 
 use std::{fmt, io::Write, sync::Arc};

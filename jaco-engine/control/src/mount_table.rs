@@ -13,6 +13,9 @@ use std::{
 /// Beginning of the name of the directory that systemd mounts at `/tmp` and `/var/tmp` for
 /// `PrivateTmp=yes`.
 const PRIVATE_TMP_PREFIX: &str = "/systemd-private-";
+/// The file systems whose data is on another machine.
+const NETWORK_FILE_SYSTEMS: [&str; 6] =
+    ["nfs", "nfs4", "cifs", "smb3", "fuse.sshfs", "fuse.rclone"];
 
 /// The reason why a path cannot store files that must outlive the daemon.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,6 +43,7 @@ pub struct MountTable(Vec<MountEntry>);
 struct MountEntry {
     mount_point: PathBuf,
     restriction: Option<PathRestriction>,
+    is_on_network: bool,
 }
 
 impl MountTable {
@@ -60,10 +64,21 @@ impl MountTable {
     /// so it may block.
     #[must_use]
     pub fn find_restriction(&self, path: &Path) -> Option<PathRestriction> {
+        self.find_mount(path)?.restriction
+    }
+
+    /// Returns whether an absolute path is on a file server, so that it outlives this host. It may
+    /// block in the same way.
+    #[must_use]
+    pub fn is_on_network(&self, path: &Path) -> bool {
+        self.find_mount(path).is_some_and(|mount| mount.is_on_network)
+    }
+
+    fn find_mount(&self, path: &Path) -> Option<&MountEntry> {
         let path = resolve_links(path);
         let above = self.0.iter().filter(|entry| path.starts_with(&entry.mount_point));
         // Of several mounts at the same point, this returns the last, which covers the others.
-        above.max_by_key(|entry| entry.mount_point.as_os_str().len())?.restriction
+        above.max_by_key(|entry| entry.mount_point.as_os_str().len())
     }
 }
 
@@ -74,7 +89,8 @@ fn parse_entry(line: &str) -> Option<MountEntry> {
     };
     let mount_point = unescape_path(mount_point);
 
-    let is_memory = matches!(file_system.split(' ').next(), Some("tmpfs" | "devtmpfs" | "ramfs"));
+    let kind = file_system.split(' ').next().unwrap_or_default();
+    let is_memory = matches!(kind, "tmpfs" | "devtmpfs" | "ramfs");
     let restriction = if root.contains(PRIVATE_TMP_PREFIX) {
         Some(PathRestriction::PrivateTmp)
     } else if is_memory && (mount_point.starts_with("/run") || mount_point.starts_with("/dev")) {
@@ -85,7 +101,8 @@ fn parse_entry(line: &str) -> Option<MountEntry> {
     } else {
         None
     };
-    Some(MountEntry { mount_point, restriction })
+    let is_on_network = NETWORK_FILE_SYSTEMS.contains(&kind);
+    Some(MountEntry { mount_point, restriction, is_on_network })
 }
 
 /// Reverses the kernel's escapes. The backslash comes last, because it could begin another one.

@@ -12,6 +12,7 @@ mod enums;
 #[cfg(feature = "grpc")]
 mod error;
 mod exec;
+mod exposure;
 mod file;
 mod images;
 mod mesh;

@@ -5,7 +5,9 @@ use super::{
     transfer::{read_lineages, write_lineages},
 };
 use crate::{
-    model::{BackedUpVolume, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus},
+    model::{
+        BackedUpVolume, BackupCoverage, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus,
+    },
     pb,
 };
 
@@ -24,6 +26,7 @@ impl From<VolumeBackup> for pb::VolumeBackup {
             manual: v.is_manual,
             kept: v.is_kept,
             damaged: v.is_damaged,
+            on_network: v.is_on_network,
             sequence: v.sequence,
             node: v.node.map(|node| node.to_string()),
         }
@@ -46,6 +49,7 @@ impl TryFrom<pb::VolumeBackup> for VolumeBackup {
             is_manual: m.manual,
             is_kept: m.kept,
             is_damaged: m.damaged,
+            is_on_network: m.on_network,
             sequence: m.sequence,
             node: m.node.map(|node| parse("node", &node)).transpose()?,
         })
@@ -78,6 +82,12 @@ impl From<VolumeBackupStatus> for pb::VolumeBackupStatus {
             warning: v.warning,
             awaited_by: v.awaited_by,
             lineage: v.lineage.map(Into::into),
+            repository: v.repository,
+            dump: v.is_dump,
+            on_network: v.is_on_network,
+            coverage: v
+                .coverage
+                .map(|own| pb::BackupCoverage { lineage: own.lineage, taken_at: own.taken_at.0 }),
         }
     }
 }
@@ -96,6 +106,13 @@ impl TryFrom<pb::VolumeBackupStatus> for VolumeBackupStatus {
             warning: m.warning,
             awaited_by: m.awaited_by,
             lineage: m.lineage.map(TryInto::try_into).transpose()?,
+            repository: m.repository,
+            is_dump: m.dump,
+            is_on_network: m.on_network,
+            coverage: m.coverage.map(|own| BackupCoverage {
+                lineage: own.lineage,
+                taken_at: Timestamp(own.taken_at),
+            }),
         })
     }
 }

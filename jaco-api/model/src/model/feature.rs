@@ -92,6 +92,8 @@ features! {
         DataLineage,
         /// The cluster has a setting for the downloads from buckets.
         DownloadBudget,
+        /// The state records where backups are and which data they cover, and nodes test new targets.
+        Exposure,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

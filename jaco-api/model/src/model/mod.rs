@@ -178,10 +178,15 @@ pub(crate) use version::is_short_commit;
 pub use version::{NodeVersion, release_numbers};
 pub use virtual_address::{VirtualAddress, VirtualAddressKey};
 pub use volumes::backup::{
-    BackedUpVolume, BackupChange, ProtectionGap, VolumeBackup, VolumeBackupList, VolumeBackupStatus,
+    BackedUpVolume, BackupChange, BackupCoverage, ProtectionGap, VolumeBackup, VolumeBackupList,
+    VolumeBackupStatus,
 };
 pub use volumes::copy_policy::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
+};
+pub use volumes::exposure::{
+    ClusterExposure, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, RecoveryPoint,
+    RecoverySource, VolumeExposure,
 };
 pub use volumes::ids::{CopyId, TransferId, VolumeBackupId, VolumeId};
 pub use volumes::lineage::{Lineage, Lineages};

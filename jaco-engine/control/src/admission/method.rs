@@ -46,6 +46,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.VolumeTransfers", "ListBackups")
         | ("jaco.v1.TransferProgress", "Watch")
         | ("jaco.v1.VolumeRecovery", "ListTrash")
+        | ("jaco.v1.Protection", "Assess")
         | ("jaco.v1.Monitoring", "Problems" | "Explain" | "History" | "Identify")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")
@@ -76,6 +77,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Certs", "Import" | "Renew" | "Remove")
         | ("jaco.v1.Registries", "Login" | "Logout" | "List")
         | ("jaco.v1.VolumeTransfers", "TestTargets")
+        | ("jaco.v1.Protection", "TryTarget" | "BackUpCluster")
         | ("jaco.v1.VolumeRecovery", "PurgeDeployment" | "PurgeVolume")
         | ("jaco.v1.Token", "Issue" | "Revoke") => of(Need::Operator(Role::Admin)),
         ("jaco.v1.Internal" | "jaco.v1.Raft" | "jaco.v1.Relay", _) => of(Need::Member),

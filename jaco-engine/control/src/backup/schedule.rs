@@ -21,12 +21,15 @@ const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_secs(600);
 
 /// Returns the command that records a backup in the audit log.
 pub(crate) fn record(backup: &ScheduledBackup) -> RecordAudit {
-    let facts = payload([
+    let mut facts = payload([
         ("location", backup.location.clone()),
         ("bytes", backup.bytes.to_string()),
         ("index", backup.index.to_string()),
         ("taken_at", Timestamp(backup.taken_at).to_string()),
     ]);
+    if backup.on_network {
+        facts.insert("on_network".to_owned(), "true".to_owned());
+    }
     RecordAudit { kind: AuditKind::BackupTaken, payload: facts }
 }
 
@@ -38,6 +41,7 @@ fn read_record(event: &AuditEvent) -> Option<ScheduledBackup> {
         bytes: fact("bytes")?.parse().ok()?,
         index: fact("index")?.parse().ok()?,
         taken_at: fact("taken_at")?.parse::<Timestamp>().ok()?.0,
+        on_network: fact("on_network").is_some(),
     })
 }
 
@@ -53,6 +57,8 @@ pub(crate) struct ScheduleProgress {
     sequence: u64,
     /// Time of the last backup, or of the last change of the schedule or the last restoration if that was later.
     done_until: Option<Timestamp>,
+    /// True if the target has changed since then, and so lacks a backup.
+    has_new_target: bool,
 }
 
 impl ScheduleProgress {
@@ -73,13 +79,18 @@ impl ScheduleProgress {
     pub(crate) fn update(&mut self, state: &State) {
         for event in state.audit_after(self.sequence) {
             self.sequence = event.sequence;
-            let is_schedule = event.kind == AuditKind::SettingsChanged
-                && event.payload.get("key").is_some_and(|key| key == "backup_schedule");
+            let sets = |setting: &str| {
+                event.kind == AuditKind::SettingsChanged
+                    && event.payload.get("key").is_some_and(|key| key == setting)
+            };
+            let is_schedule = sets("backup_schedule");
             // A restored cluster makes up for no missed backup. So an operator who only looks into a copy can turn its
             // schedule off before it writes to the target of the real cluster.
             let is_restoration = event.kind == AuditKind::RestoreCompleted;
             let backup = read_record(event).map(|backup| Timestamp(backup.taken_at));
             let done_until = if is_schedule || is_restoration { Some(event.at) } else { backup };
+            self.has_new_target =
+                sets("backup_target") || (self.has_new_target && done_until.is_none());
             self.done_until = done_until.or(self.done_until);
         }
     }
@@ -92,6 +103,10 @@ impl ScheduleProgress {
         now: Timestamp,
     ) -> Option<Timestamp> {
         let table = Timetable::of(&CronSchedule::new(settings.schedule.as_deref()?))?;
+        if self.has_new_target {
+            return Some(now);
+        }
+
         let is_plausible = |time: &Timestamp| time.since(now) <= MAX_CLOCK_DIFFERENCE;
         let Some(done_until) = self.done_until.filter(is_plausible) else { return Some(now) };
         let missed = table.latest(now).filter(|time| *time > done_until);
@@ -163,7 +178,7 @@ mod tests {
 
     fn backup(taken_at: u64) -> ScheduledBackup {
         let location = "a:/var/backups/jaco/x.tar.gz".to_owned();
-        ScheduledBackup { taken_at, index: 7, bytes: 41_279, location }
+        ScheduledBackup { taken_at, index: 7, bytes: 41_279, location, on_network: false }
     }
 
     fn next(world: &World, now: u64) -> u64 {
@@ -186,6 +201,18 @@ mod tests {
         // The clock of the next leader is some seconds behind.
         world.command(Command::RecordAudit(record(&backup(50 * MINUTE + 3))));
         assert_eq!(next(&world, 50 * MINUTE - 3_000), 60 * MINUTE);
+    }
+
+    #[test]
+    fn a_new_target_gets_a_backup_at_once() {
+        let mut world = world("@daily");
+        let key = "backup_target".to_owned();
+        let value = "/mnt/backups".to_owned();
+        world.command(Command::SetSetting(SetSetting { key, value }));
+        assert_eq!(next(&world, 17 * MINUTE), 17 * MINUTE);
+
+        world.command(Command::RecordAudit(record(&backup(17 * MINUTE))));
+        assert_eq!(next(&world, 18 * MINUTE), 24 * 60 * MINUTE);
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub use transport::server::{Server, client};
 pub use transport::unix::{SocketError, UnixSocket};
 pub use upgrades::{OwnUpgrade, UpgradeChange};
 pub use volumes::data::{
-    BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
+    BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
     chunks::{VolumeStreamItem, interrupt_chunks, poll_in_background, require_end},
     reach_volume_data,
 };

@@ -48,6 +48,11 @@ pub(crate) enum CredentialsError {
          one AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in UTF-8"
     )]
     Invalid(FileName),
+    #[error(
+        "the access key is not of the form <access key>:<secret key>, and has not both \
+         AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+    )]
+    InvalidProposal,
     #[error("the access key of the store cannot be decrypted")]
     Seal(#[from] seal::SealError),
 }
@@ -55,12 +60,16 @@ pub(crate) enum CredentialsError {
 impl BucketTarget {
     pub(super) fn open(
         bucket: &BackupBucket,
+        key: Option<&[u8]>,
         membership: &Membership,
         clock: Arc<dyn Clock>,
         scratch: &Path,
     ) -> Result<Self, TargetError> {
         let state = membership.state.newest();
-        let key = open_access_key(&state, membership)?;
+        let key = match key {
+            Some(given) => AccessKey::parse(given).ok_or(CredentialsError::InvalidProposal)?,
+            None => open_access_key(&state, membership)?,
+        };
         let is_host_style = state.backup_settings().is_host_style;
         let client = BucketClient::new(bucket.clone(), is_host_style, key, move || clock.now())?;
         Ok(Self { client, scratch: scratch.to_owned() })

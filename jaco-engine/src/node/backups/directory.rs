@@ -62,6 +62,10 @@ impl OpenTarget for DirectoryTarget {
         format!("{node}:{}", self.0.join(name).display())
     }
 
+    fn is_on_network(&self) -> bool {
+        MountTable::from_process().is_on_network(&self.0)
+    }
+
     fn into_store(self: Box<Self>, _: StoreUser) -> Arc<dyn BackupStore> {
         Arc::new(DirectoryStore(self.0))
     }

@@ -58,7 +58,8 @@ impl TakeBackup for BackupTargets {
 
         let bytes = target.write(source, &name).await?;
         let location = target.location(self.membership.name.as_str(), &name);
-        Ok(pb::ScheduledBackup { taken_at, index, bytes, location })
+        let on_network = target.is_on_network();
+        Ok(pb::ScheduledBackup { taken_at, index, bytes, location, on_network })
     }
 
     async fn delete_outdated(
@@ -82,6 +83,16 @@ impl TakeBackup for BackupTargets {
 impl BackupTargets {
     /// Opens a target without connecting to it.
     pub(super) fn open(&self, target: &BackupTarget) -> Result<Box<dyn OpenTarget>, TargetError> {
+        self.open_with_key(target, None)
+    }
+
+    /// Does the same, with another access key than the cluster's if one is given.
+    #[cfg_attr(not(feature = "s3"), expect(unused_variables, reason = "only buckets have keys"))]
+    pub(super) fn open_with_key(
+        &self,
+        target: &BackupTarget,
+        key: Option<&[u8]>,
+    ) -> Result<Box<dyn OpenTarget>, TargetError> {
         match target {
             BackupTarget::Directory(path) => {
                 Ok(Box::new(DirectoryTarget::open(path.into(), &self.data_dir)?))
@@ -89,8 +100,13 @@ impl BackupTargets {
             #[cfg(feature = "s3")]
             BackupTarget::Bucket(bucket) => {
                 let clock = Arc::clone(&self.api.clock);
-                let target =
-                    bucket::BucketTarget::open(bucket, &self.membership, clock, &self.data_dir)?;
+                let target = bucket::BucketTarget::open(
+                    bucket,
+                    key,
+                    &self.membership,
+                    clock,
+                    &self.data_dir,
+                )?;
                 Ok(Box::new(target))
             }
             #[cfg(not(feature = "s3"))]

@@ -32,6 +32,11 @@ pub(in crate::node) trait OpenTarget: Send + Sync {
     /// Returns the place of a file: its URL, or its path after the name of this node.
     fn location(&self, node: &str, name: &str) -> String;
 
+    /// Returns whether it is a directory on a network file system.
+    fn is_on_network(&self) -> bool {
+        false
+    }
+
     /// Returns the target as the store of a repository of volume backups.
     fn into_store(self: Box<Self>, user: StoreUser) -> Arc<dyn BackupStore>;
 }

@@ -307,7 +307,7 @@ impl NodeTransfers {
             return Err(TransferError::fail("its backups were turned off"));
         };
         let owner = &first.deployment;
-        self.choose_repository(&mut backup, owner);
+        self.choose_repository(&mut backup, owner)?;
 
         let turn = self.wait_for_repository(owner).await;
         Ok(BackupJob {

@@ -15,9 +15,12 @@ use super::{
     NodeTransfers,
     streams::{join_output, split_into_chunks},
 };
-use crate::rpc::{
-    BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
-    poll_in_background,
+use crate::{
+    control::TakeBackup,
+    rpc::{
+        BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks,
+        VolumeData, poll_in_background,
+    },
 };
 
 #[async_trait]
@@ -110,5 +113,13 @@ impl VolumeData for NodeTransfers {
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {
         Ok(self.try_targets().await?)
+    }
+
+    async fn try_target(&self, proposed: &ProposedTarget) -> Result<(), ApiError> {
+        self.try_proposed(proposed).await
+    }
+
+    fn cluster_backups(&self) -> Option<&dyn TakeBackup> {
+        Some(&self.targets)
     }
 }

@@ -9,7 +9,7 @@ use std::{io, sync::Arc};
 use aws_lc_rs::hmac;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, DeploymentName, VolumeBackup, VolumeBackupList},
+    model::{BackupTarget, DeploymentName, Feature, VolumeBackup, VolumeBackupList},
 };
 use jaco_volumes::{
     Cancellation, CopyError,
@@ -21,7 +21,7 @@ use zeroize::Zeroizing;
 use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store::RemoteStore};
 use crate::{
     node::backups::{OpenTarget, StoreUser},
-    rpc::BackupListQuery,
+    rpc::{BackupListQuery, ProposedTarget},
     seal,
     state::covers,
 };
@@ -115,10 +115,19 @@ impl NodeTransfers {
     }
 
     /// Sets the repository of a new backup.
-    pub(super) fn choose_repository(&self, backup: &mut VolumeBackup, owner: &DeploymentName) {
+    pub(super) fn choose_repository(
+        &self,
+        backup: &mut VolumeBackup,
+        owner: &DeploymentName,
+    ) -> Result<(), TransferError> {
         let name = RepositoryName { owner: owner.clone(), incarnation: self.state().incarnation() };
         let path = format!("{}/{name}", self.membership.cluster);
-        self.locate_backup(backup, &self.name_target().join(&path));
+        let repository = self.name_target().join(&path);
+
+        self.locate_backup(backup, &repository);
+        backup.is_on_network = self.state().supports(Feature::Exposure)
+            && self.open_target(&repository)?.is_on_network();
+        Ok(())
     }
 
     pub(super) fn derive_secret(
@@ -251,6 +260,19 @@ impl NodeTransfers {
             }
         }
         Ok(())
+    }
+
+    /// Tries a target that is not set yet.
+    pub(super) async fn try_proposed(&self, proposed: &ProposedTarget) -> Result<(), ApiError> {
+        let ProposedTarget { target, access_key } = proposed;
+        let opened = self.targets.open_with_key(target, access_key.as_ref().map(|key| &key[..]))?;
+        let store = opened.into_store(StoreUser::Command);
+
+        let tried = spawn_blocking(move || try_store(&*store)).await.map_err(io::Error::other);
+        tried.flatten().map_err(|error| {
+            let message = format!("{} cannot use {target}: {error}", self.api.node);
+            ApiError::new(ErrorCode::BackupFailed, message).with("hint", "no setting has changed")
+        })
     }
 
     /// Tries the targets of the cluster's backups and of the volumes' backups, and returns them.

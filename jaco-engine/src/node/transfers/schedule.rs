@@ -20,6 +20,7 @@ use crate::{
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// The longest wait for a scheduled backup, so that a change of the clock is noticed.
 const MAX_SLEEP_TIME: Duration = Duration::from_secs(30);
 
@@ -108,6 +109,7 @@ impl NodeTransfers {
         let mut swept = None;
         let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
+        let mut copies_checked_at = Instant::now();
         loop {
             // The first backup must know which volumes cannot be copied.
             let seen = states.newest();
@@ -125,6 +127,13 @@ impl NodeTransfers {
             }
             for transfer in upkeep.due_transfers {
                 self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;
+            }
+
+            if copies_checked_at.elapsed() >= COPY_CHECK_INTERVAL {
+                copies_checked_at = Instant::now();
+                if let Err(error) = self.report_vanished(&self.state()).await {
+                    tracing::debug!(%error, "cannot look for the files of standing copies");
+                }
             }
 
             let is_trashed = self.keep_trash(&state, &mut trash).await;

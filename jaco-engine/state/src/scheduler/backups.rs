@@ -1,12 +1,12 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    CronSchedule, Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeRef,
-    VolumeTransfer,
+    CronSchedule, Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind,
+    VolumeBackupStatus, VolumeRef, VolumeTransfer,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
-use crate::state::{State, VolumeRecord};
+use crate::state::{BackupPlace, State, VolumeRecord};
 
 /// Plans the backup of a volume on its node. Unless it is a dump, it includes the volumes that must
 /// be of one instant with it.
@@ -62,7 +62,7 @@ pub fn find_next_backup<'a>(
         .volume_records()
         .filter(|r| r.volume.node == own.id && r.confirmed && !r.volume.removing);
     let scheduled = records.filter_map(|record| {
-        let at = find_next_time(state, &state.volume_ref(record), own, now)?;
+        let at = find_next_time(state, record, own, now)?;
         state.dependants_of_volume(record).next().map(|_| (at, &**record))
     });
     scheduled.min_by_key(|(at, _)| *at)
@@ -70,10 +70,11 @@ pub fn find_next_backup<'a>(
 
 fn find_next_time(
     state: &State,
-    volume: &VolumeRef,
+    record: &VolumeRecord,
     own: &Node,
     now: Timestamp,
 ) -> Option<Timestamp> {
+    let volume = &state.volume_ref(record);
     let policy = state.backup_policy(volume);
     let table = Timetable::of(&CronSchedule::new(policy.schedule?))?;
     if state.is_uncopyable(volume) && !policy.is_dump {
@@ -93,12 +94,14 @@ fn find_next_time(
         return find_first_time(state, volume, own, now);
     };
 
-    // A clock that was ahead must not suspend the backups, and a restored cluster catches up on
-    // none.
+    if status.error.is_none() && has_better_place(state, record, status, own, now) {
+        return Some(now);
+    }
+
+    // A clock that was ahead must not suspend the backups.
     let is_plausible = status.attempted_at.since(now) < MAX_RETRY_DELAY;
     let attempted_at = if is_plausible { status.attempted_at } else { Timestamp(0) };
-    let restored_at = Timestamp(state.incarnation() * 1000);
-    let last = attempted_at.max(restored_at);
+    let last = state.start_of_backup_period(attempted_at);
 
     let scheduled = table.next_after(last);
     if status.error.is_none() {
@@ -106,6 +109,25 @@ fn find_next_time(
     }
     let retry = last.after(MAX_RETRY_DELAY);
     Some(scheduled.map_or(retry, |scheduled| scheduled.min(retry)))
+}
+
+/// Returns whether a backup would now go to a better place than the last one has: to a new target,
+/// or away from the disk to which the volume has moved.
+pub(crate) fn has_better_place(
+    state: &State,
+    record: &VolumeRecord,
+    status: &VolumeBackupStatus,
+    own: &Node,
+    now: Timestamp,
+) -> bool {
+    if status.taken_at.is_none() {
+        return false;
+    }
+    if state.locate_backup(status) != BackupPlace::Target {
+        return true;
+    }
+    status.find_storing_node() == Some(&own.name)
+        && plan_backup(state, record, own, "", now).to != own.name
 }
 
 /// Returns the time of a volume's first backup. It shows immediately whether backups work, but

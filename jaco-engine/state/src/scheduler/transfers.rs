@@ -230,7 +230,7 @@ fn find_deletion_cause(state: &State, copy: &VolumeCopy, now: Timestamp) -> Opti
         return None;
     };
 
-    if state.is_last_copy(copy) || is_in_use(state, copy) {
+    if state.is_last_copy(copy) || state.is_copy_in_use(copy) {
         return None;
     }
     Some(if state.supports(Feature::DataLineage) { cause } else { DeletionCause::Requested })
@@ -245,13 +245,6 @@ fn is_witness(state: &State, copy: &VolumeCopy, node: &Node) -> bool {
     }
 }
 
-fn is_in_use(state: &State, copy: &VolumeCopy) -> bool {
-    state.transfers().any(|transfer| {
-        !transfer.has_ended()
-            && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
-    })
-}
-
 /// Returns the trash that a node deletes next if it is running out of space. There is none while
 /// earlier deletions may still free enough.
 pub fn find_oldest_trash<'a>(state: &'a State, node: &NodeName) -> Option<&'a VolumeCopy> {
@@ -260,7 +253,7 @@ pub fn find_oldest_trash<'a>(state: &'a State, node: &NodeName) -> Option<&'a Vo
     }
 
     let trash = state.copies().filter(|copy| copy.role == CopyRole::Trash && copy.node == *node);
-    trash.filter(|copy| !is_in_use(state, copy)).min_by_key(|copy| copy.expires_at)
+    trash.filter(|copy| !state.is_copy_in_use(copy)).min_by_key(|copy| copy.expires_at)
 }
 
 /// The work that keeps the copies and backups of one node current.

@@ -1,8 +1,8 @@
 //! Describes how well volumes are protected against the loss of their nodes.
 
 use jaco_model::model::{
-    CopyRole, FailoverPolicy, Node, ProtectionGap, Replica, VolumeBackupStatus, VolumeCopy,
-    VolumeRef,
+    CopyRole, ExpectedLoss, FailoverPolicy, Node, ProtectionGap, ProtectionLimit, Replica,
+    VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
 };
 
 use crate::{
@@ -10,52 +10,65 @@ use crate::{
     state::State,
 };
 
-/// Lists the volumes of services that have no protection, failing backups, or a failover that would
-/// not work.
+/// Lists the volumes of services that are less protected than their owner may expect, have failing
+/// backups, or have a failover that would not work.
 #[must_use]
 pub fn protection_gaps(state: &State) -> Vec<ProtectionGap> {
     let mut gaps = Vec::new();
-    for record in state.volume_records() {
-        if record.confirmed && state.dependants_of_volume(record).next().is_some() {
-            gaps.extend(find_gaps(state, &state.volume_ref(record)));
-        }
+    for exposure in state.assess_volumes().iter().filter(|own| !own.services.is_empty()) {
+        gaps.extend(find_gaps(state, exposure));
     }
+    // A global service has its volume on each node.
+    gaps.dedup();
     gaps
 }
 
-fn find_gaps(state: &State, volume: &VolumeRef) -> Vec<ProtectionGap> {
-    if state.is_in_memory(volume) {
-        return Vec::new();
+fn find_gaps(state: &State, exposure: &VolumeExposure) -> Vec<ProtectionGap> {
+    let volume = &exposure.volume;
+    let gap = |problem| ProtectionGap { volume: volume.clone(), problem };
+    let left_out = |reason| format!("copies and backups leave it out, because {reason}");
+
+    match exposure.limit {
+        None | Some(ProtectionLimit::Off) => {}
+        Some(limit @ ProtectionLimit::Uncopyable) => {
+            let remedy = "`backup: off` in jaco.yaml accepts that";
+            return vec![gap(Some(format!("{}; {remedy}", left_out(limit.explain()))))];
+        }
+        // Whoever schedules backups of all volumes expects them to include these.
+        Some(limit @ (ProtectionLimit::GlobalService | ProtectionLimit::HostPath))
+            if state.backup_settings().volume_schedule.is_some() =>
+        {
+            return vec![gap(Some(left_out(limit.explain())))];
+        }
+        Some(_) => return Vec::new(),
     }
 
-    let wants_backups = !state.backup_policy(volume).is_off;
+    let wants_backups = exposure.limit.is_none();
     let status = state.backup_status(&volume.name);
     let copy = find_newest_copy(state, volume);
-
-    let gap = |problem| ProtectionGap { volume: volume.clone(), problem };
     let mut gaps = Vec::new();
 
     if wants_backups && let Some(problem) = status.and_then(describe_backup_problem) {
         gaps.push(gap(Some(problem)));
     }
-
     if let Some(reason) = find_failover_obstacle(state, volume, copy) {
         gaps.push(gap(Some(format!("it cannot fail over: {reason}"))));
     }
-
-    let is_dumped = state.backup_policy(volume).is_dump;
-    if wants_backups && !is_dumped && state.is_uncopyable(volume) {
-        let problem = "copies and backups leave it out, because it is not a directory that its \
-                       node can read; `backup: off` in jaco.yaml accepts that";
-        return vec![gap(Some(problem.to_owned()))];
+    if !wants_backups {
+        return gaps;
     }
 
-    // A gap without a problem says that nothing protects the volume.
     let has_backup = status.is_some_and(|status| status.taken_at.is_some());
-    if wants_backups && !has_backup && copy.is_none() {
+    if !has_backup && copy.is_none() {
+        // A gap without a problem says that nothing protects the volume.
         gaps.push(gap(None));
+    } else if let Some(node) = &exposure.node
+        && exposure.if_node_lost == ExpectedLoss::Everything
+    {
+        gaps.push(gap(Some(format!("no copy or backup of it would survive the loss of {node}"))));
+    } else if exposure.if_all_lost == ExpectedLoss::Everything && state.has_bucket_for_volumes() {
+        gaps.push(gap(Some("the bucket has no backup of it yet".to_owned())));
     }
-
     gaps
 }
 

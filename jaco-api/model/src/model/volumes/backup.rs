@@ -33,6 +33,10 @@ pub struct VolumeBackup {
     pub repository: String,
     /// The node that has this path.
     pub node: Option<NodeName>,
+    /// True if this path is on a network file system, so that it outlives the node.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_on_network: bool,
     /// The lineages of its volumes.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Lineages::is_empty")]
@@ -148,6 +152,31 @@ pub struct VolumeBackupStatus {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<Lineage>,
+    /// The path or the URL of the newest good backup's repository; empty before 0.1.3.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub repository: String,
+    /// True if that backup is a dump.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_dump: bool,
+    /// True if that backup is on a network file system.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_on_network: bool,
+    /// The data that a backup in that repository protects.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub coverage: Option<BackupCoverage>,
+}
+
+/// The data of which a volume has a backup. After a restore, that need not be the newest backup.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupCoverage {
+    /// The id of a lineage that has once had the content of the backup.
+    pub lineage: String,
+    /// The instant of the backup.
+    pub taken_at: Timestamp,
 }
 
 impl VolumeBackupStatus {
@@ -165,7 +194,18 @@ impl VolumeBackupStatus {
             warning: None,
             awaited_by: Vec::new(),
             lineage: None,
+            repository: String::new(),
+            is_dump: false,
+            is_on_network: false,
+            coverage: None,
         }
+    }
+
+    /// Returns the node on whose own disk the newest good backup is.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn find_storing_node(&self) -> Option<&NodeName> {
+        if self.is_on_network { None } else { self.node.as_ref() }
     }
 }
 

@@ -3100,6 +3100,31 @@ pub mod relay_client {
                 .insert(GrpcMethod::new("jaco.v1.Relay", "TestBackupTargets"));
             self.inner.unary(req, path, codec).await
         }
+        /// Does the same for a target that is not set yet.
+        pub async fn try_backup_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TryTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TryTargetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/TryBackupTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "TryBackupTarget"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Marks a backup in its repository, or deletes it.
         pub async fn change_volume_backup(
             &mut self,
@@ -3452,6 +3477,14 @@ pub mod relay_server {
             request: tonic::Request<super::RelayTestTargets>,
         ) -> std::result::Result<
             tonic::Response<super::RelayTestedTargets>,
+            tonic::Status,
+        >;
+        /// Does the same for a target that is not set yet.
+        async fn try_backup_target(
+            &self,
+            request: tonic::Request<super::TryTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TryTargetResponse>,
             tonic::Status,
         >;
         /// Marks a backup in its repository, or deletes it.
@@ -5278,6 +5311,49 @@ pub mod relay_server {
                     };
                     Box::pin(fut)
                 }
+                "/jaco.v1.Relay/TryBackupTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct TryBackupTargetSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::TryTargetRequest>
+                    for TryBackupTargetSvc<T> {
+                        type Response = super::TryTargetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TryTargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::try_backup_target(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TryBackupTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/jaco.v1.Relay/ChangeVolumeBackup" => {
                     #[allow(non_camel_case_types)]
                     struct ChangeVolumeBackupSvc<T: Relay>(pub Arc<T>);
@@ -6719,6 +6795,9 @@ pub struct ReportStore {
     /// The copies that the state lacks.
     #[prost(message, repeated, tag = "3")]
     pub found: ::prost::alloc::vec::Vec<VolumeCopy>,
+    /// The ids of the standing copies whose files are gone.
+    #[prost(string, repeated, tag = "4")]
+    pub vanished: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Stops and removes a one-off task.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -1539,6 +1539,9 @@ pub struct ScheduledBackup {
     /// Directory with the name of the node, or URL.
     #[prost(string, tag = "4")]
     pub location: ::prost::alloc::string::String,
+    /// Since 0.1.3: the directory is on a network file system.
+    #[prost(bool, tag = "5")]
+    pub on_network: bool,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -10970,6 +10973,9 @@ pub struct VolumeBackup {
     /// Its repository lacks some of its data.
     #[prost(bool, tag = "14")]
     pub damaged: bool,
+    /// Its path is on a network file system.
+    #[prost(bool, tag = "15")]
+    pub on_network: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackedUpVolume {
@@ -11002,6 +11008,24 @@ pub struct VolumeBackupStatus {
     pub awaited_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "10")]
     pub lineage: ::core::option::Option<Lineage>,
+    /// Since 0.1.3: the path or the URL of the newest good backup's repository.
+    #[prost(string, tag = "11")]
+    pub repository: ::prost::alloc::string::String,
+    #[prost(bool, tag = "12")]
+    pub dump: bool,
+    #[prost(bool, tag = "13")]
+    pub on_network: bool,
+    #[prost(message, optional, tag = "14")]
+    pub coverage: ::core::option::Option<BackupCoverage>,
+}
+/// The data of which a volume has a backup.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupCoverage {
+    /// The id of its lineage.
+    #[prost(string, tag = "1")]
+    pub lineage: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub taken_at: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProtectionGap {
@@ -12155,6 +12179,515 @@ pub mod transfer_progress_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "jaco.v1.TransferProgress";
     impl<T> tonic::server::NamedService for TransferProgressServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AssessRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Exposure {
+    #[prost(message, repeated, tag = "1")]
+    pub volumes: ::prost::alloc::vec::Vec<VolumeExposure>,
+    #[prost(message, optional, tag = "2")]
+    pub cluster: ::core::option::Option<ClusterExposure>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VolumeExposure {
+    #[prost(message, optional, tag = "1")]
+    pub volume: ::core::option::Option<VolumeRef>,
+    /// Absent for a network volume.
+    #[prost(string, optional, tag = "2")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// As `deployment/service`.
+    #[prost(string, repeated, tag = "3")]
+    pub services: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "4")]
+    pub if_node_lost: ::core::option::Option<ExpectedLoss>,
+    #[prost(message, optional, tag = "5")]
+    pub if_all_lost: ::core::option::Option<ExpectedLoss>,
+    /// `off`, `uncopyable`, `global_service`, `host_path` or `network`; absent if JACO can back it up.
+    #[prost(string, optional, tag = "6")]
+    pub limit: ::core::option::Option<::prost::alloc::string::String>,
+    /// `set_up` or `back_up`.
+    #[prost(string, optional, tag = "7")]
+    pub next_step: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClusterExposure {
+    #[prost(message, optional, tag = "1")]
+    pub if_node_lost: ::core::option::Option<ExpectedLoss>,
+    #[prost(message, optional, tag = "2")]
+    pub if_all_lost: ::core::option::Option<ExpectedLoss>,
+    #[prost(string, optional, tag = "3")]
+    pub next_step: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpectedLoss {
+    /// `nothing`, `since`, `everything` or `unknown`.
+    #[prost(string, tag = "1")]
+    pub extent: ::prost::alloc::string::String,
+    /// Present for `since`.
+    #[prost(message, optional, tag = "2")]
+    pub point: ::core::option::Option<RecoveryPoint>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveryPoint {
+    /// `copy`, `backup` or `dump`.
+    #[prost(string, tag = "1")]
+    pub source: ::prost::alloc::string::String,
+    /// In milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub taken_at: u64,
+    /// The node that stores it; absent if it is outside the cluster.
+    #[prost(string, optional, tag = "3")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TryTargetRequest {
+    /// An absolute directory, or the URL of a bucket.
+    #[prost(string, tag = "1")]
+    pub target: ::prost::alloc::string::String,
+    /// The content of a secret for `backup_credentials`; absent for the one that is set.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub access_key: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TryTargetResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackUpClusterRequest {}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod protection_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct ProtectionClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> ProtectionClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ProtectionClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ProtectionClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Judges the copies and backups that exist.
+        pub async fn assess(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AssessRequest>,
+        ) -> std::result::Result<tonic::Response<super::Exposure>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Protection/Assess",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Protection", "Assess"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes every ready node write, read, list and delete a file at a target that is not set yet.
+        pub async fn try_target(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TryTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TryTargetResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Protection/TryTarget",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Protection", "TryTarget"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Writes a backup of the cluster's state to `backup_target` now.
+        pub async fn back_up_cluster(
+            &mut self,
+            request: impl tonic::IntoRequest<super::BackUpClusterRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScheduledBackup>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Protection/BackUpCluster",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Protection", "BackUpCluster"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(all(feature = "grpc", feature = "node"))]
+pub mod protection_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ProtectionServer.
+    #[async_trait]
+    pub trait Protection: std::marker::Send + std::marker::Sync + 'static {
+        /// Judges the copies and backups that exist.
+        async fn assess(
+            &self,
+            request: tonic::Request<super::AssessRequest>,
+        ) -> std::result::Result<tonic::Response<super::Exposure>, tonic::Status>;
+        /// Makes every ready node write, read, list and delete a file at a target that is not set yet.
+        async fn try_target(
+            &self,
+            request: tonic::Request<super::TryTargetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TryTargetResponse>,
+            tonic::Status,
+        >;
+        /// Writes a backup of the cluster's state to `backup_target` now.
+        async fn back_up_cluster(
+            &self,
+            request: tonic::Request<super::BackUpClusterRequest>,
+        ) -> std::result::Result<tonic::Response<super::ScheduledBackup>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct ProtectionServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ProtectionServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ProtectionServer<T>
+    where
+        T: Protection,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/jaco.v1.Protection/Assess" => {
+                    #[allow(non_camel_case_types)]
+                    struct AssessSvc<T: Protection>(pub Arc<T>);
+                    impl<T: Protection> tonic::server::UnaryService<super::AssessRequest>
+                    for AssessSvc<T> {
+                        type Response = super::Exposure;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AssessRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Protection>::assess(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AssessSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Protection/TryTarget" => {
+                    #[allow(non_camel_case_types)]
+                    struct TryTargetSvc<T: Protection>(pub Arc<T>);
+                    impl<
+                        T: Protection,
+                    > tonic::server::UnaryService<super::TryTargetRequest>
+                    for TryTargetSvc<T> {
+                        type Response = super::TryTargetResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TryTargetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Protection>::try_target(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TryTargetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Protection/BackUpCluster" => {
+                    #[allow(non_camel_case_types)]
+                    struct BackUpClusterSvc<T: Protection>(pub Arc<T>);
+                    impl<
+                        T: Protection,
+                    > tonic::server::UnaryService<super::BackUpClusterRequest>
+                    for BackUpClusterSvc<T> {
+                        type Response = super::ScheduledBackup;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::BackUpClusterRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Protection>::back_up_cluster(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BackUpClusterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ProtectionServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "jaco.v1.Protection";
+    impl<T> tonic::server::NamedService for ProtectionServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -26,6 +26,9 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
         TransferKind::Failover => review.check_directories(&transfer.volumes),
         _ => {}
     }
+    if transfer.kind == TransferKind::Move || transfer.kind.is_recovery() {
+        review.check_place_of_backups();
+    }
     review.warnings
 }
 
@@ -143,6 +146,28 @@ impl TransferReview<'_> {
             let message = format!("{} has a newer copy of {id}, from {taken_at}", copy.node);
             let hint =
                 format!("it stays, and `jaco volume restore {id} --copy {}` uses it", copy.id);
+            self.warn(message, hint);
+        }
+    }
+
+    /// Names the volumes that go to the disk with their backups. Those with a schedule are backed
+    /// up elsewhere at once.
+    fn check_place_of_backups(&mut self) {
+        let VolumeTransfer { from, to, volumes, .. } = self.transfer;
+        let mut joining = volumes.clone();
+        joining.retain(|volume| {
+            let status = self.state.backup_status(&volume.name);
+            status.and_then(|status| status.find_storing_node()) == Some(to)
+                && self.state.backup_policy(volume).schedule.is_none()
+        });
+
+        if let Some(first) = joining.first()
+            && from != to
+        {
+            let message =
+                format!("{to} also has the newest backup of {}", VolumeRef::join(&joining));
+            let hint =
+                format!("afterwards, `jaco volume backup {}` writes one elsewhere", first.id);
             self.warn(message, hint);
         }
     }

@@ -219,7 +219,13 @@ mod tests {
             if location != self.writable {
                 return Err(ApiError::new(ErrorCode::BackupFailed, "the target is read-only"));
             }
-            Ok(pb::ScheduledBackup { taken_at: now.0, index: 1, bytes: 1, location })
+            Ok(pb::ScheduledBackup {
+                taken_at: now.0,
+                index: 1,
+                bytes: 1,
+                location,
+                on_network: false,
+            })
         }
 
         async fn delete_outdated(

@@ -393,6 +393,13 @@ impl relay_server::Relay for RelayService {
         Ok(self.admit_to_volumes(&request)?.test_targets().await?)
     }
 
+    async fn try_backup_target(
+        &self,
+        request: Request<pb::TryTargetRequest>,
+    ) -> Result<Response<pb::TryTargetResponse>, Status> {
+        Ok(self.admit_to_volumes(&request)?.try_target(request.into_inner()).await?)
+    }
+
     async fn led_away(
         &self,
         request: Request<pb::RelayLedAway>,

@@ -12,11 +12,12 @@ use jaco_api::pb::{
     files_server::FilesServer, images_server::ImagesServer, join_server::JoinServer,
     logs_server::LogsServer, monitoring_server::MonitoringServer, networks_server::NetworksServer,
     nodes_server::NodesServer, notifications_server::NotificationsServer,
-    registries_server::RegistriesServer, relay_server::RelayServer,
-    resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
-    token_server::TokenServer, transfer_progress_server::TransferProgressServer,
-    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
-    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
+    protection_server::ProtectionServer, registries_server::RegistriesServer,
+    relay_server::RelayServer, resources_server::ResourcesServer, routes_server::RoutesServer,
+    tasks_server::TasksServer, token_server::TokenServer,
+    transfer_progress_server::TransferProgressServer, upgrades_server::UpgradesServer,
+    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
+    watch_server::WatchServer,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, DuplexStream},
@@ -91,6 +92,9 @@ impl Server {
             .add_service(VolumeRecoveryServer::new(volumes::transfers::TransferService(
                 Arc::clone(&api),
             )))
+            .add_service(ProtectionServer::new(volumes::transfers::TransferService(Arc::clone(
+                &api,
+            ))))
             .add_service(TransferProgressServer::new(volumes::transfers::TransferService(
                 Arc::clone(&api),
             )))

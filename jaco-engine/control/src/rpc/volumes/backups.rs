@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// The time in which a node has reached a store, or has given up.
-const STORE_TIMEOUT: Duration = Duration::from_secs(120);
+pub(super) const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 const WARNING_TIMEOUT: Duration = Duration::from_secs(3);
 /// Operators remove nodes that have just stopped responding.
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -5,6 +5,7 @@ pub(super) mod data;
 pub(super) mod inventories;
 mod planning;
 mod progress;
+mod protection;
 mod recovery;
 pub(super) mod transfers;
 

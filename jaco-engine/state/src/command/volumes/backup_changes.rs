@@ -6,10 +6,11 @@ use jaco_model::{
     pb,
 };
 
+use super::transfers::backups::set_newest;
 use crate::{
     command::{Outcome, rejection::Rejection},
     state::{
-        Transaction, payload,
+        State, Transaction, payload,
         row::{Row, required},
     },
 };
@@ -33,6 +34,7 @@ impl RecordBackupChange {
             _ => AuditType::VolumeBackupRemove,
         };
 
+        let state = tx.view().clone();
         for volume in self.backup.volumes.iter().map(|stored| &stored.volume) {
             let facts = payload([
                 ("deployment", volume.deployment.to_string()),
@@ -41,25 +43,27 @@ impl RecordBackupChange {
             ]);
             tx.audit(audit_type.clone(), facts);
 
-            // The status must not promise a backup that is gone.
-            if let Some(status) = tx.view().backup_status(&volume.name)
-                && status.taken_at == Some(self.backup.taken_at)
+            if let Some(status) = state.backup_status(&volume.name)
                 && self.change == BackupChange::Remove
             {
-                tx.update_backup_status(&status.volume.clone(), |status| self.fall_back(status));
+                tx.update_backup_status(&status.volume, |status| self.fall_back(&state, status));
             }
         }
         Ok(Outcome::Done)
     }
 
-    fn fall_back(&self, status: &mut VolumeBackupStatus) {
-        let name = &status.volume.name;
-        let newest = self.newest.iter().find_map(|own| Some((own, own.find_volume(name)?.bytes)));
+    /// Keeps a status from promising the backup that is gone.
+    fn fall_back(&self, state: &State, status: &mut VolumeBackupStatus) {
+        let removed = self.backup.taken_at;
+        status.coverage.take_if(|coverage| coverage.taken_at == removed);
+        if status.taken_at != Some(removed) {
+            return;
+        }
 
-        if let Some((backup, bytes)) = newest {
-            status.taken_at = Some(backup.taken_at);
-            status.node.clone_from(&backup.node);
-            status.bytes = bytes;
+        let name = status.volume.name.clone();
+        let newest = self.newest.iter().find_map(|own| Some((own, own.find_volume(&name)?)));
+        if let Some((backup, stored)) = newest {
+            set_newest(state, status, backup, stored);
         } else {
             status.taken_at = None;
             status.node = None;

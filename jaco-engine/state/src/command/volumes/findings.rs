@@ -46,6 +46,8 @@ pub struct ReportStore {
     pub deleted: Vec<String>,
     /// The copies that the state lacks.
     pub found: Vec<VolumeCopy>,
+    /// The ids of the standing copies whose files are gone.
+    pub vanished: Vec<String>,
 }
 
 impl ExamineVolumes {
@@ -135,7 +137,31 @@ impl ReportStore {
             }
             tx.put_copy(VolumeCopy::clone(copy));
         }
+
+        for id in &self.vanished {
+            self.forget_vanished(tx, id);
+        }
         Ok(Outcome::Done)
+    }
+
+    /// Forgets a copy without a tombstone, so that whatever is left of it is found again.
+    fn forget_vanished(&self, tx: &mut Transaction<'_>, id: &str) {
+        let state = tx.view().clone();
+        let Some(copy) = state.copy(id).filter(|copy| copy.node == self.node) else { return };
+        if state.is_copy_in_use(copy) {
+            return;
+        }
+
+        for volume in &copy.volumes {
+            let facts = payload([
+                ("deployment", volume.deployment.to_string()),
+                ("volume", volume.id.clone()),
+                ("copy", id.to_owned()),
+                ("reason", "vanished".to_owned()),
+            ]);
+            tx.audit(AuditType::VolumeCopyRemove, facts);
+        }
+        tx.forget_copies(|other| other.id == id);
     }
 }
 
@@ -171,12 +197,14 @@ impl Row for ReportStore {
             node: self.node.to_string(),
             deleted: self.deleted.clone(),
             found: self.found.iter().map(Row::write).collect(),
+            vanished: self.vanished.clone(),
         }
     }
     fn read(m: pb::ReportStore) -> Result<Self, InvalidMessage> {
         Ok(Self {
             node: parse("node", &m.node)?,
             deleted: m.deleted,
+            vanished: m.vanished,
             found: m.found.into_iter().map(Row::read).collect::<Result<_, _>>()?,
         })
     }

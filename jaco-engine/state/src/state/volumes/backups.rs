@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    Feature, NodeName, Replica, TransferKind, VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    Feature, NodeName, Replica, Timestamp, TransferKind, VolumeBackupStatus, VolumeRef,
+    VolumeTransfer,
 };
 
 use crate::state::{State, VolumeRecord};
@@ -17,6 +18,12 @@ impl State {
     /// Returns the results of a volume's backups.
     pub fn backup_status(&self, name: &str) -> Option<&VolumeBackupStatus> {
         self.volume_backups.find(name).map(|status| &**status)
+    }
+
+    /// Returns the time after which the schedule owes a volume its next backup. A restored cluster
+    /// catches up on none.
+    pub(crate) fn start_of_backup_period(&self, attempted_at: Timestamp) -> Timestamp {
+        attempted_at.max(Timestamp(self.incarnation() * 1000))
     }
 
     /// Returns whether the backups of a volume's group include its files.

@@ -29,6 +29,14 @@ impl State {
         self.copies.find(id).map(|copy| &**copy)
     }
 
+    /// Returns whether a transfer reads or writes a copy.
+    pub fn is_copy_in_use(&self, copy: &VolumeCopy) -> bool {
+        self.transfers().any(|transfer| {
+            !transfer.has_ended()
+                && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
+        })
+    }
+
     /// Lists the standing copies of exactly these volumes, and of the data that they have now.
     pub fn standing_copies<'a>(
         &'a self,

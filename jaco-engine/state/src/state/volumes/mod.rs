@@ -2,6 +2,7 @@
 
 mod backups;
 pub(super) mod copies;
+pub(super) mod exposure;
 mod failover;
 pub(super) mod instant;
 pub(super) mod of_replicas;

@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, CronSchedule, NodeName, ProblemKind, ProblemSubject, Timestamp, Timetable,
-    TransferKind, VolumeCopy, VolumeRef,
+    CopyRole, CronSchedule, ExpectedLoss, NodeName, ProblemKind, ProblemSubject, Timestamp,
+    Timetable, TransferKind, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, cluster::identify_outage};
-use crate::state::State;
+use crate::{
+    scheduler::backups::has_better_place,
+    state::{State, VolumeRecord},
+};
 
 /// The time after its schedule at which a backup that has not begun is overdue.
 const BACKUP_START_GRACE: Duration = Duration::from_hours(1);
@@ -24,7 +27,9 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
             copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some()
         });
 
-        let symptom = check_backup(state, &volume, now).or_else(|| check_copy(&volume, copy?));
+        let symptom = check_backup(state, &volume, now)
+            .or_else(|| check_copy(&volume, copy?))
+            .or_else(|| check_place(state, record, now));
         let Some(symptom) = symptom else { continue };
 
         // The protection of a volume that no service uses is not urgent.
@@ -74,7 +79,7 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
 
     let last = status.taken_at?;
     let timetable = Timetable::of(&CronSchedule::new(policy.schedule?))?;
-    let due = timetable.next_after(status.attempted_at)?;
+    let due = timetable.next_after(state.start_of_backup_period(status.attempted_at))?;
 
     let is_running = state.transfers().any(|transfer| {
         transfer.kind.is_backup() && !transfer.has_ended() && transfer.volumes.contains(volume)
@@ -85,6 +90,28 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
     }
 
     Some(describe("is overdue", due, &format!("the last one is from {last}")))
+}
+
+/// Reports scheduled backups that stay on the disk of their volume, although there are other nodes.
+fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<Symptom> {
+    let status = state.backup_status(&record.volume.name)?;
+    let own = state.node(record.volume.node)?;
+    if status.find_storing_node() != Some(&own.name) || state.nodes().count() == 1 {
+        return None;
+    }
+
+    let exposure = state.assess_volume(record);
+    let volume = &exposure.volume;
+    state.backup_policy(volume).schedule?;
+    // Otherwise, the next backup is due now, and ends this.
+    let is_lasting = !has_better_place(state, record, status, own, now);
+    if exposure.if_node_lost != ExpectedLoss::Everything || !is_lasting {
+        return None;
+    }
+
+    let title = format!("{} has both {} and its only backups", own.name, volume.id);
+    let cause = "no other node is ready and meets the placement constraints of its services";
+    Some(describe_volume(volume, title, status.attempted_at).with_advice(cause, "jaco protect"))
 }
 
 /// Makes the id of a volume, which may contain a path, safe to paste into a shell.

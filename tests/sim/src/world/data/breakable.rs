@@ -12,7 +12,8 @@ use jaco_api::{
     model::{BackupChange, VolumeBackup, VolumeBackupList, VolumeTransfer},
 };
 use jaco_engine::rpc::{
-    BackupListQuery, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData, interrupt_chunks,
+    BackupListQuery, ProposedTarget, ReportedProgress, TransferEstimate, VolumeChunks, VolumeData,
+    interrupt_chunks,
 };
 
 use crate::world::streams::Streams;
@@ -121,6 +122,10 @@ impl VolumeData for BreakableData {
         change: BackupChange,
     ) -> Result<(), ApiError> {
         self.call(self.reach()?.change_backup(backup, change)).await
+    }
+
+    async fn try_target(&self, proposed: &ProposedTarget) -> Result<(), ApiError> {
+        self.call(self.reach()?.try_target(proposed)).await
     }
 
     async fn test_targets(&self) -> Result<Vec<String>, ApiError> {

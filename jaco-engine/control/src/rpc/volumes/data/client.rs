@@ -192,4 +192,13 @@ impl VolumeData for VolumeDataClient {
         let tested = self.peer.accept(self.peer.client().test_backup_targets(request).await)?;
         Ok(tested.targets)
     }
+
+    async fn try_target(&self, proposed: &super::ProposedTarget) -> Result<(), ApiError> {
+        let request = pb::TryTargetRequest {
+            target: proposed.target.to_string(),
+            access_key: proposed.access_key.as_deref().cloned(),
+        };
+        self.peer.accept(self.peer.client().try_backup_target(request).await)?;
+        Ok(())
+    }
 }

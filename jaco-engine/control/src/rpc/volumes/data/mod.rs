@@ -17,10 +17,13 @@ use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        BackupChange, Feature, NodeName, Span, VolumeBackup, VolumeBackupList, VolumeTransfer,
+        BackupChange, BackupTarget, Feature, NodeName, Span, VolumeBackup, VolumeBackupList,
+        VolumeTransfer,
     },
 };
+use zeroize::Zeroizing;
 
+use crate::control::TakeBackup;
 use crate::rpc::{Api, nodes};
 pub(super) use chunks::{read_chunks, respond};
 use client::{RelayPeer, VolumeDataClient};
@@ -131,6 +134,24 @@ pub trait VolumeData: Send + Sync {
     async fn change_backup(&self, _: &VolumeBackup, _: BackupChange) -> Result<(), ApiError> {
         Err(ApiError::new(ErrorCode::VersionMismatch, "the node cannot change single backups"))
     }
+
+    /// Tests a target that is not set yet. The calls of 0.1.2 have no form of this.
+    async fn try_target(&self, _: &ProposedTarget) -> Result<(), ApiError> {
+        Err(ApiError::new(ErrorCode::VersionMismatch, "the node cannot test new targets"))
+    }
+
+    /// Returns what writes the cluster's state to its target, if this is the node's own data.
+    fn cluster_backups(&self) -> Option<&dyn TakeBackup> {
+        None
+    }
+}
+
+/// A target of backups that an operator is about to set.
+pub struct ProposedTarget {
+    /// The directory or the bucket.
+    pub target: BackupTarget,
+    /// The content of a secret for `backup_credentials`; absent for the one that is set.
+    pub access_key: Option<Zeroizing<Vec<u8>>>,
 }
 
 /// Returns the data of a node, which may be this one. The first call opens the connection.

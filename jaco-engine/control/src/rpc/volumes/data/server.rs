@@ -153,6 +153,14 @@ impl<'a> VolumeDataServer<'a> {
         let targets = self.own.test_targets().await?;
         Ok(Response::new(pb::RelayTestedTargets { targets }))
     }
+
+    pub(in crate::rpc) async fn try_target(
+        self,
+        request: pb::TryTargetRequest,
+    ) -> Result<Response<pb::TryTargetResponse>, ApiError> {
+        self.own.try_target(&request.try_into()?).await?;
+        Ok(Response::new(pb::TryTargetResponse {}))
+    }
 }
 
 /// Returns the transfer that the first message names, and the data that follows.

@@ -1,10 +1,81 @@
 //! Records the results of backups, and holds back the services whose lost data has one.
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, NodeName, Timestamp, VolumeBackup, VolumeTransfer,
+    BackedUpVolume, BackupCoverage, CopyRole, DeletionCause, Feature, NodeName, Timestamp,
+    TransferKind, VolumeBackup, VolumeBackupStatus, VolumeRef, VolumeTransfer,
 };
 
-use crate::state::{State, Transaction, VolumeRecord};
+use crate::state::{State, Transaction, VolumeRecord, find_coverage};
+
+/// Makes a backup the newest one of a volume in it.
+pub(in crate::command) fn set_newest(
+    state: &State,
+    status: &mut VolumeBackupStatus,
+    backup: &VolumeBackup,
+    stored: &BackedUpVolume,
+) {
+    status.taken_at = Some(backup.taken_at);
+    status.bytes = stored.bytes;
+    status.node.clone_from(&backup.node);
+
+    if state.supports(Feature::Exposure) {
+        status.repository.clone_from(&backup.repository);
+        status.is_dump = backup.is_dump;
+        status.is_on_network = backup.is_on_network;
+        status.coverage = None;
+        if !backup.is_damaged {
+            let lineage = backup.lineages.of(&stored.volume.name).id;
+            status.coverage = Some(BackupCoverage { lineage, taken_at: backup.taken_at });
+        }
+    }
+}
+
+/// Records which backup protects the data that a transfer has installed in a volume: the one that
+/// it has restored, or one of the data from which the new one has forked.
+pub(super) fn carry_coverage(
+    tx: &mut Transaction<'_>,
+    transfer: &VolumeTransfer,
+    volume: &VolumeRef,
+    record: &VolumeRecord,
+) {
+    let state = tx.view().clone();
+    if !state.supports(Feature::Exposure) || record.spare {
+        return;
+    }
+    let data = record.data_lineage();
+    let old = state.backup_status(&volume.name);
+
+    // Under another id, a restore would not find that backup again.
+    if transfer.kind == TransferKind::Restore
+        && let Some(backup) = &transfer.backup
+        && let Some(stored) = backup.volumes.iter().find(|stored| stored.volume.id == volume.id)
+        && !transfer.is_partial
+    {
+        return tx.update_backup_status(volume, |status| {
+            // A restored cluster does not know the backups that are newer than its own.
+            if status.taken_at <= Some(backup.taken_at) {
+                set_newest(&state, status, backup, stored);
+                status.count = status.count.max(1);
+                status.attempted_at = status.attempted_at.max(backup.taken_at);
+            }
+
+            let is_same_place = status.node == backup.node
+                && (status.repository.is_empty() || status.repository == backup.repository);
+            if is_same_place {
+                let taken_at = backup.taken_at;
+                status.coverage = Some(BackupCoverage { lineage: data.id, taken_at });
+            }
+        });
+    }
+
+    if let Some(BackupCoverage { lineage, taken_at }) = old.and_then(find_coverage)
+        && data.parent == Some(lineage)
+        && taken_at <= data.began_at
+    {
+        let coverage = BackupCoverage { lineage: data.id, taken_at };
+        tx.update_backup_status(volume, |status| status.coverage = Some(coverage));
+    }
+}
 
 pub(super) fn record_success(
     tx: &mut Transaction<'_>,
@@ -12,11 +83,10 @@ pub(super) fn record_success(
     backup: &VolumeBackup,
 ) {
     let now = tx.at();
+    let state = tx.view().clone();
     for stored in &backup.volumes {
         tx.update_backup_status(&stored.volume, |status| {
-            status.taken_at = Some(backup.taken_at);
-            status.bytes = stored.bytes;
-            status.node = backup.node.clone();
+            set_newest(&state, status, backup, stored);
             status.attempted_at = now;
             status.error = None;
             status.warning = transfer.reason.clone();

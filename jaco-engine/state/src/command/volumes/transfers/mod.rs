@@ -1,6 +1,6 @@
 //! Starts and advances transfers of volumes. `docs/design/volume-transfers.md` has the phases.
 
-mod backups;
+pub(in crate::command) mod backups;
 mod codec;
 pub(in crate::command) mod copies;
 mod lineages;

@@ -11,7 +11,7 @@ use jaco_model::model::{
     Replica, TransferKind, Volume, VolumeRef, VolumeTransfer,
 };
 
-use super::{copies, reject};
+use super::{backups, copies, reject};
 use crate::{
     command::{
         cron, placing,
@@ -323,6 +323,7 @@ pub(super) fn record_filled(
         {
             tx.remove_backup_status(name);
         }
+        backups::carry_coverage(tx, transfer, volume, &record);
         tx.put_volume_record(record);
     }
 

@@ -1,0 +1,29 @@
+//! The exposure of the fake cluster.
+
+use jaco_api::pb::{self, protection_server::Protection};
+use tonic::{Request, Response, Status};
+
+use super::{FakeCluster, services::Answer};
+
+#[tonic::async_trait]
+impl Protection for FakeCluster {
+    /// Other commands only add a remark with it, so it is not recorded as a call.
+    async fn assess(&self, _: Request<pb::AssessRequest>) -> Answer<pb::Exposure> {
+        let exposure = self.edit_transfers(|tables| tables.exposure.clone());
+        exposure.map(Response::new).ok_or_else(|| Status::unimplemented("it has no exposure"))
+    }
+
+    async fn try_target(&self, r: Request<pb::TryTargetRequest>) -> Answer<pb::TryTargetResponse> {
+        let call = format!("try target {}", r.get_ref().target);
+        self.answer(&r, call, |_| Ok(pb::TryTargetResponse {}))
+    }
+
+    async fn back_up_cluster(
+        &self,
+        r: Request<pb::BackUpClusterRequest>,
+    ) -> Answer<pb::ScheduledBackup> {
+        self.answer(&r, "back up cluster".to_owned(), |tables| {
+            Ok(tables.backup_schedule.last.clone().unwrap_or_default())
+        })
+    }
+}

@@ -1,0 +1,98 @@
+//! `jaco.v1.Protection`.
+
+use futures::future::join_all;
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{BackupTarget, Exposure, Feature},
+    pb::{self, protection_server::Protection},
+};
+use tonic::{Request, Response, Status};
+use zeroize::Zeroizing;
+
+use super::{
+    backups::STORE_TIMEOUT,
+    data::{ProposedTarget, reach_volume_data},
+    transfers::TransferService,
+};
+use crate::{
+    admission::{VisibleDeployments, permit_unlimited, require_feature},
+    backup::{exposure::assess_cluster, schedule},
+    command::Command,
+    rpc::{nodes::ask::with_time_limit, transport::gate::caller},
+};
+
+#[tonic::async_trait]
+impl Protection for TransferService {
+    async fn assess(
+        &self,
+        request: Request<pb::AssessRequest>,
+    ) -> Result<Response<pb::Exposure>, Status> {
+        let visible = VisibleDeployments::of(&caller(&request)?);
+        let (_, state) = self.0.state()?;
+
+        let mut exposure = Exposure::default();
+        exposure.cluster = assess_cluster(&state);
+        exposure.volumes = state.assess_volumes();
+        exposure.volumes.retain(|own| visible.includes(&own.volume.deployment));
+        Ok(Response::new(exposure.into()))
+    }
+
+    async fn try_target(
+        &self,
+        request: Request<pb::TryTargetRequest>,
+    ) -> Result<Response<pb::TryTargetResponse>, Status> {
+        permit_unlimited(&caller(&request)?)?;
+        let (_, state) = self.0.state()?;
+        require_feature(&state, Feature::Exposure, "tests of new targets")?;
+        if state.backup_settings().recipients.is_empty() {
+            let message = "backups need a recovery key, and the cluster has none";
+            return Err(ApiError::new(ErrorCode::RecoveryKeyMissing, message).into());
+        }
+
+        let proposed = ProposedTarget::try_from(request.into_inner())?;
+        let nodes = state.nodes().filter(|node| !state.is_down(&node.name));
+        let attempts = nodes.map(|node| async {
+            let data = reach_volume_data(&self.0, &node.name)?;
+            with_time_limit(STORE_TIMEOUT, node, data.try_target(&proposed)).await
+        });
+        for result in join_all(attempts).await {
+            result?;
+        }
+        Ok(Response::new(pb::TryTargetResponse {}))
+    }
+
+    async fn back_up_cluster(
+        &self,
+        request: Request<pb::BackUpClusterRequest>,
+    ) -> Result<Response<pb::ScheduledBackup>, Status> {
+        let who = caller(&request)?;
+        permit_unlimited(&who)?;
+        let membership = self.0.membership()?;
+        // The caller may have just set the target through another node.
+        let state = membership.raft.present().await?;
+        let settings = state.backup_settings();
+
+        let own = reach_volume_data(&self.0, &self.0.node)?;
+        let writer = own.cluster_backups().ok_or_else(|| {
+            ApiError::new(ErrorCode::BackupFailed, "this node cannot write to targets")
+        })?;
+        let backup = writer.take(settings).await?;
+        membership.submit(&who, "", Command::RecordAudit(schedule::record(&backup))).await?;
+        tracing::info!(location = backup.location, bytes = backup.bytes, "took a backup");
+
+        if let Err(error) = writer.delete_outdated(settings, &backup).await {
+            tracing::warn!(%error, "cannot delete old backups; the next backup tries again");
+        }
+        Ok(Response::new(backup))
+    }
+}
+
+impl TryFrom<pb::TryTargetRequest> for ProposedTarget {
+    type Error = ApiError;
+    fn try_from(request: pb::TryTargetRequest) -> Result<Self, ApiError> {
+        let target = request.target.parse::<BackupTarget>().map_err(|expected| {
+            ApiError::new(ErrorCode::ValidationFailed, format!("the target must be {expected}"))
+        })?;
+        Ok(Self { target, access_key: request.access_key.map(Zeroizing::new) })
+    }
+}
