@@ -3,8 +3,8 @@
 use jaco_client::{
     Error,
     model::{
-        CopyRole, TransferKind, VolumeDetails, VolumeKind, VolumeRef, VolumeState, VolumeTransfer,
-        units,
+        ExpectedLoss, Exposure, TransferKind, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef,
+        VolumeState, VolumeTransfer, units,
     },
 };
 use maud::{Markup, html};
@@ -21,6 +21,7 @@ use crate::{
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let volumes = visit.client.volume_details(false).await?;
+    let exposure = if_supported(visit.client.exposure().await)?.unwrap_or_default();
     let mut transfers = if_supported(visit.client.transfers().await)?.unwrap_or_default();
 
     // The updates of standing copies are routine, and the column of copies shows their results.
@@ -32,8 +33,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let (open, ended): (Vec<_>, Vec<_>) = transfers.into_iter().partition(is_open);
 
     let list = table(
-        ["Volume", "State", "Node", "Backup", "Copies", "Actions"],
-        volumes.iter().map(|volume| list_volume(visit, volume)),
+        ["Volume", "State", "Node", "Backup", "Copies", "At risk", "Actions"],
+        volumes.iter().map(|volume| list_volume(visit, volume, &exposure)),
         "No service has a volume yet.",
     );
     let body = html! {
@@ -52,13 +53,14 @@ fn is_managed(volume: &VolumeDetails) -> bool {
     volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network
 }
 
-fn list_volume(visit: &Visit, volume: &VolumeDetails) -> [Markup; 6] {
+fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [Markup; 7] {
     [
         explain_link(&volume.id),
         badge(&volume.state),
         plain(&volume.summary.node),
         render_last_backup(visit, volume),
         render_copies(visit, volume),
+        render_exposure(visit, volume, exposure),
         render_tools(visit, volume),
     ]
 }
@@ -67,20 +69,42 @@ fn render_last_backup(visit: &Visit, volume: &VolumeDetails) -> Markup {
     let status = volume.backup.as_ref();
     let last = status.and_then(|status| Some((status.taken_at?, status.bytes)));
     let error = status.and_then(|status| status.error.as_ref());
-    let has_standing_copy = volume.copies.iter().any(|copy| copy.role == CopyRole::Standing);
 
     html! {
         @if let Some((taken_at, bytes)) = last {
             (time(visit.now, taken_at))
             small { (units::bytes(bytes)) }
-        } @else if is_managed(volume) && !has_standing_copy {
-            (Tone::Warning.badge("unprotected"))
         }
 
         @if error.is_some() {
             (Tone::Bad.badge("failed"))
             (note(error))
         }
+    }
+}
+
+fn render_exposure(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> Markup {
+    let is_same = |own: &&VolumeExposure| {
+        own.volume.id == volume.id && own.node.as_ref() == Some(&volume.summary.node)
+    };
+    let Some(own) = exposure.volumes.iter().find(is_same) else { return html! {} };
+    let limit = own.limit.map(|limit| limit.explain().to_owned());
+
+    html! {
+        @if own.if_node_lost == ExpectedLoss::Everything {
+            (Tone::Warning.badge("unprotected"))
+        } @else {
+            p { "with its node: " (render_loss(visit, &own.if_node_lost)) }
+            p { "with all nodes: " (render_loss(visit, &own.if_all_lost)) }
+        }
+        (note(limit.as_ref()))
+    }
+}
+
+fn render_loss(visit: &Visit, loss: &ExpectedLoss) -> Markup {
+    match loss.recovery_point() {
+        Some(point) => html! { "writes since " (time(visit.now, point.taken_at)) },
+        None => Tone::Warning.badge("everything"),
     }
 }
 

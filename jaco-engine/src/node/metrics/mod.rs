@@ -21,7 +21,7 @@ use std::{
 use jaco_api::{
     model::{
         CopyRole, DeploymentName, MeshStatus, NodeName, ReplicaState, ServiceName,
-        VolumeBackupStatus, VolumeCopy,
+        VolumeBackupStatus, VolumeCopy, VolumeExposure,
     },
     pb,
 };
@@ -84,6 +84,7 @@ struct MemberMetrics {
     run_failures: BTreeMap<(DeploymentName, ServiceName), bool>,
     standing_copies: Vec<VolumeCopy>,
     volume_backups: Vec<VolumeBackupStatus>,
+    exposure: Vec<VolumeExposure>,
 }
 
 /// Reads the metrics and the readiness of a node.
@@ -177,6 +178,7 @@ fn read_member(membership: &Membership) -> MemberMetrics {
         backup_failures: membership.board.backups().map_or(0, |task| task.failures),
         run_failures: crate::summary::last_run_failures(&state),
         volume_backups: state.backup_statuses().cloned().collect(),
+        exposure: state.assess_volumes(),
         standing_copies: state
             .copies()
             .filter(|copy| copy.role == CopyRole::Standing)

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use jaco_api::model::{MeshStatus, VolumeBackupStatus, VolumeCopy};
+use jaco_api::model::{MeshStatus, VolumeBackupStatus, VolumeCopy, VolumeExposure};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeMetric as _, text::encode},
@@ -103,6 +103,7 @@ impl MetricsEncoder<'_> {
         self.certificates(member.certificates.iter())?;
         self.copies(&member.standing_copies)?;
         self.volume_backups(&member.volume_backups)?;
+        self.exposure(&member.exposure)?;
         self.backups(member)
     }
 
@@ -144,6 +145,20 @@ impl MetricsEncoder<'_> {
         encode("volume_backup_failed", help, None, |status| {
             (status.error.is_some() || status.warning.is_some()).into()
         })
+    }
+
+    fn exposure(&mut self, volumes: &[VolumeExposure]) -> fmt::Result {
+        let mut values = Vec::new();
+        for own in volumes.iter().filter(|own| own.limit.is_none() && !own.services.is_empty()) {
+            for (lost, loss) in [("node", &own.if_node_lost), ("all", &own.if_all_lost)] {
+                let seconds = loss.recovery_point().map_or(0, |point| point.taken_at.0 / 1000);
+                values.push(([("volume", &*own.volume.id), ("lost", lost)], seconds));
+            }
+        }
+
+        let help = "Instant of the newest data that would survive a loss, in Unix time; 0 for none";
+        let family = ("volume_recovery_point_timestamp", help, Some(&Unit::Seconds));
+        self.labelled(family, values.into_iter())
     }
 
     fn copies(&mut self, copies: &[VolumeCopy]) -> fmt::Result {
@@ -283,8 +298,14 @@ mod tests {
         };
         let commits = commit_times();
         [0.003, 0.02, 7.0].into_iter().for_each(|seconds| commits.observe(seconds));
+        let used_by_database = |volume| {
+            let mut exposure = VolumeExposure::new(volume);
+            exposure.services.push("shop/db".to_owned());
+            exposure
+        };
         let member = MemberMetrics {
             volume_backups: transfer().volumes.into_iter().map(VolumeBackupStatus::new).collect(),
+            exposure: transfer().volumes.into_iter().map(used_by_database).collect(),
             standing_copies: vec![VolumeCopy::new(
                 "c",
                 Default::default(),
@@ -304,6 +325,7 @@ mod tests {
                 index: 40,
                 bytes: 41_279,
                 location: "node-a:/var/backups/jaco/x.tar.gz".to_owned(),
+                on_network: false,
             }),
             backup_failures: 2,
         };
@@ -341,6 +363,7 @@ mod tests {
             certificates: BTreeMap::new(),
             standing_copies: Vec::new(),
             volume_backups: Vec::new(),
+            exposure: Vec::new(),
             run_failures: BTreeMap::new(),
             backup: None,
             backup_failures: 0,
