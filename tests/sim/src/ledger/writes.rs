@@ -38,6 +38,9 @@ pub(super) struct WriteLedger {
     histories: BTreeMap<Write, History>,
     claims: BTreeMap<Write, Claim>,
     expected: BTreeMap<String, Expectation>,
+    acknowledged_at: BTreeMap<Write, Timestamp>,
+    /// The write that each one has followed in its volume.
+    predecessors: BTreeMap<Write, Write>,
 }
 
 impl WriteLedger {
@@ -70,12 +73,29 @@ impl WriteLedger {
     /// Acknowledges a write that follows `previous` in a volume.
     pub(super) fn acknowledge(&mut self, volume: &str, previous: Option<Write>) -> Write {
         let write = self.next(previous.map(|previous| self.history_of(previous)));
+        self.predecessors.extend(previous.map(|previous| (write, previous)));
 
         // The write of a clone does not stand for the original's.
         self.claims.retain(|claimed, claim| Some(*claimed) != previous || claim.volume != volume);
         self.claims.insert(write, Claim { volume: volume.to_owned(), until: None });
         self.expected.entry(volume.to_owned()).or_default().last = Some(write);
         write
+    }
+
+    /// Returns whether the data that ends with `last` contains a write.
+    pub(super) fn descends_from(&self, last: Write, write: Write) -> bool {
+        let mut chain =
+            std::iter::successors(Some(last), |own| self.predecessors.get(own).copied());
+        chain.any(|own| own == write)
+    }
+
+    pub(super) fn set_time(&mut self, write: Write, at: Timestamp) {
+        self.acknowledged_at.insert(write, at);
+    }
+
+    /// Returns whether a service has acknowledged a write before a time.
+    pub(super) fn is_older(&self, write: Write, time: Timestamp) -> bool {
+        self.acknowledged_at.get(&write).is_some_and(|at| *at < time)
     }
 
     /// Records that a command has given a volume the data that ends with a write.

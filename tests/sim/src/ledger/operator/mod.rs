@@ -1,6 +1,7 @@
 //! Carries out commands through the API, lets the services write, and checks the ledger.
 
 mod deployments;
+mod exposure;
 mod hosts;
 mod recovery;
 mod transfers;
@@ -255,6 +256,7 @@ impl Operator {
         if list.problems.len() > down {
             return Ok(());
         }
+        self.check_exposure(&list.backups)?;
         self.backups.check_listed(
             &list.backups,
             |node| site.is_up(site.find_host(node)),

@@ -62,7 +62,9 @@ impl Operator {
 
                 let found = files::read(&directory).pop();
                 self.writes.check_found(&volume, found)?;
-                files::append(&directory, self.writes.acknowledge(&volume, found));
+                let write = self.writes.acknowledge(&volume, found);
+                self.writes.set_time(write, self.site.now());
+                files::append(&directory, write);
             }
         }
         Ok(())

@@ -1,6 +1,7 @@
 //! Tests sequences of ordinary commands that could delete data, on real files.
 
 mod backups;
+mod exposure;
 mod groups;
 mod hazards;
 mod losses;

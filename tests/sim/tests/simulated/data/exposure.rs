@@ -1,0 +1,168 @@
+//! Tests what the cluster says about the loss of hosts, and the backups that it takes because of it.
+
+use jaco_api::model::{
+    BackupTarget, ExpectedLoss, ProtectionLimit, ProtectionStep, RecoverySource, VolumeExposure,
+};
+use jaco_client::{ErrorCode, MoveOptions, ProtectOptions};
+
+use super::*;
+
+fn nightly() -> Value {
+    json!({"data": {"backup": "0 3 * * *"}})
+}
+
+async fn assess(shop: &Shop, id: &str) -> VolumeExposure {
+    let all = shop.client().exposure().await.unwrap().volumes;
+    let found = all.iter().find(|own| own.volume.id == id).cloned();
+    found.unwrap_or_else(|| panic!("{id} is not among {all:#?}"))
+}
+
+async fn list_gaps(shop: &Shop) -> Vec<String> {
+    let gaps = shop.client().protection_gaps().await.unwrap().into_iter();
+    gaps.map(|gap| format!("{}: {}", gap.volume.id, gap.problem.unwrap_or_default())).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_on_another_node_survives_one_node_but_not_all() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    assert_eq!(assess(&shop, "shop/data").await.if_node_lost, ExpectedLoss::Everything);
+
+    let backup = shop.back_up("shop/data").await;
+    let exposure = assess(&shop, "shop/data").await;
+    let point = exposure.if_node_lost.recovery_point().unwrap();
+    assert_eq!((point.taken_at, &point.node), (backup.taken_at, &backup.node));
+    assert_eq!(exposure.if_all_lost, ExpectedLoss::Everything);
+    assert_eq!(exposure.next_step, Some(ProtectionStep::SetUp));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_on_a_node_that_is_down_does_not_count() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let node = shop.back_up("shop/data").await.node.unwrap();
+    shop.lose(&node).await;
+
+    assert_eq!(assess(&shop, "shop/data").await.if_node_lost, ExpectedLoss::Everything);
+}
+
+#[tokio::test(start_paused = true)]
+async fn restored_data_is_protected_by_the_backup_from_which_it_has_come() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let older = shop.back_up("shop/data").await;
+    shop.back_up("shop/data").await;
+
+    let options = RestoreOptions::new().with_latest_time(older.taken_at);
+    shop.finish(shop.volume("shop/data").start_restore(&options).await).await;
+    let loss = assess(&shop, "shop/data").await.if_node_lost;
+    assert_eq!(loss.recovery_point().unwrap().taken_at, older.taken_at);
+
+    shop.volume("shop/data").remove_backup(&older.id.as_str().into()).await.unwrap();
+    assert_eq!(assess(&shop, "shop/data").await.if_node_lost, ExpectedLoss::Everything);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_target_makes_every_scheduled_backup_due() {
+    let shop = Shop::with(&database(&["data"]), &nightly()).await;
+    let target = tempfile::tempdir().unwrap();
+    let path = target.path().to_str().unwrap();
+
+    for setting in [path, ""] {
+        shop.client().set_setting("volume_backup_target", setting).await.unwrap();
+        shop.settle().await;
+        let newest = shop.list_backups("shop/data").await.pop().unwrap();
+        assert_eq!(newest.repository.starts_with(path), setting == path);
+    }
+
+    shop.settle().await;
+    assert_eq!(shop.site.state().backup_status("jaco_shop_data").unwrap().count, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_moves_to_its_backups_is_backed_up_elsewhere() {
+    let shop = Shop::with(&database(&["data"]), &nightly()).await;
+    let node = shop.list_backups("shop/data").await.pop().unwrap().node;
+    let options = MoveOptions::new().with_target_node(node.clone());
+    shop.finish(shop.volume("shop/data").start_move(&options).await).await;
+    shop.settle().await;
+
+    assert_ne!(shop.list_backups("shop/data").await.pop().unwrap().node, node);
+    assert_eq!(list_gaps(&shop).await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_move_to_the_backups_of_a_volume_without_a_schedule_warns() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let node = shop.back_up("shop/data").await.node.unwrap();
+    let options = MoveOptions::new().with_target_node(node.clone());
+    let started = shop.volume("shop/data").start_move(&options).await.unwrap();
+    assert!(started.accepted().warnings[0].contains("also has the newest backup of shop/data"));
+
+    shop.finish(Ok(started)).await;
+    let gap = format!("shop/data: no copy or backup of it would survive the loss of {node}");
+    assert_eq!(list_gaps(&shop).await, [gap]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn backups_that_a_constraint_keeps_on_the_node_of_their_volume_are_a_problem() {
+    let mut shop = Shop::start().await;
+    let label = [("disk".to_owned(), "ssd".to_owned())].into();
+    shop.client().label_node(&host_name(1), label, Vec::new()).await.unwrap();
+    let mut compose = database(&["data"]);
+    let constraints = ["node.labels.disk == ssd"];
+    compose["services"]["db"]["deploy"] = json!({"placement": {"constraints": constraints}});
+    shop.apply(&compose, &nightly()).await;
+    shop.skip(Duration::from_mins(5)).await;
+
+    let problems = format!("{:?}", shop.client().problems().await.unwrap());
+    assert!(problems.contains("b has both shop/data and its only backups"), "{problems}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_that_backups_leave_out_is_named() {
+    let mut compose = database(&["data"]);
+    compose["services"]["agent"] =
+        json!({"image": "app:1", "volumes": ["logs:/logs"], "deploy": {"mode": "global"}});
+    compose["volumes"]["logs"] = json!({});
+    let shop = Shop::with(&compose, &json!({})).await;
+    shop.client().set_setting("volume_backup_schedule", "@daily").await.unwrap();
+    shop.settle().await;
+
+    assert_eq!(assess(&shop, "shop/logs").await.limit, Some(ProtectionLimit::GlobalService));
+    let gap = "shop/logs: copies and backups leave it out, because it belongs to a global service";
+    assert_eq!(list_gaps(&shop).await, [gap]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standing_copy_whose_files_are_deleted_is_taken_again() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
+    shop.write("shop/data", "copied");
+    shop.skip(Duration::from_hours(2)).await;
+    let copy = shop.find_copy_with("copied").await;
+    fs::remove_dir_all(shop.site.locate_copy(&copy.node, &copy.id)).unwrap();
+
+    shop.wait_until("the report", |state| state.copy(&copy.id).is_none()).await;
+    shop.settle().await;
+    shop.find_copy_with("copied").await;
+    let loss = assess(&shop, "shop/data").await.if_node_lost;
+    assert_eq!(loss.recovery_point().unwrap().source, RecoverySource::Copy);
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_call_schedules_all_backups_unless_the_target_does_not_work() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let directory = tempfile::tempdir().unwrap();
+    let target = |name| BackupTarget::Directory(directory.path().join(name).display().to_string());
+    let client = shop.client();
+    let before = client.settings().await.unwrap();
+
+    fs::write(directory.path().join("file"), "").unwrap();
+    let refusal = client.protect(&target("file"), &ProtectOptions::new()).await.unwrap_err();
+    assert_eq!(refusal.code(), Some(ErrorCode::BackupFailed));
+    assert_eq!(client.settings().await.unwrap(), before);
+
+    client.protect(&target("backups"), &ProtectOptions::new()).await.unwrap();
+    shop.settle().await;
+    let path = target("backups").to_string();
+    assert!(shop.list_backups("shop/data").await[0].repository.starts_with(&path));
+    assert!(client.back_up_cluster().await.unwrap().location.contains(&path));
+    assert!(client.backup_schedule().await.unwrap().next.is_some());
+}
