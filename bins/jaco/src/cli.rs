@@ -271,6 +271,8 @@ pub enum Command {
     /// Manage contexts (saved cluster connections).
     #[command(subcommand)]
     Context(commands::context::Command),
+    /// Show what the loss of hosts would cost, and turn on backups of everything.
+    Protect(commands::protect::ProtectArgs),
     /// Back up the cluster state to an encrypted file.
     Backup(commands::backup::BackupArgs),
     /// Restore a cluster from a backup on this host, or inspect a backup.

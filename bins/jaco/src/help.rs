@@ -46,6 +46,7 @@ const GROUPS: [CommandGroup; 8] = [
             "token",
             "audit",
             "doctor",
+            "protect",
             "backup",
             "restore",
             "self-upgrade",

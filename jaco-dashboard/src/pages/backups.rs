@@ -19,7 +19,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let list = table(
         ["Volumes", "Taken", "Size", "Location", "Actions"],
         found.backups.iter().rev().filter_map(|backup| list_backup(visit, backup)),
-        "There are no backups. `jaco cluster set volume_backup_schedule @daily` turns them on.",
+        "There are no backups. `jaco protect --to TARGET` turns them on.",
     );
     let body = html! {
         (list)

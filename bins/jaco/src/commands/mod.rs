@@ -28,6 +28,7 @@ pub mod node;
 pub mod notify;
 pub mod port_forward;
 pub mod problems;
+pub mod protect;
 pub mod ps;
 pub mod pull;
 pub mod registry;
@@ -107,10 +108,11 @@ pub async fn run(
         Command::Secret(command) => file::run(FileKind::Secret, command, client, out).await,
         Command::Config(command) => file::run(FileKind::Config, command, client, out).await,
         Command::Registry(command) => registry::run(command, client, out).await,
-        Command::Volume(command) => volume::run(command, client, out).await,
+        Command::Volume(command) => volume::run(command, project, client, out).await,
         Command::Image(command) => image::run(command, client, out).await,
         Command::Cert(command) => cert::run(command, client, out).await,
         Command::Audit(args) => audit::run(&args, client, out).await,
+        Command::Protect(args) => protect::run(&args, client, out).await,
         Command::Backup(args) => backup::run(&args, client, out).await,
         Command::Validate(_)
         | Command::Context(_)

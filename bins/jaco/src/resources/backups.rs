@@ -103,10 +103,18 @@ pub(crate) async fn warn_of_gaps(
     }
     if !bare.is_empty() {
         out.say(&format!(
-            "No backup or copy: {}. Set `backup` in jaco.yaml, \
-             or the setting `volume_backup_schedule`.",
+            "No backup or copy: {}. `jaco protect` shows what is at risk, and how to change that.",
             VolumeRef::join(&bare)
         ));
     }
     Ok(())
+}
+
+/// Prints what is wrong with the backups and failovers of volumes. Never fails.
+pub(crate) async fn warn_of_problems(client: &Client, out: &Output) {
+    for ProtectionGap { volume, problem } in client.protection_gaps().await.unwrap_or_default() {
+        if let Some(problem) = problem {
+            out.warn(&format!("{}: {problem}", volume.id));
+        }
+    }
 }

@@ -2,12 +2,12 @@
 
 use std::{fmt::Write as _, time::Duration};
 
-use jaco_api::model::{CopyRole, NodeName, VolumeDetails, VolumeKind, VolumeRef};
+use jaco_api::model::{CopyRole, NodeName, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef};
 use jaco_client::{Client, Error, ErrorCode};
 
 use crate::{
     output::{Output, Printable, style, table::one_line},
-    resources::volumes::format_users,
+    resources::{exposure::describe_loss, volumes::format_users},
 };
 
 /// Time limit for each request. Operators remove nodes that are down, so the list must not wait for
@@ -39,6 +39,10 @@ pub(super) async fn warn_about_volumes(
 
     // Measuring needs the node. If it does not respond, the volumes are listed without sizes.
     let volumes = list(node, true, client).await.unwrap_or(recorded);
+    // Nodes before 0.1.3 cannot tell what would be lost.
+    let exposure = tokio::time::timeout(LIST_TIMEOUT, client.exposure()).await;
+    let exposure = exposure.ok().and_then(Result::ok).unwrap_or_default();
+
     let noun = if volumes.len() == 1 { "volume" } else { "volumes" };
     let mut text = format!("{node} has {} {noun}:\n", volumes.len());
     for volume in &volumes {
@@ -47,7 +51,13 @@ pub(super) async fn warn_about_volumes(
             [] => "not in use".to_owned(),
             users => format!("used by {}", users.join(", ")),
         };
-        let _ = writeln!(text, "  {}{size}, {users}", one_line(&volume.id));
+        let is_same =
+            |own: &&VolumeExposure| own.volume.id == volume.id && own.node.as_ref() == Some(node);
+        let loss = exposure.volumes.iter().find(is_same).map(|own| {
+            format!("; without {node}, {} is lost", describe_loss(&own.if_node_lost, out.now()))
+        });
+        let loss = loss.unwrap_or_default();
+        let _ = writeln!(text, "  {}{size}, {users}{loss}", one_line(&volume.id));
     }
     out.warn(Printable::from_lines(&(text + consequence)));
 }

@@ -1,30 +1,46 @@
 //! Implements `jaco volume backup`, `keep`, `restore` and `promote`.
 
+use std::time::Duration;
+
 use clap::Args;
 use jaco_api::model::{
-    CopyConsistency, CopyId, NodeName, VolumeBackupId, VolumeId, VolumeRef, VolumeTransfer,
+    CopyConsistency, CopyId, NodeName, VolumeBackupId, VolumeExposure, VolumeId, VolumeRef,
+    VolumeTransfer,
 };
-use jaco_client::{Client, PromoteOptions, RestoreOptions, VolumeBackupOptions};
+use jaco_client::{Client, ErrorCode, PromoteOptions, RestoreOptions, VolumeBackupOptions};
 
 use super::{
+    applications::{BackupRound, BackupScope},
     compat::NodeAsTarget,
-    report::{announce, print_dry_run, print_warnings},
+    report::{announce, describe_backup_plan, print_dry_run, print_warnings},
     transfers::TransferWait,
 };
 use crate::{
     args::{
         complete,
         hazards::AllowFlag,
+        target::Target,
         time::{BackupChoice, read_backup_choice},
     },
     error::Error,
     output::{Output, style},
+    project::{ProjectArgs, check_services},
     resources::backups::describe_backup,
 };
 
 /// The arguments of `jaco volume backup`.
 #[derive(Debug, Args)]
 pub struct BackupVolumeArgs {
+    /// Volume ID such as shop/data, a deployment, or a service (default: the project).
+    #[arg(value_name = "VOLUME|DEPLOYMENT", add = complete::volumes())]
+    name: Option<String>,
+    #[command(flatten)]
+    wait: TransferWait,
+}
+
+/// The volume of a transfer, and the wait for it.
+#[derive(Debug, Args)]
+struct TransferSubject {
     /// Volume ID, such as shop/data.
     #[arg(value_name = "VOLUME", add = complete::volumes())]
     volume: VolumeId,
@@ -50,7 +66,7 @@ pub struct KeepBackupArgs {
 #[derive(Debug, Args)]
 pub struct PromoteArgs {
     #[command(flatten)]
-    subject: BackupVolumeArgs,
+    subject: TransferSubject,
     /// Show what would be lost without changing anything.
     #[arg(long)]
     dry_run: bool,
@@ -60,7 +76,7 @@ pub struct PromoteArgs {
 #[derive(Debug, Args)]
 pub struct RestoreVolumeArgs {
     #[command(flatten)]
-    subject: BackupVolumeArgs,
+    subject: TransferSubject,
     /// Use the newest backup up to this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, or the backup with this ID. A date alone stands for its start in UTC.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
@@ -91,19 +107,76 @@ pub struct RestoreVolumeArgs {
 
 pub(super) async fn back_up(
     args: BackupVolumeArgs,
+    project: &ProjectArgs,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let started = client.volume(args.volume).start_backup(&VolumeBackupOptions::new()).await?;
+    let wait = args.wait.wait;
+    let Some(name) = &args.name else {
+        let deployment = project.deployment(None, client).await?;
+        check_services(&deployment, &[], client).await?;
+        let volumes = client.exposure().await?.volumes;
+        return back_up_all(&volumes, deployment.into(), wait, client, out).await;
+    };
 
-    let backup = started.accepted();
-    print_warnings(backup, out);
+    // A volume takes precedence over a deployment or a service of the same name.
+    let unknown = match client.volume(name.as_str()).start_backup(&VolumeBackupOptions::new()).await
+    {
+        Ok(started) => {
+            let backup = started.accepted();
+            print_warnings(backup, out);
+            return announce(backup, &describe_backup_plan(backup), wait, client, out).await;
+        }
+        Err(error) if error.code() == Some(ErrorCode::VolumeNotFound) => error,
+        Err(error) => return Err(error.into()),
+    };
 
-    // The copy from which the backup is written may have more volumes.
-    let mut volumes = backup.volumes.clone();
-    volumes.retain(|volume| backup.archived.is_empty() || backup.archived.contains(&volume.name));
-    let line = format!("Backing up {}", VolumeRef::join(&volumes));
-    announce(backup, &line, args.wait.wait, client, out).await
+    if let Ok(exposure) = client.exposure().await
+        && let Ok(target) = project.resolve::<Target>(name, client).await
+        && exposure.volumes.iter().any(|own| BackupScope::Of(target.clone()).includes(own))
+    {
+        return back_up_all(&exposure.volumes, target, wait, client, out).await;
+    }
+    Err(unknown.into())
+}
+
+async fn back_up_all(
+    volumes: &[VolumeExposure],
+    target: Target,
+    wait: Option<Duration>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let scope = BackupScope::Of(target.clone());
+    let own: Vec<_> = volumes.iter().filter(|own| scope.includes(own)).collect();
+    for exposure in &own {
+        if let Some(limit) = exposure.limit {
+            out.warn(&format!("{} is left out, because {}", exposure.volume.id, limit.explain()));
+        }
+    }
+    if own.iter().all(|exposure| exposure.limit.is_some()) {
+        let message = format!("{target} has no volume to back up");
+        return Err(Error::refused(message, "`jaco volume list` shows the volumes"));
+    }
+
+    let mut round = BackupRound::start(volumes, &scope, client, out).await;
+    if wait.is_some() {
+        round.wait(wait, client, out).await?;
+    }
+    out.result(&round.transfers, |out| {
+        if wait.is_none() {
+            for backup in &round.transfers {
+                out.line(&describe_backup_plan(backup))?;
+            }
+        }
+        Ok(())
+    })?;
+    out.flush()?;
+
+    if wait.is_none() {
+        out.say("`jaco volume transfers --wait` follows them.");
+    }
+    round.check()
 }
 
 pub(super) async fn keep(

@@ -1,5 +1,6 @@
 //! Implements `jaco volume …`.
 
+pub(crate) mod applications;
 mod archives;
 mod backups;
 mod compat;
@@ -18,6 +19,7 @@ use crate::{
     args::complete,
     error::Error,
     output::Output,
+    project::ProjectArgs,
     resources::{copies, trash, volumes},
 };
 
@@ -56,7 +58,8 @@ pub enum Command {
                       instant. The command always waits. The previous data stays for a week."
     )]
     Clone(transfers::CloneArgs),
-    /// Back up a volume now, together with the others to which its container writes.
+    /// Back up a volume, or all volumes of an application, now.
+    #[command(after_help = "The volumes to which one container writes are backed up together.")]
     Backup(backups::BackupVolumeArgs),
     /// List the backups of volumes.
     Backups {
@@ -141,7 +144,12 @@ struct ForgottenVolumeReport<'a> {
 ///
 /// # Errors
 /// `volume_not_found`, or `conflict` with the reason why a volume is needed. Earlier volumes are removed then.
-pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<(), Error> {
+pub async fn run(
+    command: Command,
+    project: &ProjectArgs,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
     match command {
         Command::List { trash: false } => volumes::run(client, out).await,
         Command::List { trash: true } => trash::run(client, out).await,
@@ -150,7 +158,7 @@ pub async fn run(command: Command, client: &Client, out: &mut Output) -> Result<
         Command::Export(args) => archives::export(args, client, out).await,
         Command::Import(args) => archives::import(args, client, out).await,
         Command::Clone(args) => transfers::run_clone(args, client, out).await,
-        Command::Backup(args) => backups::back_up(args, client, out).await,
+        Command::Backup(args) => backups::back_up(args, project, client, out).await,
         Command::Backups { volume } => {
             crate::resources::backups::run(volume.as_deref(), client, out).await
         }

@@ -32,6 +32,17 @@ pub(super) fn describe_plan(transfer: &VolumeTransfer) -> String {
     text
 }
 
+/// Lists the volumes that go into a backup. The copy from which it is written may have more.
+pub(super) fn list_archived(backup: &VolumeTransfer) -> Vec<VolumeRef> {
+    let mut volumes = backup.volumes.clone();
+    volumes.retain(|volume| backup.archived.is_empty() || backup.archived.contains(&volume.name));
+    volumes
+}
+
+pub(super) fn describe_backup_plan(backup: &VolumeTransfer) -> String {
+    format!("Backing up {}", VolumeRef::join(&list_archived(backup)))
+}
+
 /// Describes a transfer that has succeeded.
 pub(super) fn describe_result(transfer: &VolumeTransfer) -> String {
     if transfer.kind.is_backup()

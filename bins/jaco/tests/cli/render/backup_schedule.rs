@@ -20,6 +20,7 @@ async fn the_status_tells_the_last_backup_a_failure_and_the_next_time() {
     fake.edit(|t| {
         t.backup_schedule.failure = Some("the disk is full".to_owned());
         t.backup_schedule.last = Some(pb::ScheduledBackup {
+            on_network: false,
             taken_at: ago(7200).0,
             index: 40,
             bytes: 41_279,

@@ -1,0 +1,137 @@
+//! Implements `jaco protect`, which shows what the loss of hosts would cost, and turns backups on.
+
+use std::{
+    env,
+    io::{self, IsTerminal as _},
+};
+
+use clap::Args;
+use jaco_api::model::BackupTarget;
+use jaco_client::{Client, ProtectOptions};
+use zeroize::Zeroizing;
+
+use super::volume::applications::{BackupRound, BackupScope};
+use crate::{
+    args::secret::{read_line, read_secret, read_whole_secret},
+    error::Error,
+    output::{Output, style},
+    resources::{backups, exposure},
+};
+
+const KEY_VARIABLES: [&str; 3] =
+    ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
+
+/// The arguments of `jaco protect`.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "A bucket's access key is read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. \
+                  Without them, the cluster keeps the key that it has, or a terminal asks for one."
+)]
+pub struct ProtectArgs {
+    /// Back up all volumes and the cluster state to this bucket or directory, now and each night.
+    #[arg(long, value_name = "TARGET", value_parser = parse_target)]
+    to: Option<BackupTarget>,
+    /// Read the bucket's key from standard input, as ACCESS_KEY:SECRET_KEY or an environment file.
+    #[arg(long, requires = "to")]
+    access_key_stdin: bool,
+    /// Back up all volumes and the cluster state to their present targets now.
+    #[arg(long, conflicts_with = "to")]
+    now: bool,
+}
+
+fn parse_target(text: &str) -> Result<BackupTarget, String> {
+    text.trim().parse().map_err(|expected| format!("it must be {expected}"))
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// `backup_failed` if the target does not work; no setting has changed then. Or a backup has
+/// failed, after all others were taken.
+pub async fn run(args: &ProtectArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if let Some(target) = &args.to {
+        let options = choose_options(args, target, client, out).await?;
+        client.protect(target, &options).await?;
+        out.say(&format!("Every node can use {target}. Scheduled backups go there from now on."));
+    }
+
+    let mut backed_up = Ok(());
+    if args.to.is_some() || args.now {
+        backed_up = back_up_everything(client, out).await;
+    }
+
+    let found = client.exposure().await?;
+    exposure::print(&found, out)?;
+    backups::warn_of_problems(client, out).await;
+    backed_up?;
+
+    if let Some(target) = &args.to {
+        say_what_to_keep(target, out);
+    } else {
+        exposure::suggest_next_step(&found, out);
+    }
+    Ok(())
+}
+
+async fn choose_options(
+    args: &ProtectArgs,
+    target: &BackupTarget,
+    client: &Client,
+    out: &Output,
+) -> Result<ProtectOptions, Error> {
+    let options = ProtectOptions::new();
+    if !matches!(target, BackupTarget::Bucket(_)) {
+        return Ok(options);
+    }
+    if args.access_key_stdin {
+        return Ok(options.with_access_key(read_whole_secret("access key")?.as_str()));
+    }
+    if let Some(key) = read_key_variables() {
+        out.say("Using the access key in AWS_ACCESS_KEY_ID.");
+        return Ok(options.with_access_key(key.as_str()));
+    }
+
+    let settings = client.settings().await?;
+    if settings.get("backup_credentials").is_some_and(|secret| !secret.is_empty()) {
+        return Ok(options);
+    }
+    if !io::stdin().is_terminal() {
+        return Err(Error::usage(
+            "the bucket needs an access key",
+            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use `--access-key-stdin`",
+        ));
+    }
+
+    let id = read_line("access key", out)?;
+    let secret = read_secret("secret key", out)?;
+    Ok(options.with_access_key(format!("{id}:{}", secret.as_str())))
+}
+
+/// Returns the key in this process's environment as an environment file.
+fn read_key_variables() -> Option<Zeroizing<String>> {
+    env::var(KEY_VARIABLES[0]).ok().filter(|id| !id.is_empty())?;
+
+    let lines = KEY_VARIABLES.map(|name| format!("{name}={}", env::var(name).unwrap_or_default()));
+    Some(Zeroizing::new(lines.join("\n")))
+}
+
+/// Backs up the volumes and then the state, which so knows their backups.
+async fn back_up_everything(client: &Client, out: &mut Output) -> Result<(), Error> {
+    let volumes = client.exposure().await?.volumes;
+    let mut round = BackupRound::start(&volumes, &BackupScope::Everything, client, out).await;
+    round.wait(None, client, out).await?;
+
+    let state = client.back_up_cluster().await?;
+    let size = style::bytes(state.bytes);
+    out.say(&format!("Backed up the cluster state to {} ({size})", state.location));
+    round.check()
+}
+
+fn say_what_to_keep(target: &BackupTarget, out: &Output) {
+    out.say("To recover from the loss of all hosts, keep these outside the cluster:");
+    out.say("  the recovery key, which `jaco cluster init` has printed");
+    out.say(&format!("  the target, {target}"));
+    if matches!(target, BackupTarget::Bucket(_)) {
+        out.say("  its access key");
+    }
+}

@@ -1,0 +1,113 @@
+//! Shows what the loss of hosts would cost each application.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jaco_api::model::{
+    DeploymentName, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, Timestamp,
+    VolumeExposure,
+};
+
+use crate::{
+    error::Error,
+    output::{Output, style, table::Table},
+};
+
+/// The number of volumes that a cell names.
+const MAX_NAMED_VOLUMES: usize = 2;
+
+/// Describes a loss, for the place before "would be lost".
+pub(crate) fn describe_loss(loss: &ExpectedLoss, now: Timestamp) -> String {
+    match loss {
+        ExpectedLoss::Nothing => "nothing".to_owned(),
+        ExpectedLoss::Since(point) => {
+            let place = point.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+            format!("the last {} ({}{place})", style::age(now, point.taken_at), point.source)
+        }
+        ExpectedLoss::Everything => "everything".to_owned(),
+        _ => "unknown".to_owned(),
+    }
+}
+
+/// Describes the worst loss among the volumes of an application.
+fn describe_worst(
+    volumes: &[&VolumeExposure],
+    select: impl Fn(&VolumeExposure) -> &ExpectedLoss,
+    now: Timestamp,
+) -> String {
+    let (bare, others): (Vec<&VolumeExposure>, Vec<&VolumeExposure>) =
+        volumes.iter().partition(|own| *select(own) == ExpectedLoss::Everything);
+
+    if !bare.is_empty() && !others.is_empty() {
+        let ids = Vec::from_iter(BTreeSet::from_iter(bare.iter().map(|own| &*own.volume.id)));
+        let (named, rest) = ids.split_at(ids.len().min(MAX_NAMED_VOLUMES));
+        let more =
+            if rest.is_empty() { String::new() } else { format!(" and {} more", rest.len()) };
+        return format!("all of {}{more}", named.join(", "));
+    }
+
+    // A loss without a recovery point sorts first.
+    let losses = volumes.iter().map(|own| select(own));
+    let worst = losses.min_by_key(|loss| loss.recovery_point().map(|point| point.taken_at));
+    describe_loss(worst.unwrap_or(&ExpectedLoss::Nothing), now)
+}
+
+/// Groups the volumes in use by their applications. Data whose owner does without backups counts
+/// only if the application has no other.
+fn group_by_application(exposure: &Exposure) -> BTreeMap<&DeploymentName, Vec<&VolumeExposure>> {
+    let mut applications: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for volume in exposure.volumes.iter().filter(|volume| !volume.services.is_empty()) {
+        applications.entry(&volume.volume.deployment).or_default().push(volume);
+    }
+
+    let is_wanted = |volume: &&VolumeExposure| volume.limit != Some(ProtectionLimit::Off);
+    for volumes in applications.values_mut() {
+        if volumes.iter().any(is_wanted) {
+            volumes.retain(is_wanted);
+        }
+    }
+    applications
+}
+
+/// Prints a row for each application and one for the cluster, and then what backups leave out.
+pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> {
+    let now = out.now();
+    out.result(exposure, |out| {
+        let mut table = Table::new(&["APPLICATION", "LOST WITH ITS NODE", "LOST WITH ALL NODES"]);
+        for (name, volumes) in group_by_application(exposure) {
+            table.row([
+                name.as_str().into(),
+                describe_worst(&volumes, |own| &own.if_node_lost, now).into(),
+                describe_worst(&volumes, |own| &own.if_all_lost, now).into(),
+            ]);
+        }
+        table.row([
+            "(cluster state)".into(),
+            describe_loss(&exposure.cluster.if_node_lost, now).into(),
+            describe_loss(&exposure.cluster.if_all_lost, now).into(),
+        ]);
+        let table = table.render(out);
+        out.text(&table)
+    })?;
+    out.flush()?;
+
+    let mut left_out = BTreeSet::new();
+    for volume in exposure.volumes.iter().filter(|volume| !volume.services.is_empty()) {
+        left_out.extend(volume.limit.map(|limit| (&volume.volume.id, limit.explain())));
+    }
+    for (id, reason) in left_out {
+        out.say(&format!("Backups leave out {id}, because {reason}."));
+    }
+    Ok(())
+}
+
+/// Prints the step that helps most, if there is one.
+pub(crate) fn suggest_next_step(exposure: &Exposure, out: &Output) {
+    let of_volumes = exposure.volumes.iter().filter_map(|volume| volume.next_step);
+    let steps: Vec<_> = of_volumes.chain(exposure.cluster.next_step).collect();
+
+    if steps.contains(&ProtectionStep::SetUp) {
+        out.say("Next: `jaco protect --to s3://HOST/BUCKET` backs everything up each night.");
+    } else if steps.contains(&ProtectionStep::BackUp) {
+        out.say("Next: `jaco protect --now` takes the backups that the target lacks.");
+    }
+}
