@@ -18,6 +18,12 @@ use super::{
 
 const MIN_INTERVAL: Span = Span::secs(1);
 const MAX_PAUSE: Span = Span::secs(3600);
+/// Runs the script in `$0`, and fails if any part of a pipeline does. Otherwise, `pg_dump | gzip`
+/// would succeed without a database. Debian's `sh` lacks that option.
+const RUN_PIPELINE: &str = concat!(
+    r#"(set -o pipefail) 2>/dev/null || exec bash -eo pipefail -c "$0"; "#,
+    r#"set -eo pipefail; eval "$0""#
+);
 
 /// The entry of a volume in `jaco.yaml`.
 #[derive(Default)]
@@ -112,8 +118,9 @@ static HOOK: Schema<CopyHookDraft> = Schema {
     attributes: &[
         accepted(
             "command",
-            "A list, or a string that is split as in a shell. Required.",
-            |d, n, r| d.hook.command = compose::hooks::command(n, r),
+            "A list, or a string. One with pipes, redirections or variables runs in `sh`. \
+             Required.",
+            |d, n, r| d.hook.command = decode_command(n, r),
         ),
         accepted(
             "service",
@@ -158,9 +165,18 @@ fn decode_hook(
             report.error(node.mark, "the hook has no `command`");
         }
     } else {
-        draft.hook.command = compose::hooks::command(node, report);
+        draft.hook.command = decode_command(node, report);
     }
     draft
+}
+
+fn decode_command(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String> {
+    let words = match node.as_text().filter(|text| values::needs_shell(text)) {
+        Some(script) if script.contains('|') => vec!["sh", "-c", RUN_PIPELINE, script],
+        Some(script) => vec!["sh", "-ec", script],
+        None => return compose::hooks::command(node, report),
+    };
+    words.into_iter().map(str::to_owned).collect()
 }
 
 impl CopyDraft {

@@ -14,7 +14,7 @@ pub(super) use duration::{duration, micros, span};
 pub(super) use lists::{at_most, items, pairs, string_list, string_or_list};
 pub(super) use mode::file_mode;
 pub(super) use port::{PortRange, port_range};
-pub(super) use words::command;
+pub(super) use words::{command, needs_shell};
 
 use super::{
     report::{ProblemList, cut},

@@ -24,6 +24,41 @@ pub(crate) fn command(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<V
     }
 }
 
+/// Returns whether a command only makes sense to a shell: it has an operator, expands a variable or
+/// a command, or begins with an assignment.
+pub(crate) fn needs_shell(text: &str) -> bool {
+    let Ok(words) = split(text) else { return false };
+    let program = words.first().map_or("", String::as_str);
+    if program.split_once('=').is_some_and(|(name, _)| is_variable(name)) {
+        return true;
+    }
+    // What is in double quotes is then meant for that shell.
+    let is_shell = matches!(program.rsplit('/').next(), Some("sh" | "bash" | "ash" | "dash"));
+
+    let mut quote = None;
+    let mut chars = text.chars().peekable();
+    while let Some(c) = chars.next() {
+        match (quote, c) {
+            (Some(open), _) if c == open => quote = None,
+            (Some('\''), _) => {}
+            (_, '\\') => drop(chars.next()),
+            (None, '\'' | '"') => quote = Some(c),
+            (None, '|' | '&' | ';' | '<' | '>' | '`') => return true,
+            (Some(_), '$') if is_shell => {}
+            // Queries have other words with this sign, such as `$1` and `$set`.
+            (_, '$') if chars.peek().is_some_and(|c| matches!(c, 'A'..='Z' | '{' | '(')) => {
+                return true;
+            }
+            _ => {}
+        }
+    }
+    false
+}
+
+fn is_variable(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
 /// Splits a text as a shell does, with quotes and backslashes, but without expansion.
 fn split(text: &str) -> Result<Vec<String>, &'static str> {
     let mut words = Vec::new();
@@ -69,7 +104,36 @@ fn split(text: &str) -> Result<Vec<String>, &'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::split;
+    use super::{needs_shell, split};
+
+    #[test]
+    fn only_the_syntax_of_a_shell_needs_one() {
+        let scripts = [
+            "pg_dump shop | gzip",
+            "redis-cli save && sync",
+            "touch /data/flag; sync",
+            "date >/data/time",
+            "pg_dump -U $POSTGRES_USER",
+            r#"mariadb-dump -p"${PASSWORD}""#,
+            "MYSQL_PWD=secret mariadb-dump",
+            "sh -c true | cat",
+        ];
+        for text in scripts {
+            assert!(needs_shell(text), "{text}");
+        }
+
+        let commands = [
+            "pg_dump --format=custom shop",
+            r#"psql -c "select 1; select 'a' || $1""#,
+            r#"mongosh --eval "db.flags.updateOne({}, {$set: {on: true}})""#,
+            r#"/bin/sh -c "echo $HOME > /data/home""#,
+            "echo '$HOME | cat'",
+            r"find /data -exec sync {} \;",
+        ];
+        for text in commands {
+            assert!(!needs_shell(text), "{text}");
+        }
+    }
 
     #[test]
     fn words_are_split_like_a_shell_does() {
