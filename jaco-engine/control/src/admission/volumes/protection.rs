@@ -32,6 +32,7 @@ impl StorageChoice<'_> {
             let new = schedules().find_map(|schedule| schedule.copy_policies.get(name));
             let new = new.cloned().unwrap_or_default();
             self.check_copyable(document, name, &new);
+            self.check_scheduled(document, name, &new);
 
             if let Some(record) = self.state.used_volume(name)
                 && record.confirmed
@@ -94,6 +95,16 @@ impl StorageChoice<'_> {
         if !lost.is_empty() {
             let message = format!("{} loses its {}", volume.id, lost.join(" and its "));
             self.warn(message, "if that is not intended, put its settings back into jaco.yaml");
+        }
+    }
+
+    fn check_scheduled(&mut self, document: &DeploymentDefinition, name: &str, new: &CopyPolicy) {
+        let lacks_schedule =
+            new.backup.as_ref().is_some_and(|backup| !backup.is_off && backup.schedule.is_none());
+        if lacks_schedule && self.state.backup_settings().volume_schedule.is_none() {
+            let id = self.describe_volume(document, name);
+            let hint = "set `backup.schedule` in jaco.yaml, or run `jaco protect --to TARGET`";
+            self.warn(format!("nothing schedules the backups of {id}"), hint);
         }
     }
 
