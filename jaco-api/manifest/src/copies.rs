@@ -34,10 +34,18 @@ pub(super) struct CopyDraft {
     hooks: Vec<CopyHookDraft>,
 }
 
+/// The purpose of a command in a volume's writer.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum HookRole {
+    Copy(CopyHookPoint),
+    #[default]
+    Dump,
+    Load,
+}
+
 #[derive(Default)]
 struct CopyHookDraft {
-    /// Absent for a dump.
-    point: Option<CopyHookPoint>,
+    role: HookRole,
     mark: Mark,
     service: Option<String>,
     hook: Hook,
@@ -90,16 +98,17 @@ static VOLUME: Schema<CopyDraft> = Schema {
             "before",
             "Command that runs in the volume's writer before the last pass, \
              or `{command, service, user}`.",
-            |d, n, r| d.hooks.push(decode_hook(Some(CopyHookPoint::Before), n, r)),
+            |d, n, r| d.hooks.push(decode_hook(HookRole::Copy(CopyHookPoint::Before), n, r)),
         ),
         accepted(
             "after",
             "Like `before`, but runs after the last pass, even if the copy has failed.",
-            |d, n, r| d.hooks.push(decode_hook(Some(CopyHookPoint::After), n, r)),
+            |d, n, r| d.hooks.push(decode_hook(HookRole::Copy(CopyHookPoint::After), n, r)),
         ),
         accepted(
             "backup",
-            "Backs the volume up: a cron expression in UTC, `{schedule, keep, dump}`, or `off`.",
+            "Backs the volume up: a cron expression in UTC, `{schedule, keep, dump, load}`, \
+             or `off`.",
             protection::decode_backup,
         ),
         accepted(
@@ -113,7 +122,7 @@ static VOLUME: Schema<CopyDraft> = Schema {
 
 static HOOK: Schema<CopyHookDraft> = Schema {
     what: "a hook of a volume",
-    at: &["volumes.*.before", "volumes.*.after", "volumes.*.backup.dump"],
+    at: &["volumes.*.before", "volumes.*.after", "volumes.*.backup.dump", "volumes.*.backup.load"],
     extensions: false,
     attributes: &[
         accepted(
@@ -154,11 +163,11 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
 }
 
 fn decode_hook(
-    point: Option<CopyHookPoint>,
+    role: HookRole,
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) -> CopyHookDraft {
-    let mut draft = CopyHookDraft { point, mark: node.mark, ..CopyHookDraft::default() };
+    let mut draft = CopyHookDraft { role, mark: node.mark, ..CopyHookDraft::default() };
     if let Value::Map(_) = node.value {
         HOOK.decode(node, &mut draft, report);
         if HOOK.lacks(node, "command") {
@@ -226,8 +235,8 @@ impl CopyDraft {
         }
 
         let names = Vec::from_iter(writers.iter().map(|(service, _)| *service)).join(", ");
-        for CopyHookDraft { point, mark, service, hook } in &self.hooks {
-            if point.is_some() && self.policy.consistency == CopyConsistency::Stop {
+        for CopyHookDraft { role, mark, service, hook } in &self.hooks {
+            if matches!(role, HookRole::Copy(_)) && self.policy.consistency == CopyConsistency::Stop {
                 report.error_hint(
                     *mark,
                     "hooks do not run with `consistency: stop`",
@@ -254,9 +263,10 @@ impl CopyDraft {
                 );
                 continue;
             };
-            match point {
-                Some(point) => point.add(hook.clone(), labels),
-                None => BackupPolicy::set_dump(&name, hook, labels),
+            match role {
+                HookRole::Copy(point) => point.add(hook.clone(), labels),
+                HookRole::Dump => BackupPolicy::set_dump(&name, hook, labels),
+                HookRole::Load => BackupPolicy::set_load(&name, hook, labels),
             }
         }
     }

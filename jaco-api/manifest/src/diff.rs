@@ -345,7 +345,7 @@ fn service_effect(old: Option<&Service>, new: Option<&Service>) -> Option<String
         }),
         (Some((schedule, _)), None) => Some(format!("{} removed", replicas(schedule))),
         (Some((before, old)), Some((after, new))) => {
-            let replaced = old.digest() != new.digest();
+            let replaced = old.split_off_dumps().0 != new.split_off_dumps().0;
             if !replaced && before == after {
                 return None;
             }

@@ -2,7 +2,7 @@
 
 use jaco_model::model::{BackupPolicy, BackupRetention, CopyConsistency, FailoverPolicy, Span};
 
-use super::{CopyDraft, MIN_INTERVAL, decode_hook};
+use super::{CopyDraft, HookRole, MIN_INTERVAL, decode_hook};
 use crate::{
     cron,
     fields::{Schema, Supported, accepted},
@@ -32,12 +32,18 @@ static BACKUP: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "dump",
-            "Command whose standard output is backed up instead of the files, \
-             or `{command, service, user}`.",
+            "Backs up a dump instead of the files: `postgres`, `mariadb`, `mysql`, `sqlite`, \
+             `redis`, a command that prints one, or `{command, service, user}`.",
             |d, n, r| {
                 d.backup().is_dump = true;
-                d.hooks.push(decode_hook(None, n, r));
+                d.hooks.push(decode_hook(HookRole::Dump, n, r));
             },
+        ),
+        accepted(
+            "load",
+            "Command that reads the output of `dump` from standard input during a restore, \
+             or `{command, service, user}`.",
+            |d, n, r| d.hooks.push(decode_hook(HookRole::Load, n, r)),
         ),
     ],
 };
@@ -122,10 +128,25 @@ fn decode_retention(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Bac
 pub(super) fn decode_backup(draft: &mut CopyDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
     if let Value::Map(_) = node.value {
         BACKUP.decode(node, draft, report);
+        pair_load_with_dump(draft, report);
     } else if node.as_text().is_some_and(|text| matches!(&*text.to_lowercase(), "off" | "false")) {
         draft.backup().is_off = true;
     } else {
         draft.backup().schedule = cron::expression(node, report);
+    }
+}
+
+/// Makes `load` run in the service of `dump`, unless it names one.
+fn pair_load_with_dump(draft: &mut CopyDraft, report: &mut ProblemList<'_>) {
+    let dump = draft.hooks.iter().find(|hook| hook.role == HookRole::Dump);
+    let service = dump.map(|dump| dump.service.clone());
+    let Some(load) = draft.hooks.iter_mut().find(|hook| hook.role == HookRole::Load) else {
+        return;
+    };
+
+    match service {
+        Some(service) => load.service = load.service.take().or(service),
+        None => report.error(load.mark, "`load` needs a `dump` whose output it reads"),
     }
 }
 

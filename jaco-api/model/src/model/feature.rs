@@ -94,6 +94,8 @@ features! {
         DownloadBudget,
         /// The state records where backups are and which data they cover, and nodes test new targets.
         Exposure,
+        /// Restores load dumps and combine several backups, and the leader runs drills.
+        ApplicationRecovery,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

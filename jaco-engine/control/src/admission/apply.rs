@@ -17,7 +17,7 @@ use jaco_api::{
 use prost::Message as _;
 
 use super::{
-    StorageFacts, file,
+    StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
     open_definition, permit_change, reach, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
@@ -255,7 +255,8 @@ impl<'a> RequestedManifest<'a> {
         warnings.extend(grant.warnings);
         warnings.extend(shared::find_duplicate_names(state, &document));
         warnings.extend(choice.warnings);
-        let (services, documents) = seal_containers(state, keyring, &document);
+        warnings.extend(dumps::review_dumps(state, &document)?);
+        let (services, documents) = seal_containers(state, keyring, &mut document);
         let mut command = ApplyDefinition {
             deployment: deployment.clone(),
             services,
@@ -290,11 +291,13 @@ type PlannedServices = BTreeMap<ServiceName, (ServiceDefinition, Digest)>;
 pub(super) fn seal_containers(
     state: &State,
     keyring: &Keyring,
-    document: &DeploymentDefinition,
+    document: &mut DeploymentDefinition,
 ) -> (PlannedServices, BTreeMap<Digest, Sealed>) {
     let mut services = PlannedServices::new();
     let mut documents = BTreeMap::new();
-    for (name, (schedule, container)) in &document.services {
+    for (name, (schedule, container)) in &mut document.services {
+        let active = state.active_service(&document.deployment, name);
+        let container = dumps::seal_dumps(state, keyring, active, schedule, container);
         let digest = container.digest();
         if state.document(&digest).is_none() {
             let sealed = keyring.seal(seal::CONTAINER, &container.to_canonical());

@@ -10,7 +10,7 @@ use jaco_api::{
     },
 };
 
-use super::{OUTDATED_NODES_HINT, permit_change, rollback_target::previous_revision, sealing};
+use super::{OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing};
 use crate::{
     command::{
         Command, DeleteDeployment, RestartDeployment, RollbackDeployment, ScaleDeployment,
@@ -160,8 +160,9 @@ pub fn open_definition(
         let plain = keyring
             .open(seal::CONTAINER, sealed)
             .map_err(|e| broken(name, format!("cannot be opened: {e}")))?;
-        let container = ContainerSpec::from_canonical(&plain)
+        let mut container = ContainerSpec::from_canonical(&plain)
             .map_err(|e| broken(name, format!("cannot be read: {e}")))?;
+        container.labels.extend(dumps::open_dumps(keyring, &planned.schedule)?);
         services.insert(name.clone(), (planned.schedule.clone(), container));
     }
     let mut document = DeploymentDefinition {

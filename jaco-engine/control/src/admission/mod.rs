@@ -10,6 +10,7 @@ mod authenticate;
 mod certificates;
 mod compat;
 mod deploy;
+mod dumps;
 mod effects;
 mod file;
 mod gate;
@@ -64,6 +65,7 @@ pub(crate) use volumes::commands::{
     adopt_volumes, forget_volume, remove_volume_from, require_identity, require_lineages,
 };
 pub(crate) use volumes::databases::WriterChange;
+pub use volumes::databases::starts_database;
 pub(crate) use volumes::owners::may_read_backup;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;

@@ -9,11 +9,13 @@ use serde::de::DeserializeOwned;
 
 use super::ContainerSpec;
 use crate::model::{
-    AssignedVolumes, BackupPolicy, CopyHookPoint, Hook, Mount, MountSource, StartCheck,
+    AssignedVolumes, BackupPolicy, CopyHookPoint, Digest, Hook, Mount, MountSource, StartCheck,
 };
 
 /// Prefix of the label with the command that dumps a volume.
 const DUMP: &str = "jaco.dump.";
+/// Prefix of the label with the command that loads such a dump.
+const LOAD: &str = "jaco.load.";
 /// The label by which a compose file asks for the restart of an unhealthy container.
 const RESTART_UNHEALTHY: &str = "jaco.io/restart-unhealthy";
 /// The label that carries [`AssignedVolumes`] from the assignment to the runtime agent. Containers do not get it.
@@ -68,6 +70,15 @@ impl ContainerLabels<'_> {
         Ok(hook.map(without_privileges))
     }
 
+    /// Returns the command that loads the dump of a volume, if the container has one. It is never privileged.
+    ///
+    /// # Errors
+    /// [`UnreadableLabel`].
+    pub fn load_command(self, volume: &str) -> Result<Option<Hook>, UnreadableLabel> {
+        let hook = self.read(&format!("{LOAD}{volume}"))?;
+        Ok(hook.map(without_privileges))
+    }
+
     fn read<T: DeserializeOwned>(self, label: &str) -> Result<Option<T>, UnreadableLabel> {
         let Some(json) = self.0.get(label) else { return Ok(None) };
         match serde_json::from_str(json) {
@@ -91,12 +102,35 @@ impl ContainerSpec {
     pub fn mark_attached(&mut self) {
         self.labels.insert(Self::ATTACHED_LABEL.to_owned(), "true".to_owned());
     }
+
+    /// Separates the labels with the commands that dump and load volumes. They are stored outside the container, so that a
+    /// change of them restarts nothing.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn split_off_dumps(&self) -> (Self, BTreeMap<String, String>) {
+        let is_dump = |label: &String| label.starts_with(DUMP) || label.starts_with(LOAD);
+        let (dumps, labels) = self.labels.clone().into_iter().partition(|(label, _)| is_dump(label));
+        (Self { labels, ..self.clone() }, dumps)
+    }
+
+    /// Returns whether a stored container is this one. Version 0.1.2 has stored the commands for dumps in it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stored_as(&self, stored: Digest) -> bool {
+        self.digest() == stored || self.split_off_dumps().0.digest() == stored
+    }
 }
 
 impl BackupPolicy {
     /// Adds the command that dumps a volume to the labels of a container.
     pub fn set_dump(volume: &str, hook: &Hook, labels: &mut BTreeMap<String, String>) {
         labels.insert(format!("{DUMP}{volume}"), serde_json::json!(hook).to_string());
+    }
+
+    /// Adds the command that loads the dump of a volume to the labels of a container.
+    #[doc(hidden)]
+    pub fn set_load(volume: &str, hook: &Hook, labels: &mut BTreeMap<String, String>) {
+        labels.insert(format!("{LOAD}{volume}"), serde_json::json!(hook).to_string());
     }
 
     /// Returns the command that dumps a volume, if there is a readable one. It is never privileged.

@@ -99,6 +99,10 @@ pub struct ServiceDefinition {
     /// main service, whose schedule also contains the requirements of the sidecar for nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub beside: Option<ServiceName>,
+    /// The encrypted labels with the commands that dump and load its volumes. Only the cluster sets this.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sealed_dumps: Option<String>,
 
     // Earlier releases read the following fields from reserved labels, so `compat.rs` stores them there. A new field goes above.
     /// The facts about its mounts that the state machine and the scheduler need.
@@ -161,6 +165,7 @@ impl ServiceDefinition {
             reserved_memory_bytes: 0,
             cron: None,
             beside: None,
+            sealed_dumps: None,
             storage: ServiceStorage::default(),
             copy_policies: BTreeMap::new(),
             bound_ports: Vec::new(),

@@ -168,6 +168,7 @@ fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resour
         beside: _,
         labels: _,
         copy_policies: _,
+        sealed_dumps: _,
         pages: _,
         image_platforms: _,
         nodes_with_path: _,

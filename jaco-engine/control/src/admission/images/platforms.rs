@@ -45,7 +45,7 @@ impl AdmittedManifest {
             let is_stuck = replicas.any(|r| {
                 r.running_since.is_none() && state.node(r.node).is_some_and(|node| !fits(node))
             });
-            if !is_stuck && old.is_some_and(|old| old.container == spec.digest()) {
+            if !is_stuck && old.is_some_and(|old| spec.is_stored_as(old.container)) {
                 // What has become known since the last apply is no change by itself.
                 schedule.image_platforms = known;
             } else if !state.nodes().any(|node| fits(node)) {

@@ -190,7 +190,7 @@ impl AdmittedManifest {
                 before.unwrap_or(&image.name).clone()
             });
             let planned = state.active_service(&self.document.deployment, name);
-            if moved.is_empty() && planned.is_some_and(|old| old.container == unchanged.digest()) {
+            if moved.is_empty() && planned.is_some_and(|old| unchanged.is_stored_as(old.container)) {
                 *spec = unchanged;
                 continue;
             }
@@ -237,7 +237,7 @@ impl AdmittedManifest {
             })
         }));
         (self.command.services, self.command.documents) =
-            seal_containers(state, keyring, &self.document);
+            seal_containers(state, keyring, &mut self.document);
     }
 }
 

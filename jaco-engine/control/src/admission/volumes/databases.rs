@@ -104,7 +104,8 @@ fn runs_server(container: &ContainerSpec) -> bool {
 }
 
 /// Returns whether a container starts the server of a well-known database.
-pub(in crate::admission) fn starts_database(container: &ContainerSpec) -> bool {
+#[must_use]
+pub fn starts_database(container: &ContainerSpec) -> bool {
     is_database_image(image_repository(&container.image)) && runs_server(container)
 }
 

@@ -85,7 +85,7 @@ impl State {
             return of_revision.cloned().unwrap_or_default();
         };
 
-        // The command of a dump is part of a container. Without it, the files are backed up.
+        // The command of a dump is part of a revision. Without it, the files are backed up.
         let has_command =
             of_revision.and_then(|own| own.backup.as_ref()).is_some_and(|b| b.is_dump);
         let mut policy = row.policy.clone();
