@@ -125,6 +125,16 @@ impl Mirror {
         Ok(())
     }
 
+    /// Works like [`take_over`](Self::take_over), for files that may not be on the disk yet.
+    ///
+    /// # Errors
+    /// Fails if they cannot be written, or the directory cannot be renamed.
+    #[doc(hidden)]
+    pub fn take_over_synced(&mut self, name: &str, directory: &Path) -> Result<()> {
+        self.sync()?;
+        self.take_over(name, directory)
+    }
+
     /// Replaces a root with the content of a tar archive, which may be compressed with gzip.
     /// Directories that the archive does not list get the owner and mode of the directory
     /// `template`.

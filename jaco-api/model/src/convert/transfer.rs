@@ -88,6 +88,9 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             archived: v.archived,
             destinations: v.destinations.into_iter().map(Into::into).collect(),
             manual: v.is_manual,
+            further_backups: v.further_backups.into_iter().map(Into::into).collect(),
+            emptied: v.emptied.into_iter().map(Into::into).collect(),
+            holds_clients: v.holds_clients,
             warnings: v.warnings,
         }
     }
@@ -128,6 +131,13 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
                 .map(TryInto::try_into)
                 .collect::<Result<_, _>>()?,
             is_manual: m.manual,
+            further_backups: m
+                .further_backups
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
+            emptied: m.emptied.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            holds_clients: m.holds_clients,
             warnings: m.warnings,
         })
     }

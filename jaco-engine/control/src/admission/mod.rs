@@ -67,6 +67,7 @@ pub(crate) use volumes::commands::{
 pub(crate) use volumes::databases::WriterChange;
 pub use volumes::databases::starts_database;
 pub(crate) use volumes::owners::may_read_backup;
+pub(crate) use volumes::restore::RestoreSelection;
 pub(crate) use volumes::transfer_options::check_transfer_options;
 pub(crate) use volumes::transfer_review::review_transfer;
 pub(crate) use volumes::transfers::{

@@ -115,6 +115,9 @@ impl NodeTransfers {
             self.open_target(&self.name_target())?;
         }
         self.check_space(planned, &operation, &store).await?;
+        if let TransferOperation::Restore(plan) = &operation {
+            self.check_dumps(plan).await?;
+        }
 
         // Whether the replaced data is missing decides what becomes of its copies.
         self.examine_named(operation.list_installed(&planned.volumes)).await?;
@@ -149,7 +152,7 @@ impl NodeTransfers {
 
         // The size of a backup includes the holes of sparse files, and each of a file's hard links.
         let needed_bytes = match operation {
-            TransferOperation::Restore { backup, .. } => self.measure_restore(backup).await?,
+            TransferOperation::Restore(plan) => self.measure_restore(plan).await?,
             _ => planned.total_bytes,
         };
         if usable > needed_bytes {

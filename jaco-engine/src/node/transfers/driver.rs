@@ -156,9 +156,7 @@ impl TransferDriver {
                 TransferEvent::Begin
             }
             TransferStep::Send(plan) => node.send(transfer, &plan).await?,
-            TransferStep::Extract { backup, is_partial } => {
-                node.extract(transfer, &backup, is_partial).await?
-            }
+            TransferStep::Extract(plan) => node.extract(transfer, &plan).await?,
             TransferStep::Archive(content) => node.archive(transfer, content).await?,
             TransferStep::AwaitStop => {
                 node.examine_named(&transfer.volumes).await?;

@@ -24,12 +24,29 @@ pub(super) enum TransferOperation {
     Backup { consistency: CopyConsistency },
     /// Writes the output of a command into a repository.
     Dump,
-    /// Gives volumes the content of a backup, which lists them in the same order.
-    Restore { backup: Box<VolumeBackup>, is_partial: bool },
+    /// Gives volumes the content of backups.
+    Restore(RestorePlan),
     /// Turns a copy or the trash on the target into volumes.
     Reinstate,
     /// Starts the services of a lost node on their standing copy.
     Failover,
+}
+
+/// The new data of the volumes of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct RestorePlan {
+    pub(super) parts: Vec<RestorePart>,
+    /// The volumes that start empty.
+    pub(super) emptied: Vec<VolumeRef>,
+    /// True if damaged files may be left out.
+    pub(super) is_partial: bool,
+}
+
+/// A backup, and the volumes that it fills. It lists their data in the same order.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct RestorePart {
+    pub(super) backup: VolumeBackup,
+    pub(super) volumes: Vec<VolumeRef>,
 }
 
 /// The files that a source sends.
@@ -95,9 +112,7 @@ impl TransferOperation {
             TransferKind::Backup => Self::Backup { consistency },
             TransferKind::Dump => Self::Dump,
             TransferKind::Restore if row.source_copy.is_some() => Self::Reinstate,
-            TransferKind::Restore => {
-                Self::Restore { backup: read_backup(row)?, is_partial: row.is_partial }
-            }
+            TransferKind::Restore => Self::Restore(read_restore(row)?),
             TransferKind::Failover => Self::Failover,
             unknown => return Err(MalformedTransfer::UnknownKind(unknown)),
         })
@@ -113,7 +128,7 @@ impl TransferOperation {
             Self::Export { origin } | Self::Clone { origin, .. } => Some(origin.clone()),
             Self::Import { .. }
             | Self::Dump
-            | Self::Restore { .. }
+            | Self::Restore(_)
             | Self::Reinstate
             | Self::Failover => None,
         }
@@ -122,7 +137,7 @@ impl TransferOperation {
     /// Returns whether it must work without its source, so that its target leads it.
     pub(super) fn is_recovery(&self) -> bool {
         match self {
-            Self::Restore { .. } | Self::Reinstate | Self::Failover => true,
+            Self::Restore(_) | Self::Reinstate | Self::Failover => true,
             Self::Move
             | Self::StandingCopy { .. }
             | Self::Export { .. }
@@ -142,7 +157,7 @@ impl TransferOperation {
             | Self::Export { .. }
             | Self::Clone { .. }
             | Self::Import { .. }
-            | Self::Restore { .. }
+            | Self::Restore(_)
             | Self::Reinstate
             | Self::Failover => false,
         }
@@ -151,7 +166,7 @@ impl TransferOperation {
     /// Lists the volumes that get new data on the target, one for each of the `copied` volumes.
     pub(super) fn list_installed<'a>(&'a self, copied: &'a [VolumeRef]) -> &'a [VolumeRef] {
         match self {
-            Self::Move | Self::Restore { .. } | Self::Reinstate | Self::Failover => copied,
+            Self::Move | Self::Restore(_) | Self::Reinstate | Self::Failover => copied,
             Self::Clone { destinations, .. } => destinations,
             Self::Import { destination } => slice::from_ref(destination),
             Self::StandingCopy { .. } | Self::Export { .. } | Self::Backup { .. } | Self::Dump => {
@@ -168,7 +183,7 @@ impl TransferOperation {
             | Self::Export { .. }
             | Self::Clone { .. }
             | Self::Import { .. }
-            | Self::Restore { .. } => SpaceNeed::WholeCopy,
+            | Self::Restore(_) => SpaceNeed::WholeCopy,
         }
     }
 
@@ -203,15 +218,27 @@ fn read_destinations(row: &VolumeTransfer) -> Result<Vec<VolumeRef>, MalformedTr
     Ok(vec![read_destination(row)?])
 }
 
-fn read_backup(row: &VolumeTransfer) -> Result<Box<VolumeBackup>, MalformedTransfer> {
-    let backup = row.backup.clone().ok_or(MalformedTransfer::NoBackup)?;
+fn read_restore(row: &VolumeTransfer) -> Result<RestorePlan, MalformedTransfer> {
+    if row.backup.is_none() && row.emptied.is_empty() {
+        return Err(MalformedTransfer::NoBackup);
+    }
 
-    let restored = row.volumes.len();
-    let stored = backup.volumes.len();
+    let restored = row.volumes.len().saturating_sub(row.emptied.len());
+    let stored = row.list_backups().map(|backup| backup.volumes.len()).sum();
     if restored != stored {
         return Err(MalformedTransfer::OtherVolumes { restored, stored });
     }
-    Ok(backup)
+
+    let mut volumes = row.volumes.iter().cloned();
+    let parts = row.list_backups().map(|backup| RestorePart {
+        backup: backup.clone(),
+        volumes: volumes.by_ref().take(backup.volumes.len()).collect(),
+    });
+    Ok(RestorePlan {
+        parts: parts.collect(),
+        emptied: row.emptied.clone(),
+        is_partial: row.is_partial,
+    })
 }
 
 #[cfg(test)]

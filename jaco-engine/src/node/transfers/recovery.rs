@@ -1,64 +1,98 @@
 //! Prepares the copy that a restore or a failover installs.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
-use jaco_api::model::{VolumeBackup, VolumeTransfer, transferred_volume_name};
-use jaco_volumes::CopyError;
+use jaco_api::model::{VolumeTransfer, transferred_volume_name};
+use jaco_volumes::{CopyError, Mirror, backup::DamagedFiles};
 
-use super::{NodeTransfers, error::TransferError, store::name_roots};
+use super::{
+    NodeTransfers,
+    error::TransferError,
+    files::FileWorker,
+    operation::{RestorePart, RestorePlan},
+    store::name_roots,
+};
 use crate::command::TransferEvent;
 
+/// A tar archive without entries.
+const EMPTY_ARCHIVE: &[u8] = &[0; 1024];
+
+/// Adds bytes to the progress of a transfer.
+pub(super) type ByteCounter = Arc<dyn Fn(u64) + Send + Sync>;
+
 impl NodeTransfers {
-    /// Fills the copy of a restore from its backup, and returns the report.
+    /// Fills the copy of a restore from its backups, and returns the report.
     pub(super) async fn extract(
         &self,
         transfer: &VolumeTransfer,
-        backup: &VolumeBackup,
-        is_partial: bool,
+        plan: &RestorePlan,
     ) -> Result<TransferEvent, TransferError> {
+        // The worker stays open, because dropping it is what cancels the restore.
+        let mirror = self.open_mirror(&transfer.copy).await?;
+        let count: ByteCounter = Arc::new(self.progress.restart_count(&transfer.id));
+
+        let mut left_out = Vec::new();
+        for part in plan.parts.iter().filter(|part| !part.backup.is_dump) {
+            let damaged = self.extract_files(part, &mirror, Arc::clone(&count)).await?;
+            if damaged.count > 0 && !plan.is_partial {
+                return Err(TransferError::fail(format!(
+                    "the backup has damaged files: {damaged}; choose another with `--at`, or \
+                     restore the rest with `--partial`"
+                )));
+            } else if damaged.count > 0 {
+                left_out.push(damaged.to_string());
+            }
+        }
+        for root in name_roots(&plan.emptied) {
+            mirror.run(move |mirror| mirror.unpack(&root, EMPTY_ARCHIVE, None)).await?;
+        }
+
+        // A database may need the files of the other volumes to start.
+        for part in plan.parts.iter().filter(|part| part.backup.is_dump) {
+            Box::pin(self.load_dump(transfer, part, &mirror, Arc::clone(&count))).await?;
+        }
+
+        let warning = format!("damaged files were left out: {}", left_out.join(", "));
+        Ok(TransferEvent::Extracted((!left_out.is_empty()).then_some(warning)))
+    }
+
+    async fn extract_files(
+        &self,
+        RestorePart { backup, volumes }: &RestorePart,
+        mirror: &FileWorker<Mirror>,
+        count: ByteCounter,
+    ) -> Result<DamagedFiles, TransferError> {
         let mut roots = BTreeMap::new();
-        for (stored, volume) in backup.volumes.iter().zip(&transfer.volumes) {
+        for (stored, volume) in backup.volumes.iter().zip(volumes) {
             roots.insert(stored.path.clone(), transferred_volume_name(&volume.name));
         }
 
-        // Both workers stay open, because dropping them is what cancels the restore.
+        // Dropping this worker cancels the requests to the store.
         let reader = self.open_repository(backup).await?;
-        let mirror = self.open_mirror(&transfer.copy).await?;
         let repository = reader.run(|repository| Ok(repository.clone())).await?;
-
         let id = backup.id.clone();
-        let count = self.progress.restart_count(&transfer.id);
-        let damaged = mirror
+        mirror
             .run(move |mirror| {
                 let snapshot = repository.snapshot(&id)?;
-                repository.restore(&snapshot, &roots, mirror, count)
+                repository.restore(&snapshot, &roots, mirror, &*count)
             })
-            .await?;
-
-        if damaged.count == 0 {
-            Ok(TransferEvent::Extracted(None))
-        } else if is_partial {
-            Ok(TransferEvent::Extracted(Some(format!("damaged files were left out: {damaged}"))))
-        } else {
-            Err(TransferError::fail(format!(
-                "the backup has damaged files: {damaged}; choose another with `--at`, or restore \
-                 the rest with `--partial`"
-            )))
-        }
+            .await
     }
 
-    /// Returns the disk space that the volumes of a backup take once they are restored.
-    pub(super) async fn measure_restore(
-        &self,
-        backup: &VolumeBackup,
-    ) -> Result<u64, TransferError> {
-        let id = backup.id.clone();
-        let roots: Vec<_> = backup.volumes.iter().map(|stored| stored.path.clone()).collect();
+    /// Returns the disk space that the volumes of a restore take. For a dump, that is a guess.
+    pub(super) async fn measure_restore(&self, plan: &RestorePlan) -> Result<u64, TransferError> {
+        let mut bytes = 0;
+        for RestorePart { backup, .. } in &plan.parts {
+            let id = backup.id.clone();
+            let roots: Vec<_> = backup.volumes.iter().map(|stored| stored.path.clone()).collect();
 
-        let repository = self.open_repository(backup).await?;
-        repository
-            .run(move |repository| repository.measure_restore(&repository.snapshot(&id)?, &roots))
-            .await
+            let repository = self.open_repository(backup).await?;
+            let measuring = repository.run(move |repository| {
+                repository.measure_restore(&repository.snapshot(&id)?, &roots)
+            });
+            bytes += if backup.is_dump { backup.bytes() } else { measuring.await? };
+        }
+        Ok(bytes)
     }
 
     /// Checks that an existing copy can be installed.

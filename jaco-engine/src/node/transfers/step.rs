@@ -10,13 +10,13 @@ mod tests;
 use std::time::Duration;
 
 use jaco_api::model::{
-    CopyConsistency, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeBackup, VolumeRef,
+    CopyConsistency, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeRef,
     VolumeTransfer, transferred_volume_name,
 };
 
 use super::{
     error::TransferError,
-    operation::{CopyOrigin, TransferOperation},
+    operation::{CopyOrigin, RestorePlan, TransferOperation},
 };
 use crate::{command::TransferEvent, state::State};
 
@@ -99,8 +99,8 @@ pub(super) enum TransferStep {
     CheckCopy,
     /// Fill the copy on the target, and report `Copied`.
     Send(SendPlan),
-    /// Fill the copy from a backup, and report `Extracted`.
-    Extract { backup: Box<VolumeBackup>, is_partial: bool },
+    /// Fill the copy from backups, and report `Extracted`.
+    Extract(RestorePlan),
     /// Write a backup, and report `Archived`.
     Archive(BackupContent),
     /// Wait until the services have stopped, and report `Halted`.
@@ -239,9 +239,7 @@ fn fill_copy(
 
     Ok(match operation {
         TransferOperation::Import { .. } => watch_upload(facts),
-        TransferOperation::Restore { backup, is_partial } => {
-            TransferStep::Extract { backup: backup.clone(), is_partial: *is_partial }
-        }
+        TransferOperation::Restore(plan) => TransferStep::Extract(plan.clone()),
         // The state machine takes the other kinds past this phase.
         _ => TransferStep::Wait(None),
     })

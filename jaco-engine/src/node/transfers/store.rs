@@ -92,7 +92,7 @@ impl NodeTransfers {
         volumes.iter().map(|volume| self.find_location(volume)).collect()
     }
 
-    fn name_store(&self) -> String {
+    pub(super) fn name_store(&self) -> String {
         format!("{COPIES_VOLUME_PREFIX}{}", self.membership.cluster)
     }
 

@@ -273,6 +273,7 @@ impl NodeTransfers {
             ReportStore { node, deleted: tombstones, found: Vec::new(), vanished: Vec::new() };
         let mut is_done = true;
         if let Some(store) = self.find_store().await? {
+            self.remove_abandoned_loaders().await?;
             let states = self.membership.state.clone();
             let sweep = move |(): &mut ()| {
                 // Listing comes first, because a directory is created only after its row.

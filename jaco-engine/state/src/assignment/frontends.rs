@@ -102,11 +102,11 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
             }
             found.into_iter().map(|(backend, _)| backend).collect()
         };
-        extras.maintenance.extend(
-            state
-                .maintenance(&deployment.name)
-                .map(|allowed| (deployment.name.clone(), allowed.clone())),
-        );
+        if let Some(allowed) = state.maintenance(&deployment.name) {
+            extras.maintenance.insert(deployment.name.clone(), allowed.clone());
+        } else if state.awaits_recovery(&deployment.name) {
+            extras.maintenance.insert(deployment.name.clone(), Vec::new());
+        }
         for spec in &revision.routes {
             if let Some(auth) = &spec.options.auth {
                 let owner = auth.deployment.as_ref().unwrap_or(&deployment.name);

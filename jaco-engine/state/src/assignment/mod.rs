@@ -28,7 +28,7 @@ use std::{
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
-    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, StartCheck, Subnet,
+    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, ServiceDefinition, StartCheck, Subnet,
     SubnetKey, TransferPhase, Volume,
 };
 
@@ -178,10 +178,11 @@ fn assign(state: &State, replica: &Replica, documents: &dyn Documents) -> Assign
         .service_of_replica(replica)
         .map(|s| (s.schedule.restart_of(replica), s.schedule.mode))
         .unwrap_or((RestartPolicy::default(), Mode::Service));
-    let (mut files, mut missing) = files(state, &replica.id.deployment, spec.as_deref(), documents);
-    if let (Some(spec), Some(service)) = (&spec, state.service_of_replica(replica)) {
-        missing.extend(content::add(spec, &service.schedule, documents, &mut files));
-    }
+    let deployment = &replica.id.deployment;
+    let (files, missing) = match (&spec, state.service_of_replica(replica)) {
+        (Some(spec), Some(own)) => gather_files(state, deployment, spec, &own.schedule, documents),
+        _ => files(state, deployment, spec.as_deref(), documents),
+    };
     if replica.intent == Intent::Run {
         waiting_on.extend(missing);
     }
@@ -248,6 +249,20 @@ fn retired(
         .filter_map(|(number, container)| Some((number, documents.container(&container)?)))
         .filter(|(_, spec)| !spec.pre_stop.is_empty())
         .collect()
+}
+
+/// Returns all files that a container of a service gets, and descriptions of those that are missing.
+#[must_use]
+pub fn gather_files(
+    state: &State,
+    deployment: &DeploymentName,
+    spec: &ContainerSpec,
+    schedule: &ServiceDefinition,
+    documents: &dyn Documents,
+) -> (Vec<AssignedFile>, Vec<String>) {
+    let (mut files, mut missing) = files(state, deployment, Some(spec), documents);
+    missing.extend(content::add(spec, schedule, documents, &mut files));
+    (files, missing)
 }
 
 /// Returns the secrets and configs of a container, and descriptions of those that are missing.

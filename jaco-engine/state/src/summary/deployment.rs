@@ -29,7 +29,11 @@ pub(super) fn status(state: &State, row: &Deployment) -> DeploymentStatus {
         })
         .collect();
     let (shown, reason) = overall(state, row, &services);
-    let maintenance = state.maintenance(&row.name).map(|_| "in maintenance".to_owned());
+    let maintenance = if state.maintenance(&row.name).is_some() {
+        Some("in maintenance".to_owned())
+    } else {
+        state.awaits_recovery(&row.name).then(|| "in maintenance until its data is back".to_owned())
+    };
     let preview = state
         .preview(&row.name)
         .map(|lease| format!("preview of {} until {}", lease.of, lease.expires_at));

@@ -1,7 +1,7 @@
 //! Describes how well volumes are protected against the loss of their nodes.
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, FailoverPolicy, Node, ProtectionGap, ProtectionLimit, Replica,
+    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, ProtectionGap, ProtectionLimit, Replica,
     VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
 };
 
@@ -134,6 +134,13 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
         .filter(|status| status.taken_at.is_some())
         .map(|status| &status.volume);
     let volume = backed_up.find(|volume| state.mounts_volume(replica, &volume.name))?;
+
+    if state.supports(Feature::ApplicationRecovery) {
+        let deployment = &volume.deployment;
+        return Some(format!(
+            "`jaco volume restore {deployment} --lost` starts it on its last backup"
+        ));
+    }
 
     let id = &volume.id;
     if state.backup_policy(volume).is_dump {

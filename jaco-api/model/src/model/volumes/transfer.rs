@@ -5,7 +5,7 @@ use std::{fmt, num::NonZeroU32};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    backup::VolumeBackup, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
+    backup::{BackedUpVolume, VolumeBackup}, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
 };
 use crate::model::{DeploymentName, Digest, Identity, NodeName, Span, Timestamp};
 
@@ -225,6 +225,18 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strip_components: Option<NonZeroU32>,
+    /// The other backups that a restore reads. Read them with [`Self::list_backups`].
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_backups: Vec<VolumeBackup>,
+    /// The last volumes of a restore, which start empty because their data is lost and has no backup.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub emptied: Vec<VolumeRef>,
+    /// True if it is part of the restore of an application, whose clients get the maintenance page meanwhile.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub holds_clients: bool,
 }
 
 impl VolumeTransfer {
@@ -268,7 +280,26 @@ impl VolumeTransfer {
             destinations: Vec::new(),
             is_manual: false,
             warnings: Vec::new(),
+            further_backups: Vec::new(),
+            emptied: Vec::new(),
+            holds_clients: false,
         }
+    }
+
+    /// Lists the backups that a restore reads, or the one that a backup has written.
+    pub fn list_backups(&self) -> impl Iterator<Item = &VolumeBackup> {
+        self.backup.as_deref().into_iter().chain(&self.further_backups)
+    }
+
+    /// Returns the backup from which a restore fills one of its volumes, and what that has of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn find_restored(&self, volume: &VolumeRef) -> Option<(&VolumeBackup, &BackedUpVolume)> {
+        let position = self.volumes.iter().position(|own| own == volume)?;
+        let mut stored = self
+            .list_backups()
+            .flat_map(|backup| backup.volumes.iter().map(move |stored| (backup, stored)));
+        stored.nth(position)
     }
 
     /// Returns whether it has succeeded or failed.

@@ -17,6 +17,7 @@ pub(super) mod owners;
 mod protection;
 mod recovery;
 mod reinstate;
+pub(super) mod restore;
 mod stores;
 pub(super) mod transfer_options;
 pub(super) mod transfer_review;

@@ -43,6 +43,8 @@ pub(crate) fn check_transfer_options(
         copy,
         at,
         partial,
+        deployment,
+        lost,
     } = request;
 
     check("from", names_node(from), &[Move, Export, Clone])?;
@@ -56,6 +58,15 @@ pub(crate) fn check_transfer_options(
     check("strip_components", *strip_components > 0, &[Import])?;
     check("at", at.is_some(), &[Restore])?;
     check("partial", *partial, &[Restore])?;
+    check("deployment", deployment.is_some(), &[Restore])?;
+    check("lost", *lost, if deployment.is_some() { &[Restore] } else { &[] })?;
+
+    let is_of_one_volume =
+        request.volume.is_some() || destination.is_some() || backup.is_some() || copy.is_some();
+    if deployment.is_some() && (is_of_one_volume || *trash) {
+        let message = "the restore of a deployment takes none of the options for one volume";
+        return Err(ApiError::new(ErrorCode::ValidationFailed, message));
+    }
 
     // The restore of a copy renames directories on the copy's node, and reads no backup.
     let is_of_backup =

@@ -19,6 +19,8 @@ pub(crate) fn review_transfer(state: &State, transfer: &VolumeTransfer) -> Vec<D
         }
         TransferKind::Restore => {
             review.check_restored();
+            review.check_instants();
+            review.check_emptied();
             review.check_undeleted();
             review.check_newer_copy();
             review.check_directories(&transfer.volumes);
@@ -92,8 +94,12 @@ impl TransferReview<'_> {
 
     fn check_restored(&mut self) {
         let restored = &self.transfer.volumes;
-        let others = self.list_left_out(restored);
-        if others.is_empty() {
+        let mut others = self.list_left_out(restored);
+        // A dump is complete by itself, and never of the instant of other volumes.
+        others.retain(|other| !self.state.backup_policy(other).is_dump);
+        let has_only_dumps =
+            self.transfer.backup.is_some() && self.transfer.list_backups().all(|own| own.is_dump);
+        if others.is_empty() || has_only_dumps {
             return;
         }
 
@@ -107,6 +113,50 @@ impl TransferReview<'_> {
         let hint = "a database may not start on volumes of different instants; choose data that \
                     has all of them";
         self.warnings.push(Hazard::VolumeLeftOut.to_warning(message, hint.to_owned()));
+    }
+
+    /// Asks before the volumes of one container get the files of different backups.
+    fn check_instants(&mut self) {
+        let transfer = self.transfer;
+        let find_files = |volume: &VolumeRef| {
+            let (backup, _) = transfer.find_restored(volume)?;
+            (!backup.is_dump).then_some(&backup.id)
+        };
+
+        for volume in &transfer.volumes {
+            let mut group = self.find_group(std::slice::from_ref(volume)).volumes;
+            group.retain(|member| find_files(member).is_some());
+            if group.iter().any(|member| find_files(member) != find_files(&group[0])) {
+                let message = format!("no backup has all of {}", VolumeRef::join(&group));
+                let hint = "a database may not start on volumes of different instants".to_owned();
+                return self.warnings.push(Hazard::VolumeLeftOut.to_warning(message, hint));
+            }
+        }
+    }
+
+    /// Asks before a volume starts empty, unless its owner has said that its data does not matter.
+    fn check_emptied(&mut self) {
+        for volume in &self.transfer.emptied {
+            let id = &volume.id;
+            let record = self.state.used_volume(&volume.name);
+            let had_data = record.is_some_and(|record| record.confirmed)
+                || self.state.is_awaited_volume(&volume.name);
+            if !had_data {
+                continue;
+            }
+
+            if self.state.backup_policy(volume).is_off {
+                let message = format!("{id} starts empty, because it has `backup: off`");
+                self.warnings.push(Diagnostic::of_data(message, None));
+                continue;
+            }
+            let message = format!("{id} has no backup, and would start empty");
+            let hint = match self.state.find_newest_copy(&volume.name) {
+                Some(copy) => format!("`jaco volume promote {id}` uses the copy on {}", copy.node),
+                None => "if its node comes back, its data stays there as a copy".to_owned(),
+            };
+            self.warnings.push(Hazard::VolumeLeftOut.to_warning(message, hint));
+        }
     }
 
     /// Asks before the trash replaces volumes. Unlike a restore, its command does not say so.

@@ -9,18 +9,18 @@ use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupChange, BackupTarget, DeploymentName, Feature, Lineage, Node, Principal, Timestamp,
+        BackupChange, BackupTarget, DeploymentName, Feature, Node, Principal,
         VolumeBackup, VolumeBackupList,
     },
     pb,
 };
 use tokio::time::timeout;
 
-use super::data::{BackupListQuery, VolumeData, reach_volume_data};
+use super::{catalog::find_current, data::{BackupListQuery, VolumeData, reach_volume_data}};
 use crate::{
     admission::{
         BackupHistory, VisibleDeployments, list_last_backed_up, may_read_backup, permit_change,
-        permit_purge, permit_volumes, require_lineages,
+        permit_purge, require_lineages,
     },
     command::RecordBackupChange,
     rpc::{Api, nodes::ask::with_time_limit},
@@ -57,13 +57,13 @@ async fn test_on_node(api: &Api, state: &State, node: &Node) -> Result<Vec<Strin
 }
 
 /// A volume whose backups are wanted. It need not exist any longer.
-struct BackupSubject {
-    owner: DeploymentName,
+pub(super) struct BackupSubject {
+    pub(super) owner: DeploymentName,
     /// The name that the volume has in backups, even if its id has changed.
-    name: String,
+    pub(super) name: String,
 }
 
-fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
+pub(super) fn identify(state: &State, id: &str) -> Result<BackupSubject, ApiError> {
     let known = state
         .volume_records()
         .find(|record| record.volume.name == id || state.volume_id(record) == id);
@@ -137,7 +137,7 @@ pub(in crate::rpc) async fn list_backed_up(
 }
 
 /// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
-async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> VolumeBackupList {
+pub(super) async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> VolumeBackupList {
     read_some_repositories(api, state, deployments, |_node| true).await
 }
 
@@ -178,122 +178,6 @@ async fn read_some_repositories(
     // Every node lists a shared directory.
     all.backups.dedup_by(|a, b| a.id == b.id);
     all
-}
-
-/// Selects a backup of a volume, by default the newest.
-pub(super) struct BackupQuery<'a> {
-    /// The volume's id or name.
-    pub(super) volume: &'a str,
-    /// The id of one backup, or its beginning.
-    pub(super) backup: Option<&'a str>,
-    /// Leaves out later backups.
-    pub(super) at: Option<Timestamp>,
-    /// True for a dump, false for files.
-    pub(super) is_dump: bool,
-}
-
-impl BackupQuery<'_> {
-    fn includes(&self, taken_at: Timestamp) -> bool {
-        match self.at {
-            None => true,
-            // People type times without milliseconds, and mean the whole second.
-            Some(at) if at.0 % 1000 == 0 => taken_at.0 <= at.0.saturating_add(999),
-            Some(at) => taken_at <= at,
-        }
-    }
-}
-
-/// The result of [`choose`].
-pub(super) struct ChosenBackup {
-    pub(super) backup: VolumeBackup,
-    /// The name of the requested volume in the backup.
-    pub(super) volume_name: String,
-    /// A doubt whether it is the backup that the caller means.
-    pub(super) warning: Option<String>,
-}
-
-/// Finds the backup that a query selects. It never takes an older backup in place of one that is
-/// out of reach, or of the other kind.
-pub(super) async fn choose(
-    api: &Api,
-    state: &State,
-    who: &Principal,
-    query: &BackupQuery<'_>,
-) -> Result<ChosenBackup, ApiError> {
-    let id = query.volume;
-    let BackupSubject { owner, name } = identify(state, id)?;
-    permit_change(who, &owner)?;
-
-    let VolumeBackupList { backups, problems, .. } = list(api, state, who, Some(id)).await?;
-    let refuse = |subcode, message: String| {
-        let message = [vec![message], problems.clone()].concat().join("; ");
-        ApiError::from_subcode(subcode, message)
-            .with("hint", format!("`jaco volume backups {id}` lists the times that `--at` takes"))
-    };
-
-    // A search for files finds dumps too, so that it does not skip them for outdated files.
-    let fitting = backups
-        .iter()
-        .filter(|backup| query.includes(backup.taken_at) && (backup.is_dump || !query.is_dump));
-    let history = BackupHistory { id, name: &name, backups: fitting.collect() };
-    let Some(newest) = history.backups.last() else {
-        let noun = if query.is_dump { "dump" } else { "backup" };
-        let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
-        // It may be in a repository that was not read.
-        let subcode = if problems.is_empty() {
-            ErrorSubcode::BackupNotFound
-        } else {
-            ErrorSubcode::BackupUnavailable
-        };
-        return Err(refuse(subcode, format!("{id} has no {noun}{until}")));
-    };
-
-    let recorded = state
-        .backup_statuses()
-        .filter(|status| status.volume.id == id || status.volume.name == name)
-        .filter_map(|status| status.taken_at)
-        .max();
-    if let Some(recorded) = recorded
-        && query.backup.is_none()
-        && query.includes(recorded)
-        && recorded > newest.taken_at
-    {
-        let message = format!("the newest backup of {id}, from {recorded}, is not available");
-        return Err(refuse(ErrorSubcode::BackupUnavailable, message));
-    }
-
-    let mut warning = None;
-    let backup = match (query.backup, query.at) {
-        (Some(prefix), _) => history.find(prefix)?,
-        (None, Some(_)) => newest,
-        (None, None) => {
-            let current = find_current(state, &name);
-            let chosen = history.find_newest(current.as_ref()).unwrap_or(newest);
-            warning = history.check_namesake(chosen)?;
-            if current.is_some_and(|data| !history.is_of(chosen, &data)) {
-                warning = Some(format!("the backup is of another volume that had the name {id}"));
-            }
-            chosen
-        }
-    };
-
-    if backup.is_dump && !query.is_dump {
-        let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
-        return Err(refuse(ErrorSubcode::BackupIsDump, format!("the backup of {id} is a dump"))
-            .with("hint", hint));
-    }
-
-    permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
-    let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();
-    Ok(ChosenBackup { backup: backup.clone(), volume_name, warning })
-}
-
-/// Returns the data that a volume has, or for which its services wait.
-fn find_current(state: &State, name: &str) -> Option<Lineage> {
-    if state.is_awaited_volume(name) {
-        return state.backup_status(name)?.lineage.clone();
-    }
-    Some(state.used_volume(name)?.data_lineage())
 }
 
 /// Keeps, releases or deletes a backup, by default the newest. Returns the record of that.
@@ -357,7 +241,7 @@ fn refuse_if_needed(state: &State, id: &str, backup: &VolumeBackup) -> Result<()
     }
 
     let mut open = state.transfers().filter(|transfer| transfer.is_undecided());
-    if open.any(|transfer| transfer.backup.as_ref().is_some_and(|read| read.id == backup.id)) {
+    if open.any(|transfer| transfer.list_backups().any(|read| read.id == backup.id)) {
         let error = ApiError::new(ErrorCode::Conflict, format!("a restore is reading {subject}"));
         return Err(error.with("hint", "wait for it with `jaco volume transfers --wait`"));
     }

@@ -3,10 +3,12 @@
 pub(super) mod backups;
 pub(super) mod data;
 pub(super) mod inventories;
+mod catalog;
 mod planning;
 mod progress;
 mod protection;
 mod recovery;
+mod restores;
 pub(super) mod transfers;
 
 use std::sync::Arc;

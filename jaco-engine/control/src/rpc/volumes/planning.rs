@@ -5,12 +5,11 @@ use std::num::NonZeroU32;
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
-    model::{Node, Timestamp, TransferKind, VolumeTransfer},
+    model::{Node, TransferKind, VolumeTransfer},
     pb,
 };
 
 use super::{
-    backups::{self, BackupQuery},
     data::reach_volume_data,
     transfers::TransferService,
 };
@@ -27,7 +26,7 @@ fn refuse_volumes() -> ApiError {
 }
 
 impl TransferService {
-    /// Plans the transfers of a request. Only the move of all volumes of a node has several.
+    /// Plans the transfers of a request. Only those for a node or a deployment have several.
     pub(super) async fn plan(
         &self,
         planner: &TransferPlanner<'_>,
@@ -37,6 +36,10 @@ impl TransferService {
         let kind = parse("kind", &request.kind)?;
         check_transfer_options(kind, request)?;
 
+        if let Some(deployment) = &request.deployment {
+            let deployment = parse("deployment", deployment)?;
+            return self.plan_application_restore(planner, &deployment, request).await;
+        }
         let id = match (request.volume.as_deref(), planner.from) {
             (Some(id), _) => id,
             (None, Some(from)) if kind == TransferKind::Move => {
@@ -84,31 +87,6 @@ impl TransferService {
         };
         planner.state.check_pending_deletion(&planned)?;
         Ok(vec![self.check_nodes(vec![planned]).await?])
-    }
-
-    async fn plan_restore(
-        &self,
-        planner: &TransferPlanner<'_>,
-        id: &str,
-        request: &pb::StartTransfersRequest,
-    ) -> Result<VolumeTransfer, ApiError> {
-        let query = BackupQuery {
-            volume: id,
-            backup: request.backup.as_deref(),
-            at: request.at.map(Timestamp),
-            is_dump: false,
-        };
-        let chosen = backups::choose(&self.0, planner.state, planner.who, &query).await?;
-
-        let destination = request.destination.as_deref();
-        let alternatives =
-            planner.plan_restore(&chosen.volume_name, chosen.backup, destination, &self.0.node)?;
-
-        let mut restore = self.check_nodes(alternatives).await?;
-        planner.state.check_pending_deletion(&restore)?;
-        restore.is_partial = request.partial;
-        restore.warnings.extend(chosen.warning);
-        Ok(restore)
     }
 
     /// Plans a move for each group of a node. Volumes that no service needs elsewhere stay if they cannot move.
@@ -162,7 +140,7 @@ impl TransferService {
     }
 
     /// Measures the source, and returns the first of the alternatives whose target accepts it.
-    async fn check_nodes(
+    pub(super) async fn check_nodes(
         &self,
         alternatives: Vec<VolumeTransfer>,
     ) -> Result<VolumeTransfer, ApiError> {

@@ -15,7 +15,8 @@ use jaco_api::{
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    backups::{self, BackupQuery},
+    backups,
+    catalog::{BackupCatalog, BackupQuery},
     data::{self, reach_volume_data},
     find_optional,
 };
@@ -209,7 +210,7 @@ impl VolumeTransfers for TransferService {
 
         let at = request.at.map(Timestamp);
         let query = BackupQuery { volume: &request.volume, backup: None, at, is_dump: true };
-        let dump = backups::choose(&self.0, &state, &who, &query).await?.backup;
+        let dump = BackupCatalog::new(&self.0, &state, &who).choose(&query).await?.backup;
         for stored in &dump.volumes {
             audit_download(&membership, &who, &stored.volume, ("backup", &dump.id)).await?;
         }
@@ -255,7 +256,7 @@ async fn audit_download(
 
 /// Returns whether the caller may see all volumes of a transfer and of its backup.
 pub(super) fn is_visible(transfer: &VolumeTransfer, visible: &VisibleDeployments) -> bool {
-    let stored = transfer.backup.iter().flat_map(|backup| &backup.volumes);
+    let stored = transfer.list_backups().flat_map(|backup| &backup.volumes);
     let mut volumes = transfer.all_volumes().chain(stored.map(|stored| &stored.volume));
     volumes.all(|volume| visible.includes(&volume.deployment))
 }

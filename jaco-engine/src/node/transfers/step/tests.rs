@@ -93,7 +93,7 @@ fn name_step(row: &VolumeTransfer, role: TransferRole) -> String {
         TransferStep::Report(TransferEvent::Resume) => "resume",
         TransferStep::CheckCopy => "check copy",
         TransferStep::Send(_) => "send",
-        TransferStep::Extract { .. } => "extract",
+        TransferStep::Extract(_) => "extract",
         TransferStep::Archive(BackupContent::Files) => "archive files",
         TransferStep::Archive(BackupContent::Dump) => "archive dump",
         TransferStep::AwaitStop => "await stop",

@@ -5,6 +5,7 @@ pub(super) mod copies;
 pub(super) mod exposure;
 mod failover;
 pub(super) mod instant;
+mod losses;
 pub(super) mod of_replicas;
 pub(super) mod protection;
 pub(super) mod transfers;

@@ -47,8 +47,8 @@ pub(super) fn carry_coverage(
 
     // Under another id, a restore would not find that backup again.
     if transfer.kind == TransferKind::Restore
-        && let Some(backup) = &transfer.backup
-        && let Some(stored) = backup.volumes.iter().find(|stored| stored.volume.id == volume.id)
+        && let Some((backup, stored)) = transfer.find_restored(volume)
+        && stored.volume.id == volume.id
         && !transfer.is_partial
     {
         return tx.update_backup_status(volume, |status| {

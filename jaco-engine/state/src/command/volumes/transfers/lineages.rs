@@ -33,12 +33,13 @@ fn choose_lineage(
     let creator = tx.find_creator(&installed.deployment);
     let replaced = state.used_volume(&installed.name).filter(|record| record.confirmed);
 
-    let (parent, instant) = match (transfer.kind, &transfer.backup, state.copy(&transfer.copy)) {
+    let restored = transfer.find_restored(installed);
+    let (parent, instant) = match (transfer.kind, restored, state.copy(&transfer.copy)) {
         (TransferKind::Import, ..) => (replaced.map(|record| record.data_lineage()), None),
-        (_, Some(backup), _) => {
-            let stored = backup.volumes.get(at);
-            (stored.map(|stored| backup.lineages.of(&stored.volume.name)), Some(backup.taken_at))
+        (_, Some((backup, stored)), _) => {
+            (Some(backup.lineages.of(&stored.volume.name)), Some(backup.taken_at))
         }
+        _ if transfer.emptied.contains(installed) => (None, None),
         (_, None, Some(copy)) => {
             let copied = transfer.volumes.get(at);
             (copied.map(|copied| copy.lineages.of(&copied.name)), copy.taken_at)

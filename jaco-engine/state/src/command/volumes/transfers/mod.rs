@@ -277,9 +277,11 @@ fn audit(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, result: &str) {
             ("to", transfer.to.to_string()),
             ("result", result.to_owned()),
         ]);
-        facts.extend(
-            transfer.backup.as_ref().map(|backup| ("backup".to_owned(), backup.id.clone())),
-        );
+        let backup = match transfer.kind {
+            TransferKind::Restore => transfer.find_restored(volume).map(|(backup, _)| backup),
+            _ => transfer.backup.as_deref(),
+        };
+        facts.extend(backup.map(|backup| ("backup".to_owned(), backup.id.clone())));
         facts.extend(transfer.reason.clone().map(|reason| ("reason".to_owned(), reason)));
         tx.audit(audit_type.clone(), facts);
     }

@@ -1,5 +1,11 @@
 //! Streams dumps: from their command to the node that stores them, and from a repository to a
-//! client.
+//! client or back into a database.
+
+mod format;
+mod load;
+mod loader;
+mod scripts;
+mod writer;
 
 use std::{
     future::ready,
@@ -11,7 +17,7 @@ use std::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jaco_api::{
     error::ApiError,
-    model::{ContainerLabels, Hook, VolumeBackup, VolumeTransfer},
+    model::{DumpPreset, Hook, VolumeBackup, VolumeTransfer},
 };
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::{io::StreamReader, sync::CancellationToken};
@@ -31,6 +37,8 @@ const MAX_QUOTED_BYTES: usize = 300;
 struct DumpCommand {
     container: String,
     hook: Hook,
+    /// Its name in messages.
+    program: String,
 }
 
 /// Turns the output of a dump command into a stream that only exit code 0 completes.
@@ -70,7 +78,7 @@ impl NodeTransfers {
         &self,
         transfer: &VolumeTransfer,
     ) -> Result<VolumeChunks, TransferError> {
-        let DumpCommand { container, hook } = self.find_dump_command(transfer).await?;
+        let DumpCommand { container, hook, program } = self.find_dump_command(transfer).await?;
         let no_input = stream::pending().boxed();
         let started = self.api.containers.run(&container, hook.to_exec(), no_input).await;
         let RunningCommand { output, work } = started.map_err(TransferError::Retry)?;
@@ -82,7 +90,6 @@ impl NodeTransfers {
             Err(_elapsed) => Err(TransferError::fail("the dump has stopped writing").into()),
         });
 
-        let program = hook.command.first().cloned().unwrap_or_default();
         let mut dump = DumpOutput { program, errors: Vec::new() };
         let items =
             output.try_filter_map(move |output| ready(dump.accept(output).map_err(ApiError::from)));
@@ -99,21 +106,23 @@ impl NodeTransfers {
             return Err(TransferError::fail("the dump has no volume"));
         };
 
-        for writer in writers {
-            // A task has the labels of its service, but not its server.
-            let is_service = state.replicas_on(self.membership.id).any(|replica| {
-                replica.tick.is_none() && replica.observed.container.as_ref() == Some(&writer.id)
-            });
-            if !is_service {
-                continue;
-            }
+        let not_running = || TransferError::fail("the service with the `dump` command is not running");
+        let service = self.find_writing_service(volume)?.ok_or_else(not_running)?;
+        let dump = service.dump.as_ref().ok_or_else(not_running)?;
 
-            let command = ContainerLabels(&writer.labels).dump_command(&volume.name);
-            if let Some(hook) = command.map_err(|error| TransferError::fail(error.to_string()))? {
-                return Ok(DumpCommand { container: writer.id, hook });
-            }
-        }
-        Err(TransferError::fail("the service with the `dump` command is not running"))
+        // A task has the volumes of its service, but not its server.
+        let mut replicas = state.replicas_of_service(&service.deployment, &service.name);
+        let container = replicas.find_map(|replica| {
+            let id = replica.observed.container.as_ref().filter(|_| replica.tick.is_none())?;
+            writers.iter().any(|writer| writer.id == *id).then(|| id.clone())
+        });
+
+        let hook = match DumpPreset::from_hook(dump) {
+            Some(preset) => scripts::dump(preset, dump, &service),
+            None => dump.clone(),
+        };
+        let program = dump.command.first().cloned().unwrap_or_default();
+        Ok(DumpCommand { container: container.ok_or_else(not_running)?, hook, program })
     }
 
     /// Returns the dump of a transfer's source. The command starts with the first read, and reading

@@ -1,0 +1,163 @@
+//! Finds the backup that a restore or a download means.
+
+use std::collections::BTreeMap;
+
+use jaco_api::{
+    error::{ApiError, ErrorSubcode},
+    model::{DeploymentName, Feature, Lineage, Principal, Timestamp, VolumeBackup, VolumeBackupList},
+};
+
+use super::backups::{BackupSubject, identify, read_repositories};
+use crate::{
+    admission::{BackupHistory, may_read_backup, permit_change, permit_volumes},
+    rpc::Api,
+    state::State,
+};
+
+/// Selects a backup of a volume, by default the newest.
+pub(super) struct BackupQuery<'a> {
+    /// The volume's id or name.
+    pub(super) volume: &'a str,
+    /// The id of one backup, or its beginning.
+    pub(super) backup: Option<&'a str>,
+    /// Leaves out later backups.
+    pub(super) at: Option<Timestamp>,
+    /// Leaves out backups of files.
+    pub(super) is_dump: bool,
+}
+
+impl BackupQuery<'_> {
+    fn includes(&self, taken_at: Timestamp) -> bool {
+        match self.at {
+            None => true,
+            // People type times without milliseconds, and mean the whole second.
+            Some(at) if at.0 % 1000 == 0 => taken_at.0 <= at.0.saturating_add(999),
+            Some(at) => taken_at <= at,
+        }
+    }
+}
+
+/// The result of [`BackupCatalog::choose`].
+pub(super) struct ChosenBackup {
+    pub(super) backup: VolumeBackup,
+    /// The name of the requested volume in the backup.
+    pub(super) volume_name: String,
+    /// A doubt whether it is the backup that the caller means.
+    pub(super) warning: Option<String>,
+}
+
+/// The backups that one request has listed. Each repository is read once.
+pub(super) struct BackupCatalog<'a> {
+    api: &'a Api,
+    state: &'a State,
+    who: &'a Principal,
+    lists: BTreeMap<DeploymentName, VolumeBackupList>,
+}
+
+impl<'a> BackupCatalog<'a> {
+    pub(super) fn new(api: &'a Api, state: &'a State, who: &'a Principal) -> Self {
+        Self { api, state, who, lists: BTreeMap::new() }
+    }
+
+    /// Finds the backup that a query selects. It never takes an older backup in place of one that
+    /// is out of reach, or of the other kind.
+    pub(super) async fn choose(
+        &mut self,
+        query: &BackupQuery<'_>,
+    ) -> Result<ChosenBackup, ApiError> {
+        let Self { api, state, who, .. } = *self;
+        let BackupSubject { owner, name } = identify(state, query.volume)?;
+        permit_change(who, &owner)?;
+
+        if !self.lists.contains_key(&owner) {
+            let found = read_repositories(api, state, &[owner.to_string()]).await;
+            self.lists.insert(owner.clone(), found);
+        }
+        let mut found = self.lists[&owner].clone();
+        found.backups.retain(|backup| {
+            backup.find_volume(query.volume).or(backup.find_volume(&name)).is_some()
+                && may_read_backup(state, who, backup)
+        });
+        choose_among(state, who, query, name, found)
+    }
+}
+
+/// Chooses among the backups of the volume that has this `name` in them.
+fn choose_among(
+    state: &State,
+    who: &Principal,
+    query: &BackupQuery<'_>,
+    name: String,
+    VolumeBackupList { backups, problems, .. }: VolumeBackupList,
+) -> Result<ChosenBackup, ApiError> {
+    let id = query.volume;
+    let refuse = |subcode, message: String| {
+        let message = [vec![message], problems.clone()].concat().join("; ");
+        ApiError::from_subcode(subcode, message)
+            .with("hint", format!("`jaco volume backups {id}` lists the times that `--at` takes"))
+    };
+
+    // A search for files finds dumps too, so that it does not skip them for outdated files.
+    let fitting = backups
+        .iter()
+        .filter(|backup| query.includes(backup.taken_at) && (backup.is_dump || !query.is_dump));
+    let history = BackupHistory { id, name: &name, backups: fitting.collect() };
+    let Some(newest) = history.backups.last() else {
+        let noun = if query.is_dump { "dump" } else { "backup" };
+        let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
+        // It may be in a repository that was not read.
+        let subcode = if problems.is_empty() {
+            ErrorSubcode::BackupNotFound
+        } else {
+            ErrorSubcode::BackupUnavailable
+        };
+        return Err(refuse(subcode, format!("{id} has no {noun}{until}")));
+    };
+
+    let recorded = state
+        .backup_statuses()
+        .filter(|status| status.volume.id == id || status.volume.name == name)
+        .filter_map(|status| status.taken_at)
+        .max();
+    if let Some(recorded) = recorded
+        && query.backup.is_none()
+        && query.includes(recorded)
+        && recorded > newest.taken_at
+    {
+        let message = format!("the newest backup of {id}, from {recorded}, is not available");
+        return Err(refuse(ErrorSubcode::BackupUnavailable, message));
+    }
+
+    let mut warning = None;
+    let backup = match (query.backup, query.at) {
+        (Some(prefix), _) => history.find(prefix)?,
+        (None, Some(_)) => newest,
+        (None, None) => {
+            let current = find_current(state, &name);
+            let chosen = history.find_newest(current.as_ref()).unwrap_or(newest);
+            warning = history.check_namesake(chosen)?;
+            if current.is_some_and(|data| !history.is_of(chosen, &data)) {
+                warning = Some(format!("the backup is of another volume that had the name {id}"));
+            }
+            chosen
+        }
+    };
+
+    if backup.is_dump && !query.is_dump && !state.supports(Feature::ApplicationRecovery) {
+        let hint = format!("pipe `jaco volume export {id} --dump` into the database's client");
+        return Err(refuse(ErrorSubcode::BackupIsDump, format!("the backup of {id} is a dump"))
+            .with("hint", hint));
+    }
+
+    permit_volumes(state, who, backup.volumes.iter().map(|stored| &stored.volume))?;
+    let volume_name = backup.find_volume(id).map_or(&name, |stored| &stored.volume.name).clone();
+    Ok(ChosenBackup { backup: backup.clone(), volume_name, warning })
+}
+
+/// Returns the data that a volume has, or for which its services wait.
+pub(super) fn find_current(state: &State, name: &str) -> Option<Lineage> {
+    if state.is_awaited_volume(name) {
+        return state.backup_status(name)?.lineage.clone();
+    }
+    Some(state.used_volume(name)?.data_lineage())
+}
