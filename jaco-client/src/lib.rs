@@ -98,7 +98,7 @@ pub use upgrades::Release;
 pub use volumes::compat::TransferOptions;
 pub use volumes::{
     CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions, ImportOptions,
-    MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions, StartedTransfer,
+    DeploymentRestoreOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions, StartedTransfer,
     TransferHandle, UndeleteOptions, VolumeBackupOptions, VolumeExport, VolumeHandle,
 };
 pub use wait::{Goal, NodeGoal, Verdict, Wait, WaitResult};

@@ -92,8 +92,8 @@ impl VolumeHandle {
     }
 
     /// Starts to **replace this volume** with its newest backup, and likewise the others to which
-    /// its container writes. The services restart, on another node if theirs is down. The previous
-    /// data stays for a week.
+    /// its container writes. A dump is loaded. The services restart, on another node and with all
+    /// their volumes if theirs is down. The previous data stays for a week.
     ///
     /// ```no_run
     /// # async fn example(client: jaco_client::Client) -> Result<(), jaco_client::Error> {

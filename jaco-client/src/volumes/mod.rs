@@ -3,6 +3,7 @@
 //! `Client` has the calls for the whole cluster, [`VolumeHandle`] those for one volume, and
 //! [`TransferHandle`] those for one transfer.
 
+mod applications;
 mod archives;
 mod backups;
 pub(crate) mod compat;
@@ -21,6 +22,7 @@ use jaco_api::{
 use tonic::transport::Channel;
 
 pub use self::{
+    applications::DeploymentRestoreOptions,
     archives::VolumeExport,
     handle::VolumeHandle,
     options::{

@@ -42,6 +42,7 @@ fn needs_current_node(request: &pb::StartTransfersRequest) -> bool {
         || request.trash
         || request.strip_components > 0
         || request.backup.is_some()
+        || request.deployment.is_some()
         || restores_copy
 }
 
@@ -107,14 +108,14 @@ impl Client {
     }
 
     /// Makes a dry run. Every release with transfers honours it for every kind of transfer.
-    async fn plan_transfers(
+    pub(super) async fn plan_transfers(
         &self,
         request: pb::StartTransfersRequest,
     ) -> Result<Vec<VolumeTransfer>, Error> {
         self.send_transfers(pb::StartTransfersRequest { dry_run: true, ..request }).await
     }
 
-    async fn send_transfers(
+    pub(super) async fn send_transfers(
         &self,
         request: pb::StartTransfersRequest,
     ) -> Result<Vec<VolumeTransfer>, Error> {

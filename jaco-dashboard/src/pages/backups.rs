@@ -8,7 +8,7 @@ use maud::{Markup, html};
 
 use crate::{
     actions::Action,
-    html::{layout::Page, note, plain, table, time},
+    html::{layout::Page, plain, table, time},
     visit::Visit,
 };
 
@@ -37,11 +37,8 @@ fn list_backup(visit: &Visit, backup: &VolumeBackup) -> Option<[Markup; 5]> {
     // A restore takes all volumes of the backup, so any of them can name it.
     let id = &backup.volumes.first()?.volume.id;
 
-    let restore = if backup.is_dump {
-        note(Some("A dump; `jaco volume export --dump` downloads it."))
-    } else {
-        Action::Restore.button_with(visit, &[("name", id), ("at", &backup.taken_at.to_string())])
-    };
+    let at = backup.taken_at.to_string();
+    let restore = Action::Restore.button_with(visit, &[("name", id), ("at", &at)]);
     let volumes = html! {
         @for stored in &backup.volumes { p { b { (stored.volume.id) } } }
     };

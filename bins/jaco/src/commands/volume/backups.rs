@@ -1,29 +1,23 @@
-//! Implements `jaco volume backup`, `keep`, `restore` and `promote`.
+//! Implements `jaco volume backup`, `keep` and `promote`.
 
 use std::time::Duration;
 
 use clap::Args;
-use jaco_api::model::{
-    CopyConsistency, CopyId, NodeName, VolumeBackupId, VolumeExposure, VolumeId, VolumeRef,
-    VolumeTransfer,
-};
-use jaco_client::{Client, ErrorCode, PromoteOptions, RestoreOptions, VolumeBackupOptions};
+use jaco_api::model::{VolumeBackupId, VolumeExposure, VolumeId, VolumeRef, VolumeTransfer};
+use jaco_client::{Client, ErrorCode, PromoteOptions, VolumeBackupOptions};
 
 use super::{
     applications::{BackupRound, BackupScope},
-    compat::NodeAsTarget,
     report::{announce, describe_backup_plan, print_dry_run, print_warnings},
     transfers::TransferWait,
 };
 use crate::{
     args::{
         complete,
-        hazards::AllowFlag,
         target::Target,
-        time::{BackupChoice, read_backup_choice},
     },
     error::Error,
-    output::{Output, style},
+    output::Output,
     project::{ProjectArgs, check_services},
     resources::backups::describe_backup,
 };
@@ -34,16 +28,6 @@ pub struct BackupVolumeArgs {
     /// Volume ID such as shop/data, a deployment, or a service (default: the project).
     #[arg(value_name = "VOLUME|DEPLOYMENT", add = complete::volumes())]
     name: Option<String>,
-    #[command(flatten)]
-    wait: TransferWait,
-}
-
-/// The volume of a transfer, and the wait for it.
-#[derive(Debug, Args)]
-struct TransferSubject {
-    /// Volume ID, such as shop/data.
-    #[arg(value_name = "VOLUME", add = complete::volumes())]
-    volume: VolumeId,
     #[command(flatten)]
     wait: TransferWait,
 }
@@ -65,44 +49,14 @@ pub struct KeepBackupArgs {
 /// The arguments of `jaco volume promote`.
 #[derive(Debug, Args)]
 pub struct PromoteArgs {
+    /// Volume ID, such as shop/data.
+    #[arg(value_name = "VOLUME", add = complete::volumes())]
+    volume: VolumeId,
     #[command(flatten)]
-    subject: TransferSubject,
+    wait: TransferWait,
     /// Show what would be lost without changing anything.
     #[arg(long)]
     dry_run: bool,
-}
-
-/// The arguments of `jaco volume restore`.
-#[derive(Debug, Args)]
-pub struct RestoreVolumeArgs {
-    #[command(flatten)]
-    subject: TransferSubject,
-    /// Use the newest backup up to this time, such as 2h ago, 23:46, yesterday or 2026-12-28 23:46, or the backup with this ID. A date alone stands for its start in UTC.
-    #[arg(long, value_name = "TIME")]
-    at: Option<String>,
-    /// Use this backup instead of the newest one; see `jaco volume backups`.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["at", "copy"])]
-    backup: Option<VolumeBackupId>,
-    /// Target node (default: the volume's node, or another one if that is down).
-    #[arg(long, value_name = "NODE", add = complete::nodes())]
-    to: Option<NodeName>,
-    #[command(flatten)]
-    deprecated: NodeAsTarget,
-    /// Restore only this volume, into the volume with this ID.
-    #[arg(long = "as", value_name = "DEPLOYMENT/NAME", add = complete::volumes())]
-    destination: Option<VolumeId>,
-    /// Use this copy instead of a backup, on the copy's node; see `jaco volume copies`.
-    #[arg(long, value_name = "ID")]
-    #[arg(conflicts_with_all = ["at", "to", "node", "destination", "partial"])]
-    copy: Option<CopyId>,
-    /// Leave out the files that are damaged in the backup, instead of failing.
-    #[arg(long)]
-    partial: bool,
-    /// Show the backup and the volumes without changing anything.
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    allow: AllowFlag,
 }
 
 pub(super) async fn back_up(
@@ -194,77 +148,12 @@ pub(super) async fn keep(
     out.result(&backup, |out| out.line(&format!("{verb} {}", describe_backup(&backup))))
 }
 
-pub(super) async fn restore(
-    args: RestoreVolumeArgs,
-    client: &Client,
-    out: &mut Output,
-) -> Result<(), Error> {
-    let (latest_time, backup) = match args.at.map(|at| read_backup_choice(&at, out)).transpose()? {
-        Some(BackupChoice::UpTo(time)) => (Some(time), None),
-        Some(BackupChoice::Id(id)) => (None, Some(id)),
-        None => (None, args.backup),
-    };
-    let mut options = RestoreOptions::new()
-        .with_target_node(args.to.or(args.deprecated.read(out)))
-        .with_latest_time(latest_time)
-        .with_backup(backup)
-        .with_copy(args.copy)
-        .with_partial(args.partial);
-
-    let replaced = if let Some(destination) = args.destination {
-        options = options.with_backup_of(args.subject.volume);
-        client.volume(destination)
-    } else {
-        client.volume(args.subject.volume)
-    };
-
-    if args.dry_run {
-        let plan = replaced.plan_restore(&options).await?;
-        warn_about_backup(&plan, out);
-        return print_dry_run(&plan, &format!("restore {}", describe_restore(&plan)), out);
-    }
-
-    let start = |allowed| {
-        let options = options.clone().with_allowed(allowed);
-        let replaced = &replaced;
-        async move { replaced.start_restore(&options).await }
-    };
-    let started = args.allow.send_or_ask(out, start).await?;
-    warn_about_backup(started.accepted(), out);
-    let line = format!("Restoring {}", describe_restore(started.accepted()));
-    announce(started.accepted(), &line, args.subject.wait.wait, client, out).await
-}
-
-fn warn_about_backup(restore: &VolumeTransfer, out: &Output) {
-    print_warnings(restore, out);
-    if let Some(warning) = &restore.reason {
-        out.warn(warning);
-    }
-    if restore.consistency == CopyConsistency::Live {
-        out.warn("the backup is not of one instant, because it was taken with `consistency: live`");
-    }
-}
-
-fn describe_restore(restore: &VolumeTransfer) -> String {
-    let volumes = VolumeRef::join(&restore.volumes);
-    let to = &restore.to;
-
-    match (&restore.backup, &restore.source_copy) {
-        (Some(backup), _) => {
-            let size = style::bytes(restore.total_bytes);
-            format!("{volumes} ({size}) on {to} from the backup of {}", backup.taken_at)
-        }
-        (None, Some(copy)) => format!("{volumes} on {to} from the copy {copy}"),
-        (None, None) => format!("{volumes} on {to}"),
-    }
-}
-
 pub(super) async fn promote(
     args: PromoteArgs,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let volume = client.volume(args.subject.volume);
+    let volume = client.volume(args.volume);
     let options = PromoteOptions::new();
 
     if args.dry_run {
@@ -274,7 +163,7 @@ pub(super) async fn promote(
 
     let started = volume.start_promotion(&options).await?;
     let line = format!("Promoting {}", describe_promotion(started.accepted()));
-    announce(started.accepted(), &line, args.subject.wait.wait, client, out).await
+    announce(started.accepted(), &line, args.wait.wait, client, out).await
 }
 
 fn describe_promotion(promotion: &VolumeTransfer) -> String {

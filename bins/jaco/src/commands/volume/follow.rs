@@ -80,8 +80,17 @@ pub(super) async fn follow(
     client: &Client,
     out: &Output,
 ) -> Result<VolumeTransfer, Error> {
+    limit_wait(wait_for(transfer, client, out), transfer, limit).await
+}
+
+/// Ends the wait for a transfer in the same way.
+pub(super) async fn limit_wait<T>(
+    waiting: impl Future<Output = Result<T, Error>>,
+    transfer: &VolumeTransfer,
+    limit: Option<Duration>,
+) -> Result<T, Error> {
     let cause = tokio::select! {
-        done = wait_for(transfer, client, out) => return done,
+        done = waiting => return done,
         () = tokio::time::sleep(limit.unwrap_or(Duration::MAX)) => "the time limit has expired",
         Ok(()) = tokio::signal::ctrl_c() => "stopped waiting",
     };
@@ -112,7 +121,7 @@ fn describe_replica(replica: &ReplicaStatus) -> String {
     }
 }
 
-async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
+pub(super) async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
     let query = StatusQuery::default();
     let mut waiting = Vec::new();
     let settled = client.follow(&query, |view| {

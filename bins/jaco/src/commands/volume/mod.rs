@@ -7,6 +7,7 @@ mod compat;
 pub(crate) mod follow;
 mod removal;
 mod report;
+mod restore;
 pub(crate) mod transfers;
 mod undelete;
 
@@ -74,7 +75,7 @@ pub enum Command {
         after_help = "Without --as, the other volumes to which the same container writes are \
                       restored too. The previous data stays for a week."
     )]
-    Restore(backups::RestoreVolumeArgs),
+    Restore(restore::RestoreVolumeArgs),
     /// Start the services of a volume on its newest copy, because its node is down or its data is lost.
     #[command(
         after_help = "Writes since the copy are lost. If the node returns, its data is kept as a \
@@ -163,7 +164,7 @@ pub async fn run(
             crate::resources::backups::run(volume.as_deref(), client, out).await
         }
         Command::Keep(args) => backups::keep(args, client, out).await,
-        Command::Restore(args) => backups::restore(args, client, out).await,
+        Command::Restore(args) => restore::run(args, project, client, out).await,
         Command::Promote(args) => backups::promote(args, client, out).await,
         Command::Copies => copies::run(client, out).await,
         Command::Transfers(wait) => transfers::list(wait, client, out).await,
