@@ -1,5 +1,6 @@
 //! Arguments that several commands share, and their completion.
 
+pub(crate) mod access_key;
 pub mod change;
 pub mod complete;
 pub(crate) mod detached_wait;

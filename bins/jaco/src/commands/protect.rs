@@ -1,25 +1,16 @@
 //! Implements `jaco protect`, which shows what the loss of hosts would cost, and turns backups on.
 
-use std::{
-    env,
-    io::{self, IsTerminal as _},
-};
-
 use clap::Args;
 use jaco_api::model::BackupTarget;
 use jaco_client::{Client, ProtectOptions};
-use zeroize::Zeroizing;
 
 use super::volume::applications::{BackupRound, BackupScope};
 use crate::{
-    args::secret::{read_line, read_secret, read_whole_secret},
+    args::{access_key, secret::read_whole_secret},
     error::Error,
     output::{Output, style},
     resources::{backups, exposure},
 };
-
-const KEY_VARIABLES: [&str; 3] =
-    ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
 
 /// The arguments of `jaco protect`.
 #[derive(Debug, Args)]
@@ -39,7 +30,7 @@ pub struct ProtectArgs {
     now: bool,
 }
 
-fn parse_target(text: &str) -> Result<BackupTarget, String> {
+pub(super) fn parse_target(text: &str) -> Result<BackupTarget, String> {
     text.trim().parse().map_err(|expected| format!("it must be {expected}"))
 }
 
@@ -86,7 +77,7 @@ async fn choose_options(
     if args.access_key_stdin {
         return Ok(options.with_access_key(read_whole_secret("access key")?.as_str()));
     }
-    if let Some(key) = read_key_variables() {
+    if let Some(key) = access_key::read_variables() {
         out.say("Using the access key in AWS_ACCESS_KEY_ID.");
         return Ok(options.with_access_key(key.as_str()));
     }
@@ -95,24 +86,7 @@ async fn choose_options(
     if settings.get("backup_credentials").is_some_and(|secret| !secret.is_empty()) {
         return Ok(options);
     }
-    if !io::stdin().is_terminal() {
-        return Err(Error::usage(
-            "the bucket needs an access key",
-            "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use `--access-key-stdin`",
-        ));
-    }
-
-    let id = read_line("access key", out)?;
-    let secret = read_secret("secret key", out)?;
-    Ok(options.with_access_key(format!("{id}:{}", secret.as_str())))
-}
-
-/// Returns the key in this process's environment as an environment file.
-fn read_key_variables() -> Option<Zeroizing<String>> {
-    env::var(KEY_VARIABLES[0]).ok().filter(|id| !id.is_empty())?;
-
-    let lines = KEY_VARIABLES.map(|name| format!("{name}={}", env::var(name).unwrap_or_default()));
-    Some(Zeroizing::new(lines.join("\n")))
+    Ok(options.with_access_key(access_key::ask(out)?.as_str()))
 }
 
 /// Backs up the volumes and then the state, which so knows their backups.

@@ -2,14 +2,18 @@
 //!
 //! It needs no cluster, and writes nothing before the whole backup was checked and its keys were opened.
 
+mod fetch;
 mod summary;
 
-use std::{fs::File, path::PathBuf};
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+};
 
 use clap::{Args, ValueHint};
 use jaco_api::{
     build,
-    model::{ClusterId, InvalidName, NodeName, Timestamp},
+    model::{BackupTarget, ClusterId, InvalidName, NodeName, Timestamp},
 };
 use jaco_backup::{
     BackupArchive, BackupError, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore,
@@ -18,22 +22,29 @@ use jaco_backup::{
 use serde::Serialize;
 
 use self::summary::BackupSummary;
+use super::protect::parse_target;
 use crate::{args::secret::read_secret, dial::Environment, error::Error, output::Output, systemd};
 
 /// The arguments of `jaco restore`.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Restores into the data_dir set in jacod.yaml, or into JACO_DATA_DIR. Stop the \
-                  daemon first. The recovery key is read from JACO_RECOVERY_KEY or prompted for. \
+                  daemon first. The recovery key is read from JACO_RECOVERY_KEY or prompted for, \
+                  and so is a bucket's key in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. \
                   For disaster recovery procedures, see docs/operations/recovery.md (packages \
                   install it under /usr/share/doc/jaco)."
 )]
 pub struct RestoreArgs {
     /// Path to the backup file.
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
-    pub input: PathBuf,
-    /// Node name of this host: `node_name` in jacod.yaml if it is set, otherwise the hostname.
-    #[arg(long, value_name = "NAME", value_parser = node_name, required_unless_present = "check")]
+    #[arg(required_unless_present = "from")]
+    pub input: Option<PathBuf>,
+    /// Take the newest backup in this bucket or directory, as given to `jaco protect --to`.
+    #[arg(long, value_name = "TARGET", value_parser = parse_target, conflicts_with = "input")]
+    pub from: Option<BackupTarget>,
+    /// Node name of this host (default: the hostname). It must match `node_name` in jacod.yaml if
+    /// that is set.
+    #[arg(long, value_name = "NAME", value_parser = node_name)]
     pub name: Option<NodeName>,
     /// Verify the backup without restoring it (does not require root or a key). With a key, also
     /// show its contents.
@@ -57,20 +68,31 @@ fn node_name(text: &str) -> Result<NodeName, InvalidName> {
 /// `restore_invalid`, `backup_damaged`, `backup_truncated` or `version_mismatch` for the file, `recovery_key_wrong`,
 /// `daemon_running`, `data_directory_not_empty`; or when a file cannot be read or written. Nothing is changed then.
 pub async fn run(args: &RestoreArgs, env: &Environment, out: &mut Output) -> Result<(), Error> {
-    let file = File::open(&args.input);
-    let file = file.map_err(|source| {
-        let path = args.input.clone();
-        Error::Local { operation: "read", path, source }
-    })?;
+    let fetched = match &args.from {
+        Some(target) => Some(fetch::fetch_newest(target, out).await?),
+        None => None,
+    };
+    let path = fetched.as_ref().map(fetch::FetchedBackup::path).or(args.input.as_deref());
+    let path = path.expect("the arguments require one of them");
+
+    let file = File::open(path)
+        .map_err(|source| Error::Local { operation: "read", path: path.to_owned(), source })?;
     let backup = BackupArchive::open(file)?;
     check_version(&backup.meta().version, build::VERSION)?;
     for warning in BackupSummary::of(&backup)?.warnings().iter() {
         out.warn(warning);
     }
-    match &args.name {
-        Some(name) if !args.check => restore(args, name, &backup, env, out).await,
-        _ => check(args, &backup, env, out),
+    if args.check {
+        return check(args, &backup, env, out);
     }
+    restore(args, path, &backup, env, out).await
+}
+
+fn name_this_host() -> Result<NodeName, Error> {
+    let system = rustix::system::uname();
+    node_name(&system.nodename().to_string_lossy()).map_err(|error| {
+        Error::usage(format!("the hostname is no node name: {error}"), "choose one with `--name`")
+    })
 }
 
 /// Refuses the backup of a newer version. This one could lose a part of the state.
@@ -117,11 +139,12 @@ struct Restored<'a> {
 
 async fn restore(
     args: &RestoreArgs,
-    name: &NodeName,
+    path: &Path,
     backup: &BackupArchive<File>,
     env: &Environment,
     out: &mut Output,
 ) -> Result<(), Error> {
+    let name = &args.name.clone().map_or_else(name_this_host, Ok)?;
     let data_dir = env.var("JACO_DATA_DIR").filter(|path| !path.is_empty());
     let data_dir = match data_dir {
         Some(path) => PathBuf::from(path),
@@ -138,7 +161,7 @@ async fn restore(
     let summary = BackupSummary::of(backup)?;
     // The clock of a new host may be wrong. A restoration is never older than its backup.
     let order = RestoreOrder { name: name.clone(), at: out.now().max(meta.taken_at) };
-    StagedRestore::create(&data_dir, &args.input, &keys, &order)?;
+    StagedRestore::create(&data_dir, path, &keys, &order)?;
     let restored = Restored {
         cluster_id: meta.cluster_id,
         node: name,
@@ -161,9 +184,12 @@ fn say_next_steps(others: &[&str], out: &Output) {
     out.say(&format!("  {sudo}systemctl enable --now jaco"));
     out.say(&format!("  {sudo}jaco cluster status"));
     if !others.is_empty() {
-        out.say(&format!("Then let the other hosts join ({}):", others.join(", ")));
-        out.say(&format!("  {sudo}jaco node issue-join-token"));
+        let others = others.join(", ");
+        out.say(&format!("Then add hosts: new ones, or those that are left of {others}."));
+        out.say(&format!("  {sudo}jaco node add USER@HOST..."));
     }
+    out.say("Finally, bring back the data of the hosts that are lost:");
+    out.say(&format!("  {sudo}jaco volume restore --lost --wait"));
 }
 
 /// Returns the passphrase or the recovery key that the command was started with.

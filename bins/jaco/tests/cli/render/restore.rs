@@ -101,8 +101,11 @@ impl Backup {
 
     /// Runs `jaco restore` for this file with a recovery key, and returns everything that it printed.
     async fn restore_with(&self, key: &str, args: &[&str]) -> String {
-        let input = self.path("cluster.tar.gz");
-        let args = [&["jaco", "restore", "--input", &input], args].concat();
+        self.run(key, &[&["--input", &self.path("cluster.tar.gz")], args].concat()).await
+    }
+
+    async fn run(&self, key: &str, args: &[&str]) -> String {
+        let args = [&["jaco", "restore"], args].concat();
         let cli = Cli::try_parse_from(args).unwrap();
         let variables =
             [("JACO_DATA_DIR", self.path("data")), ("JACO_RECOVERY_KEY", key.to_owned())];
@@ -165,8 +168,9 @@ async fn a_backup_is_handed_over_to_the_next_daemon() {
     let expected = format!(
         "Restored cluster {CLUSTER} of 2026-05-28T20:26:40.000Z to {data}\n[stderr]\n\
          The cluster is created when the daemon starts:\n  sudo systemctl enable --now jaco\n  \
-         sudo jaco cluster status\nThen let the other hosts join (two):\n  \
-         sudo jaco node issue-join-token\n"
+         sudo jaco cluster status\nThen add hosts: new ones, or those that are left of two.\n  \
+         sudo jaco node add USER@HOST...\nFinally, bring back the data of the hosts that are lost:\n  \
+         sudo jaco volume restore --lost --wait\n"
     );
     assert_eq!(shown, expected);
     let staged = StagedRestore::find(Path::new(&data)).unwrap().unwrap();
@@ -314,4 +318,20 @@ async fn a_cluster_without_a_recovery_key_still_shows_its_operator_token() {
     assert!(created.contains("Operator token: abab"), "{created}");
     assert!(!created.contains("Recovery key:") && !created.contains("[exit"), "{created}");
     assert!(created.contains("`jaco cluster set recovery-key` creates one"), "{created}");
+}
+
+#[tokio::test]
+async fn the_newest_backup_of_a_target_is_taken_unless_it_has_several_clusters() {
+    let backup = Backup::new();
+    let target = backup.path("");
+    let check = async || backup.run("", &["--from", &target, "--check"]).await;
+    assert!(check().await.contains("has no backup of a cluster"));
+
+    let name = |cluster: &str, day| backup.path(&format!("{cluster}-2026052{day}T033000Z.tar.gz"));
+    fs::write(name(CLUSTER, 4), "older").unwrap();
+    fs::rename(backup.path("cluster.tar.gz"), name(CLUSTER, 5)).unwrap();
+    assert!(check().await.contains("Index:          4711"));
+
+    fs::write(name(&CLUSTER.replace('6', "7"), 6), "of another cluster").unwrap();
+    assert!(check().await.contains("has backups of several clusters"));
 }
