@@ -43,10 +43,11 @@ pub use deploy::{delete, open_definition, restart, rollback, scale, set_stopped}
 pub use effects::describe_effects;
 pub use file::{delete_file, set_file};
 pub(crate) use gate::{list_exceptions, permit_command};
+pub use images::builds::names_one_build;
 pub(crate) use images::builds::{NodeBuild, unpin};
 pub(crate) use images::registries::permit_login;
 pub use images::registries::{delete_login, set_login};
-pub(crate) use images::tags::{TagMeaning, TagMeanings, TagUse, TaggedImage};
+pub(crate) use images::tags::{TagMeaning, TagMeanings, TagUse, TaggedImage, image_names};
 pub(crate) use images::{check_image_id, check_platform, permit_push};
 pub use method::{Need, Rule, rule};
 pub use node::{diagnose, label, make_available, obstacles, visible_obstacles};

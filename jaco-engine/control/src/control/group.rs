@@ -101,4 +101,11 @@ pub trait TakeBackup: Send + Sync + 'static {
         settings: &BackupSettings,
         newest: &pb::ScheduledBackup,
     ) -> Result<(), ApiError>;
+    /// Stores the images of the deployments that no registry has beside the backups. By default, there are none.
+    ///
+    /// # Errors
+    /// The reason why the target lacks one of them.
+    async fn store_images(&self, _: &BackupSettings) -> Result<(), ApiError> {
+        Ok(())
+    }
 }

@@ -76,7 +76,7 @@ impl fmt::Debug for ControlOptions {
 #[derive(Debug, Clone, Default)]
 pub struct LeaderTaskStatuses {
     shown: Arc<Mutex<Vec<watch::Receiver<TaskStatus>>>>,
-    /// The reason why this node could not delete old backups at its last attempt.
+    /// The reason why this node could not delete old backups, or store images, at its last attempt.
     pub retention_failure: Arc<Mutex<Option<String>>>,
 }
 

@@ -37,6 +37,7 @@ pub use exec::containers::{
 };
 pub use files::contents::fetch as fetch_content;
 pub use images::fetch as fetch_image;
+pub use images::list_unregistered as list_unregistered_images;
 pub use images::{ImagePieces, IncomingImage, MissingParts, OwnImages};
 pub use logs::{LogSource, ReplicaLogLine, ReplicaLogQuery, ReplicaOutput};
 pub use monitoring::{OwnMonitoring, list_symptoms, notifications::open_channel};

@@ -12,6 +12,7 @@ mod bucket;
 mod bucket_store;
 mod directory;
 mod error;
+mod images;
 #[cfg(feature = "s3")]
 mod retries;
 mod target;
@@ -21,6 +22,11 @@ mod tests;
 use std::{path::PathBuf, sync::Arc};
 
 use async_trait::async_trait;
+use aws_lc_rs::hmac;
+use jaco_runtime::ContainerRuntime;
+use zeroize::Zeroizing;
+use jaco_api::error::ErrorCode;
+use crate::seal;
 use jaco_api::{
     error::ApiError,
     model::{BackupSettings, BackupTarget, Timestamp},
@@ -45,6 +51,7 @@ pub(crate) struct BackupTargets {
     pub(crate) membership: Arc<Membership>,
     /// The data directory of this node. Backups for a store are written there first.
     pub(crate) data_dir: PathBuf,
+    pub(crate) runtime: Arc<dyn ContainerRuntime>,
 }
 
 #[async_trait]
@@ -77,6 +84,14 @@ impl TakeBackup for BackupTargets {
             Err(error) => Some(format!("old backups were not deleted: {}", error.message)),
         };
         deleted
+    }
+
+    async fn store_images(&self, settings: &BackupSettings) -> Result<(), ApiError> {
+        self.back_up_images(settings).await.map_err(|error| {
+            let message = format!("images were not backed up: {}", error.message);
+            *self.membership.board.retention_failure.lock_anyway() = Some(message.clone());
+            ApiError::new(ErrorCode::BackupFailed, message)
+        })
     }
 }
 
@@ -112,6 +127,24 @@ impl BackupTargets {
             #[cfg(not(feature = "s3"))]
             BackupTarget::Bucket(_) => Err(super::optional::OptionalPart::S3.into()),
         }
+    }
+
+    /// Returns a key for the repository of an owner. It derives from the CA's key, which every
+    /// backup of the cluster contains.
+    pub(super) fn derive_secret(
+        &self,
+        purpose: &str,
+        owner: &str,
+    ) -> Result<Zeroizing<[u8; 32]>, ApiError> {
+        let fail = |cause: &dyn ToString| ApiError::new(ErrorCode::Internal, cause.to_string());
+        let state = self.membership.state.newest();
+        let cluster = state.cluster().ok_or_else(|| fail(&"there is no cluster"))?;
+        let ca_key =
+            self.membership.keyring.open(seal::CA, &cluster.ca_key).map_err(|error| fail(&error))?;
+
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &ca_key);
+        let secret = hmac::sign(&key, format!("volume backups {purpose} {owner}").as_bytes());
+        secret.as_ref().try_into().map(Zeroizing::new).map_err(|error| fail(&error))
     }
 
     fn open_configured(

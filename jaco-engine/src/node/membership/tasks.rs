@@ -108,8 +108,7 @@ impl MemberTasks {
         options.underlay = network.readiness(&node.dependencies);
         let progress = network.progress(&node.dependencies, &membership);
         let (dependencies, dependency_status) = watch::channel(None);
-        let other_nodes =
-            OtherNodes { api: Arc::clone(&node.api), membership: Arc::clone(&membership) };
+        let other_nodes = OtherNodes(open_targets(node, &membership));
         let agent = RuntimeAgent::start_on_node(
             options,
             progress,
@@ -333,11 +332,7 @@ fn start_leader_tasks(node: &NodeParts, membership: &Arc<Membership>) -> Control
         propose: Arc::new(Proposer::new(membership.submitter.clone(), membership.name.clone())),
         clock: Arc::clone(&node.dependencies.clock),
     };
-    let backups: Arc<dyn TakeBackup> = Arc::new(BackupTargets {
-        api: Arc::clone(&node.api),
-        membership: Arc::clone(membership),
-        data_dir: node.config.data_dir.clone(),
-    });
+    let backups: Arc<dyn TakeBackup> = Arc::new(open_targets(node, membership));
     Control::spawn_with_backups(options, Some(backups), membership.raft.status(), |status| {
         status.is_leader.then_some(status.term)
     })
@@ -385,4 +380,13 @@ fn open_ports(
     node.serve(with_internal, rpc::remote(pki::incoming(api, api_config)), stop);
     node.serve(raft_only, rpc::remote(pki::incoming(raft, raft_config)), stop);
     Ok(())
+}
+
+fn open_targets(node: &NodeParts, membership: &Arc<Membership>) -> BackupTargets {
+    BackupTargets {
+        api: Arc::clone(&node.api),
+        membership: Arc::clone(membership),
+        data_dir: node.config.data_dir.clone(),
+        runtime: Arc::clone(&node.dependencies.runtime),
+    }
 }

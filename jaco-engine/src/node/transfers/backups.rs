@@ -141,7 +141,7 @@ async fn find_roots(
 /// Lets the recovery keys open a repository with restic. The cluster has only their public halves,
 /// so each password is the result of a key exchange, which `openssl` can repeat with the secret
 /// half and `recovery.pem`.
-fn admit_recipients(
+pub(in crate::node) fn admit_recipients(
     repository: &Repository,
     own: &StaticSecret,
     recipients: &[BackupRecipient],

@@ -132,13 +132,13 @@ impl<T> Drop for FileWorker<T> {
 }
 
 /// Lets the jobs of a [`FileWorker`] use an async stream.
-pub(super) struct BlockingStream<S> {
+pub(in crate::node) struct BlockingStream<S> {
     stream: S,
     runtime: Handle,
 }
 
 impl<S> BlockingStream<S> {
-    pub(super) fn new(stream: S) -> Self {
+    pub(in crate::node) fn new(stream: S) -> Self {
         Self { stream, runtime: Handle::current() }
     }
 }

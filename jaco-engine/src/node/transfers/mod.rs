@@ -58,7 +58,9 @@ use crate::{
     rpc::{Api, Membership},
     state::State,
 };
+pub(super) use backups::admit_recipients;
 use error::TransferError;
+pub(super) use files::BlockingStream;
 use progress::ProgressTable;
 
 /// The transfers and copies of a member.
@@ -86,8 +88,12 @@ impl NodeTransfers {
         assignments: watch::Receiver<Option<Arc<Assignment>>>,
         data_dir: PathBuf,
     ) -> Self {
-        let targets =
-            BackupTargets { api: Arc::clone(&api), membership: Arc::clone(&membership), data_dir };
+        let targets = BackupTargets {
+            api: Arc::clone(&api),
+            membership: Arc::clone(&membership),
+            data_dir,
+            runtime: Arc::clone(&runtime),
+        };
         Self {
             api,
             membership,

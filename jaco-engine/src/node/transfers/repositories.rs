@@ -6,7 +6,6 @@
 
 use std::{io, sync::Arc};
 
-use aws_lc_rs::hmac;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{BackupTarget, DeploymentName, Feature, VolumeBackup, VolumeBackupList},
@@ -22,7 +21,6 @@ use super::{NodeTransfers, error::TransferError, files::FileWorker, remote_store
 use crate::{
     node::backups::{OpenTarget, StoreUser},
     rpc::{BackupListQuery, ProposedTarget},
-    seal,
     state::covers,
 };
 
@@ -135,14 +133,7 @@ impl NodeTransfers {
         purpose: &str,
         deployment: &DeploymentName,
     ) -> Result<Zeroizing<[u8; 32]>, TransferError> {
-        let state = self.state();
-        let cluster = state.cluster().ok_or_else(|| TransferError::fail("there is no cluster"))?;
-        let ca_key =
-            self.membership.keyring.open(seal::CA, &cluster.ca_key).map_err(TransferError::fail)?;
-
-        let key = hmac::Key::new(hmac::HMAC_SHA256, &ca_key);
-        let secret = hmac::sign(&key, format!("volume backups {purpose} {deployment}").as_bytes());
-        secret.as_ref().try_into().map(Zeroizing::new).map_err(TransferError::fail)
+        self.targets.derive_secret(purpose, deployment.as_str()).map_err(TransferError::fail)
     }
 
     fn open_own_store(

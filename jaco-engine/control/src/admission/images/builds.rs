@@ -56,6 +56,12 @@ pub(super) fn has_content_tag(reference: &str) -> bool {
     strip_digits(reference).is_some_and(|rest| rest.ends_with(':'))
 }
 
+/// Returns whether a reference can never stand for another image.
+#[must_use]
+pub fn names_one_build(reference: &str) -> bool {
+    has_content_tag(reference) || unpin(reference) != reference
+}
+
 /// Returns a reference as the compose file has it: without a digest or the mark of a build.
 pub(crate) fn unpin(reference: &str) -> &str {
     let of_build = || strip_digits(reference)?.strip_suffix(MARK)?.strip_suffix(['.', ':']);

@@ -73,7 +73,7 @@ pub(crate) type TagMeanings = BTreeMap<TaggedImage, TagMeaning>;
 type References = BTreeMap<TaggedImage, BTreeSet<String>>;
 
 /// Returns the references of the images that a container needs: its own, then those it mounts.
-fn image_names(spec: &ContainerSpec) -> impl Iterator<Item = &str> {
+pub(crate) fn image_names(spec: &ContainerSpec) -> impl Iterator<Item = &str> {
     let mounted = spec.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Image { name, .. } => Some(name.as_str()),
         _ => None,

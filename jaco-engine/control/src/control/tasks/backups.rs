@@ -92,6 +92,9 @@ impl ScheduledBackups {
         if let Err(error) = self.backups.delete_outdated(settings, &backup).await {
             tracing::warn!(%error, "cannot delete old backups; the next backup tries again");
         }
+        if let Err(error) = self.backups.store_images(settings).await {
+            tracing::warn!(%error, "cannot back up the images; the next backup tries again");
+        }
         Ok(())
     }
 }

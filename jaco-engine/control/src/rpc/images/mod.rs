@@ -10,6 +10,7 @@ mod pruning;
 pub(super) mod registries;
 mod summary;
 mod tags;
+mod unregistered;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -24,6 +25,7 @@ use jaco_client::ImageTransfer;
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::members::fetch;
+pub use self::unregistered::list_unregistered;
 pub use self::own::{ImagePieces, IncomingImage, MissingParts, OwnImages};
 pub(super) use self::{
     pruning::of_this_node as prune_own,

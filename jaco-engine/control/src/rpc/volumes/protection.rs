@@ -83,6 +83,7 @@ impl Protection for TransferService {
         if let Err(error) = writer.delete_outdated(settings, &backup).await {
             tracing::warn!(%error, "cannot delete old backups; the next backup tries again");
         }
+        writer.store_images(settings).await?;
         Ok(Response::new(backup))
     }
 }
