@@ -4,6 +4,7 @@
 //! the replica lets the next container of the replica find the data, as under Docker Compose.
 
 pub(crate) mod files;
+mod owed_hooks;
 pub(super) mod pause;
 pub(super) mod wait;
 

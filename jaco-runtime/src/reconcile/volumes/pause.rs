@@ -24,6 +24,7 @@ use tokio::{
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use super::owed_hooks::OwedHooks;
 use crate::{
     container::{Container, ContainerMounts, ContainerStatus, ExecControl, RuntimeError, Signal},
     reconcile::{engine::SharedEngine, marks, worker::hooks},
@@ -96,12 +97,14 @@ pub(in crate::reconcile) struct PauseState {
     locations: Mutex<BTreeSet<String>>,
     /// The data of the pauses that have not ended, including their hooks.
     claimed: Mutex<BTreeSet<String>>,
-    tasks: TaskTracker,
-    stop: CancellationToken,
+    pub(super) owed: OwedHooks,
+    pub(super) tasks: TaskTracker,
+    pub(super) stop: CancellationToken,
 }
 
 impl PauseState {
     pub(in crate::reconcile) fn new(directory: Option<PathBuf>) -> Self {
+        let owed = OwedHooks::new(directory.as_deref());
         let directory = directory.map(|directory| directory.join("paused"));
         let containers = directory.as_deref().map(read_marks).unwrap_or_default();
         Self {
@@ -109,6 +112,7 @@ impl PauseState {
             containers: Mutex::new(containers),
             locations: Mutex::default(),
             claimed: Mutex::default(),
+            owed,
             tasks: TaskTracker::new(),
             stop: CancellationToken::new(),
         }
@@ -141,6 +145,11 @@ impl PauseState {
         let _ = timeout(SHUTDOWN_TIMEOUT, self.tasks.wait()).await;
     }
 
+    /// Returns whether a container is part of a pause.
+    pub(super) fn holds(&self, id: &str) -> bool {
+        self.containers.lock_anyway().get(id) == Some(&PausedContainer::Held)
+    }
+
     /// Claims data for a pause. Returns false if another pause has some of it.
     fn try_claim(&self, locations: &[String]) -> bool {
         let mut claimed = self.claimed.lock_anyway();
@@ -152,8 +161,8 @@ impl PauseState {
     }
 
     /// Records that a container is part of a pause. Fails if it is part of another one.
-    fn mark(&self, id: &str) -> Result<(), PauseError> {
-        if self.containers.lock_anyway().get(id) == Some(&PausedContainer::Held) {
+    pub(super) fn mark(&self, id: &str) -> Result<(), PauseError> {
+        if self.holds(id) {
             return Err(PauseError::Disturbed);
         }
 
@@ -165,7 +174,7 @@ impl PauseState {
         Ok(())
     }
 
-    fn unmark(&self, id: &str) {
+    pub(super) fn unmark(&self, id: &str) {
         if let Some(directory) = &self.directory {
             // A mark that stays makes the next agent repeat the thaw and the hooks.
             let _ = fs::remove_file(directory.join(id));
@@ -186,13 +195,16 @@ impl SharedEngine {
     pub(in crate::reconcile) fn recover_pauses(self: &Arc<Self>) {
         let engine = Arc::clone(self);
         let ids = Vec::from_iter(self.pauses.containers.lock_anyway().keys().cloned());
-        if !ids.is_empty() {
-            tracing::info!(
-                containers = ?ids,
-                "resuming containers that an earlier daemon has paused"
-            );
-            self.pauses.tasks.spawn(async move { engine.end_pause(&ids).await });
+        if ids.is_empty() {
+            return self.hand_over_owed_hooks();
         }
+
+        tracing::info!(containers = ?ids, "resuming containers that an earlier daemon has paused");
+        self.pauses.tasks.spawn(async move {
+            // A failure is logged, and its hooks stay owed.
+            let _ = engine.end_pause(&ids).await;
+            engine.hand_over_owed_hooks();
+        });
     }
 
     pub(super) async fn pause_writers<T>(
@@ -205,10 +217,11 @@ impl SharedEngine {
         let (working, done) = oneshot::channel();
         let signals = PauseSignals { frozen, done };
         let engine = Arc::clone(self);
-        let pause = self
-            .pauses
-            .tasks
-            .spawn(async move { engine.run_pause(&locations, limit, signals).await });
+        let pause = self.pauses.tasks.spawn(async move {
+            let result = engine.run_pause(&locations, limit, signals).await;
+            engine.hand_over_owed_hooks();
+            result
+        });
 
         let result = if is_frozen.await.is_ok() { Some(work.await) } else { None };
         // Dropping the sender ends the pause. That also happens if the caller drops this future.
@@ -300,6 +313,7 @@ impl SharedEngine {
             }
             self.pauses.mark(&container.id)?;
             marked.push(container.id.clone());
+            self.pauses.owed.add(container)?;
             self.run_hooks(CopyHookPoint::Before, container, signals.frozen.closed()).await?;
         }
 
@@ -340,10 +354,12 @@ impl SharedEngine {
         for (id, container) in ids.iter().zip(containers) {
             if let Some(container) = container?
                 && container.status.is_alive()
-                && let Err(error) =
-                    self.run_hooks(CopyHookPoint::After, &container, pending()).await
             {
-                failure = Some(error);
+                let outcome = self.run_hooks(CopyHookPoint::After, &container, pending()).await;
+                if outcome.is_ok() || self.outlives_its_hooks(&container).await {
+                    self.pauses.owed.settle(&container);
+                }
+                failure = outcome.err().or(failure);
             }
             self.pauses.unmark(id);
         }
@@ -353,6 +369,13 @@ impl SharedEngine {
             return Err(error);
         }
         Ok(thawed_at)
+    }
+
+    /// Returns whether a container keeps running, so that its hooks have failed by themselves.
+    async fn outlives_its_hooks(&self, container: &Container) -> bool {
+        sleep(HOOK_GRACE).await;
+        let now = self.runtime.inspect(&container.id).await;
+        now.is_ok_and(|now| now.status.is_alive() && now.started_at == container.started_at)
     }
 
     /// Retries until a container is not paused, and returns it unless it has been removed.
@@ -372,7 +395,7 @@ impl SharedEngine {
     }
 
     /// Runs the hooks of a container, unless they are `cancelled`. None of them outlives the call.
-    async fn run_hooks(
+    pub(super) async fn run_hooks(
         &self,
         point: CopyHookPoint,
         container: &Container,
