@@ -97,9 +97,10 @@ pub use upgrades::Release;
 #[doc(hidden)]
 pub use volumes::compat::TransferOptions;
 pub use volumes::{
-    CloneOptions, DumpOptions, EvacuateOptions, ExportOptions, ForgetVolumeOptions, ImportOptions,
-    DeploymentRestoreOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions, RestoreOptions, StartedTransfer,
-    TransferHandle, UndeleteOptions, VolumeBackupOptions, VolumeExport, VolumeHandle,
+    CloneOptions, DeploymentRestoreOptions, DumpOptions, EvacuateOptions, ExportOptions,
+    ForgetVolumeOptions, ImportOptions, MoveOptions, PromoteOptions, RemoveVolumeOptions,
+    RestoreOptions, StartedTransfer, TransferHandle, UndeleteOptions, VolumeBackupOptions,
+    VolumeExport, VolumeHandle,
 };
 pub use wait::{Goal, NodeGoal, Verdict, Wait, WaitResult};
 pub use watch::{EventQuery, StatusBatch, StatusQuery};

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use jaco_api::{
-    model::{BackupTarget, Exposure, FileKind},
+    model::{BackupTarget, DeploymentName, Drill, Exposure, FileKind},
     pb::{self, protection_client::ProtectionClient},
 };
 
@@ -112,6 +112,22 @@ impl Client {
         let secret = SetFile { kind: FileKind::Secret, name, content: key.to_vec(), deployments };
         self.set_file(&secret).await?;
         Ok(())
+    }
+
+    /// Queues a drill of these deployments, or of all that have data. A drill restores the newest
+    /// backups into an isolated copy, waits until its services are healthy, and removes it.
+    /// [`exposure`](Self::exposure) has its stage and its result.
+    ///
+    /// # Errors
+    /// `deployment_not_found`, or `validation_failed` for a deployment without volumes.
+    pub async fn start_drills(&self, deployments: &[DeploymentName]) -> Result<Vec<Drill>, Error> {
+        let deployments = deployments.iter().map(ToString::to_string).collect();
+        let response = self
+            .call(Idempotent::Yes, &pb::StartDrillsRequest { deployments }, |c, r| async move {
+                ProtectionClient::new(c).start_drills(r).await
+            })
+            .await?;
+        response.drills.into_iter().map(|drill| drill.try_into().map_err(Error::answer)).collect()
     }
 
     /// Writes a backup of the cluster's state to its target now. It counts towards `backup_keep`.

@@ -162,11 +162,7 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
     Some(drafts.collect())
 }
 
-fn decode_hook(
-    role: HookRole,
-    node: &YamlNode,
-    report: &mut ProblemList<'_>,
-) -> CopyHookDraft {
+fn decode_hook(role: HookRole, node: &YamlNode, report: &mut ProblemList<'_>) -> CopyHookDraft {
     let mut draft = CopyHookDraft { role, mark: node.mark, ..CopyHookDraft::default() };
     if let Value::Map(_) = node.value {
         HOOK.decode(node, &mut draft, report);
@@ -236,7 +232,8 @@ impl CopyDraft {
 
         let names = Vec::from_iter(writers.iter().map(|(service, _)| *service)).join(", ");
         for CopyHookDraft { role, mark, service, hook } in &self.hooks {
-            if matches!(role, HookRole::Copy(_)) && self.policy.consistency == CopyConsistency::Stop {
+            if matches!(role, HookRole::Copy(_)) && self.policy.consistency == CopyConsistency::Stop
+            {
                 report.error_hint(
                     *mark,
                     "hooks do not run with `consistency: stop`",

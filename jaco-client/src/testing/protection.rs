@@ -13,6 +13,16 @@ impl Protection for FakeCluster {
         exposure.map(Response::new).ok_or_else(|| Status::unimplemented("it has no exposure"))
     }
 
+    async fn start_drills(
+        &self,
+        r: Request<pb::StartDrillsRequest>,
+    ) -> Answer<pb::StartDrillsResponse> {
+        let exposure = self.edit_transfers(|tables| tables.exposure.clone());
+        let drills = exposure.unwrap_or_default().drills;
+        let call = format!("start drills {}", r.get_ref().deployments.join(" "));
+        self.answer(&r, call, |_| Ok(pb::StartDrillsResponse { drills }))
+    }
+
     async fn try_target(&self, r: Request<pb::TryTargetRequest>) -> Answer<pb::TryTargetResponse> {
         let call = format!("try target {}", r.get_ref().target);
         self.answer(&r, call, |_| Ok(pb::TryTargetResponse {}))

@@ -1,12 +1,14 @@
 //! Implements `jaco protect`, which shows what the loss of hosts would cost, and turns backups on.
 
+mod drill;
+
 use clap::Args;
-use jaco_api::model::BackupTarget;
+use jaco_api::model::{BackupTarget, DeploymentName};
 use jaco_client::{Client, ProtectOptions};
 
 use super::volume::applications::{BackupRound, BackupScope};
 use crate::{
-    args::{access_key, secret::read_whole_secret},
+    args::{access_key, complete, secret::read_whole_secret},
     error::Error,
     output::{Output, style},
     resources::{backups, exposure},
@@ -28,6 +30,10 @@ pub struct ProtectArgs {
     /// Back up all volumes and the cluster state to their present targets now.
     #[arg(long, conflicts_with = "to")]
     now: bool,
+    /// Start these deployments, or all, on their newest backups in an isolated copy, and report.
+    #[arg(long, value_name = "DEPLOYMENT", num_args = 0.., conflicts_with_all = ["to", "now"])]
+    #[arg(add = complete::deployments())]
+    drill: Option<Vec<DeploymentName>>,
 }
 
 pub(super) fn parse_target(text: &str) -> Result<BackupTarget, String> {
@@ -40,6 +46,9 @@ pub(super) fn parse_target(text: &str) -> Result<BackupTarget, String> {
 /// `backup_failed` if the target does not work; no setting has changed then. Or a backup has
 /// failed, after all others were taken.
 pub async fn run(args: &ProtectArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
+    if let Some(deployments) = &args.drill {
+        return drill::run(deployments, client, out).await;
+    }
     if let Some(target) = &args.to {
         let options = choose_options(args, target, client, out).await?;
         client.protect(target, &options).await?;

@@ -75,8 +75,11 @@ pub async fn run(args: &RestoreArgs, env: &Environment, out: &mut Output) -> Res
     let path = fetched.as_ref().map(fetch::FetchedBackup::path).or(args.input.as_deref());
     let path = path.expect("the arguments require one of them");
 
-    let file = File::open(path)
-        .map_err(|source| Error::Local { operation: "read", path: path.to_owned(), source })?;
+    let file = File::open(path).map_err(|source| Error::Local {
+        operation: "read",
+        path: path.to_owned(),
+        source,
+    })?;
     let backup = BackupArchive::open(file)?;
     check_version(&backup.meta().version, build::VERSION)?;
     for warning in BackupSummary::of(&backup)?.warnings().iter() {

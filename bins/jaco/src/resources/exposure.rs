@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::model::{
-    DeploymentName, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, Timestamp,
-    VolumeExposure,
+    DeploymentName, DrillResult, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep,
+    Timestamp, VolumeExposure,
 };
 
 use crate::{
@@ -51,6 +51,16 @@ fn describe_worst(
     describe_loss(worst.unwrap_or(&ExpectedLoss::Nothing), now)
 }
 
+fn find_drill_result<'a>(exposure: &'a Exposure, name: &DeploymentName) -> Option<&'a DrillResult> {
+    exposure.drills.iter().find(|drill| drill.deployment == *name)?.result.as_ref()
+}
+
+fn describe_drill(result: Option<&DrillResult>, now: Timestamp) -> String {
+    let Some(result) = result else { return "never".to_owned() };
+    let verdict = if result.error.is_some() { "failed" } else { "passed" };
+    format!("{verdict} {} ago", style::age(now, result.ended_at))
+}
+
 /// Groups the volumes in use by their applications. Data whose owner does without backups counts
 /// only if the application has no other.
 fn group_by_application(exposure: &Exposure) -> BTreeMap<&DeploymentName, Vec<&VolumeExposure>> {
@@ -72,18 +82,21 @@ fn group_by_application(exposure: &Exposure) -> BTreeMap<&DeploymentName, Vec<&V
 pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> {
     let now = out.now();
     out.result(exposure, |out| {
-        let mut table = Table::new(&["APPLICATION", "LOST WITH ITS NODE", "LOST WITH ALL NODES"]);
+        let mut table =
+            Table::new(&["APPLICATION", "LOST WITH ITS NODE", "LOST WITH ALL NODES", "LAST DRILL"]);
         for (name, volumes) in group_by_application(exposure) {
             table.row([
                 name.as_str().into(),
                 describe_worst(&volumes, |own| &own.if_node_lost, now).into(),
                 describe_worst(&volumes, |own| &own.if_all_lost, now).into(),
+                describe_drill(find_drill_result(exposure, name), now).into(),
             ]);
         }
         table.row([
             "(cluster state)".into(),
             describe_loss(&exposure.cluster.if_node_lost, now).into(),
             describe_loss(&exposure.cluster.if_all_lost, now).into(),
+            "".into(),
         ]);
         let table = table.render(out);
         out.text(&table)
@@ -109,5 +122,13 @@ pub(crate) fn suggest_next_step(exposure: &Exposure, out: &Output) {
         out.say("Next: `jaco protect --to s3://HOST/BUCKET` backs everything up each night.");
     } else if steps.contains(&ProtectionStep::BackUp) {
         out.say("Next: `jaco protect --now` takes the backups that the target lacks.");
+    } else if let Some(untried) = exposure.volumes.iter().find(|own| {
+        let result = find_drill_result(exposure, &own.volume.deployment);
+        own.limit.is_none()
+            && !own.services.is_empty()
+            && result.is_none_or(|result| result.error.is_some())
+    }) {
+        let name = &untried.volume.deployment;
+        out.say(&format!("Next: `jaco protect --drill {name}` tests whether its backups work."));
     }
 }

@@ -9,7 +9,7 @@ use crate::{
     suggest, values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::Span;
+use jaco_model::model::{Drill, Span};
 
 const PREFIX: &str = "jaco.io/";
 const SINGLETON: &str = "jaco.io/singleton";
@@ -92,6 +92,7 @@ impl SchedulerLabels {
                 set_once(&mut self.reschedule_after, given, key, report);
             }
             privilege::LABEL => {}
+            Drill::LABEL => drop(values::boolean(value, report)),
             RESTART_UNHEALTHY if place == LabelPlace::Container => {}
             RESTART_UNHEALTHY => {
                 let message = format!("the label `{key}` has no effect here");

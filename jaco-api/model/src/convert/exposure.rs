@@ -3,8 +3,8 @@
 use super::{InvalidMessage, parse};
 use crate::{
     model::{
-        ClusterExposure, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, RecoveryPoint,
-        RecoverySource, Timestamp, VolumeExposure,
+        ClusterExposure, Drill, DrillResult, DrillStage, ExpectedLoss, Exposure, ProtectionLimit,
+        ProtectionStep, RecoveryPoint, RecoverySource, Timestamp, VolumeExposure,
     },
     pb,
 };
@@ -16,7 +16,11 @@ impl From<Exposure> for pb::Exposure {
             if_all_lost: Some(write_loss(v.cluster.if_all_lost)),
             next_step: v.cluster.next_step.map(|step| step.to_string()),
         };
-        Self { volumes: v.volumes.into_iter().map(write_volume).collect(), cluster: Some(cluster) }
+        Self {
+            volumes: v.volumes.into_iter().map(write_volume).collect(),
+            cluster: Some(cluster),
+            drills: v.drills.into_iter().map(Into::into).collect(),
+        }
     }
 }
 
@@ -26,11 +30,45 @@ impl TryFrom<pb::Exposure> for Exposure {
         let cluster = m.cluster.unwrap_or_default();
         Ok(Self {
             volumes: m.volumes.into_iter().map(read_volume).collect::<Result<_, _>>()?,
+            drills: m.drills.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             cluster: ClusterExposure {
                 if_node_lost: read_loss(cluster.if_node_lost)?,
                 if_all_lost: read_loss(cluster.if_all_lost)?,
                 next_step: cluster.next_step.as_deref().and_then(ProtectionStep::from_name),
             },
+        })
+    }
+}
+
+impl From<Drill> for pb::Drill {
+    fn from(v: Drill) -> Self {
+        Self {
+            deployment: v.deployment.to_string(),
+            stage: v.stage.to_string(),
+            requested_at: v.requested_at.0,
+            result: v.result.map(|result| pb::DrillResult {
+                ended_at: result.ended_at.0,
+                error: result.error,
+                backed_up_at: result.backed_up_at.map(|at| at.0),
+                left_out: result.left_out,
+            }),
+        }
+    }
+}
+
+impl TryFrom<pb::Drill> for Drill {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::Drill) -> Result<Self, InvalidMessage> {
+        Ok(Self {
+            deployment: parse("deployment", &m.deployment)?,
+            stage: DrillStage::from_name(&m.stage).unwrap_or_default(),
+            requested_at: Timestamp(m.requested_at),
+            result: m.result.map(|result| DrillResult {
+                ended_at: Timestamp(result.ended_at),
+                error: result.error,
+                backed_up_at: result.backed_up_at.map(Timestamp),
+                left_out: result.left_out,
+            }),
         })
     }
 }

@@ -184,6 +184,7 @@ pub use volumes::backup::{
 pub use volumes::copy_policy::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
 };
+pub use volumes::drill::{Drill, DrillResult, DrillStage};
 pub use volumes::dump::DumpPreset;
 pub use volumes::exposure::{
     ClusterExposure, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep, RecoveryPoint,

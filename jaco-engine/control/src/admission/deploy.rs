@@ -10,7 +10,9 @@ use jaco_api::{
     },
 };
 
-use super::{OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing};
+use super::{
+    OUTDATED_NODES_HINT, dumps, permit_change, rollback_target::previous_revision, sealing,
+};
 use crate::{
     command::{
         Command, DeleteDeployment, RestartDeployment, RollbackDeployment, ScaleDeployment,

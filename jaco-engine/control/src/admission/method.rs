@@ -77,7 +77,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.Certs", "Import" | "Renew" | "Remove")
         | ("jaco.v1.Registries", "Login" | "Logout" | "List")
         | ("jaco.v1.VolumeTransfers", "TestTargets")
-        | ("jaco.v1.Protection", "TryTarget" | "BackUpCluster")
+        | ("jaco.v1.Protection", "TryTarget" | "BackUpCluster" | "StartDrills")
         | ("jaco.v1.VolumeRecovery", "PurgeDeployment" | "PurgeVolume")
         | ("jaco.v1.Token", "Issue" | "Revoke") => of(Need::Operator(Role::Admin)),
         ("jaco.v1.Internal" | "jaco.v1.Raft" | "jaco.v1.Relay", _) => of(Need::Member),

@@ -57,6 +57,7 @@ pub fn set(
     };
     if BackupSettings::KEYS.contains(&key.as_str()) {
         require(match key.as_str() {
+            "drill_schedule" => Feature::ApplicationRecovery,
             "volume_backup_download_budget" => Feature::DownloadBudget,
             "volume_backup_schedule" | "volume_backup_target" | "backup_s3_style" => {
                 Feature::VolumeTransfers
@@ -73,6 +74,7 @@ pub fn set(
             &next.volume_schedule,
             &next.volume_target,
         )?;
+        check_schedule(&key, &next, "drill_schedule", &next.drill_schedule, &None)?;
     } else if AccessSettings::KEYS.contains(&key.as_str()) {
         require(Feature::AccessRules)?;
         state.access_settings().with(&key, &value).map_err(invalid)?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{BackupSettings, NodeId},
+    model::{BackupSettings, DeploymentName, NodeId},
     pb,
 };
 use tokio::time::Instant;
@@ -107,5 +107,12 @@ pub trait TakeBackup: Send + Sync + 'static {
     /// The reason why the target lacks one of them.
     async fn store_images(&self, _: &BackupSettings) -> Result<(), ApiError> {
         Ok(())
+    }
+    /// Carries out the drill of a deployment from its beginning, and records the result. By default, that is not supported.
+    ///
+    /// # Errors
+    /// When the result cannot be recorded.
+    async fn drill(&self, _: &DeploymentName) -> Result<(), ApiError> {
+        Err(ApiError::new(ErrorCode::Internal, "this node cannot run drills"))
     }
 }

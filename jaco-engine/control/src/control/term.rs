@@ -11,8 +11,8 @@ use super::{
     driver::{Task, TaskStatus, drive},
     former_hosts::FormerHosts,
     tasks::{
-        Announce, CronTask, FormerMembers, KeyRotation, Liveness, MembersTask, PreviewExpiry,
-        Rebalance, Schedule, ScheduledBackups, Subnets,
+        Announce, CronTask, Drills, FormerMembers, KeyRotation, Liveness, MembersTask,
+        PreviewExpiry, Rebalance, Schedule, ScheduledBackups, Subnets,
     },
 };
 
@@ -134,6 +134,11 @@ fn start_tasks(
         let propose = propose.clone();
         let clock = clock.clone();
         let state = options.state.clone();
+        tasks.start(Drills {
+            backups: Arc::clone(&backups),
+            propose: Arc::clone(&propose),
+            clock: Arc::clone(&clock),
+        });
         tasks.start(ScheduledBackups::new(backups, propose, clock, state));
     }
     if let Some(issuer) = options.issuer.clone() {

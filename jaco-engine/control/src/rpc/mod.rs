@@ -60,3 +60,4 @@ pub use volumes::data::{
     chunks::{VolumeStreamItem, interrupt_chunks, poll_in_background, require_end},
     reach_volume_data,
 };
+pub use volumes::drills::run_drill;

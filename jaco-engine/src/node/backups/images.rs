@@ -258,7 +258,9 @@ impl BackupTargets {
             if suffix.trim_start_matches('.').parse().unwrap_or(0) > state.incarnation() {
                 continue;
             }
-            for (id, image) in self.open_images(target, &name, |_| StoreUser::Command)?.list().await? {
+            for (id, image) in
+                self.open_images(target, &name, |_| StoreUser::Command)?.list().await?
+            {
                 if image.name == wanted.name && runs_on(&image.platform, &platform) {
                     builds.push((image.created, name.clone(), id));
                 }
@@ -276,7 +278,8 @@ impl BackupTargets {
         let mut writer = BufWriter::with_capacity(CHUNK_BYTES, BlockingStream::new(writer));
         let reading = repository
             .run(move |repository| repository.read_stream(&repository.snapshot(&id)?, &mut writer));
-        let loading = self.runtime.load_image(ReaderStream::with_capacity(reader, CHUNK_BYTES).boxed());
+        let loading =
+            self.runtime.load_image(ReaderStream::with_capacity(reader, CHUNK_BYTES).boxed());
 
         // If both fail, the engine has usually just seen the archive end early.
         match tokio::join!(reading, loading) {

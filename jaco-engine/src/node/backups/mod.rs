@@ -21,18 +21,18 @@ mod tests;
 
 use std::{path::PathBuf, sync::Arc};
 
+use crate::seal;
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
-use jaco_runtime::ContainerRuntime;
-use zeroize::Zeroizing;
 use jaco_api::error::ErrorCode;
-use crate::seal;
 use jaco_api::{
     error::ApiError,
-    model::{BackupSettings, BackupTarget, Timestamp},
+    model::{BackupSettings, BackupTarget, DeploymentName, Timestamp},
     pb,
     sync::LockExt as _,
 };
+use jaco_runtime::ContainerRuntime;
+use zeroize::Zeroizing;
 
 pub(super) use self::{
     blocking::wait_for,
@@ -93,6 +93,10 @@ impl TakeBackup for BackupTargets {
             ApiError::new(ErrorCode::BackupFailed, message)
         })
     }
+
+    async fn drill(&self, deployment: &DeploymentName) -> Result<(), ApiError> {
+        rpc::run_drill(&self.api, &self.membership, deployment).await
+    }
 }
 
 impl BackupTargets {
@@ -139,8 +143,11 @@ impl BackupTargets {
         let fail = |cause: &dyn ToString| ApiError::new(ErrorCode::Internal, cause.to_string());
         let state = self.membership.state.newest();
         let cluster = state.cluster().ok_or_else(|| fail(&"there is no cluster"))?;
-        let ca_key =
-            self.membership.keyring.open(seal::CA, &cluster.ca_key).map_err(|error| fail(&error))?;
+        let ca_key = self
+            .membership
+            .keyring
+            .open(seal::CA, &cluster.ca_key)
+            .map_err(|error| fail(&error))?;
 
         let key = hmac::Key::new(hmac::HMAC_SHA256, &ca_key);
         let secret = hmac::sign(&key, format!("volume backups {purpose} {owner}").as_bytes());

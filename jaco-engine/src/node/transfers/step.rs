@@ -10,8 +10,8 @@ mod tests;
 use std::time::Duration;
 
 use jaco_api::model::{
-    CopyConsistency, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeRef,
-    VolumeTransfer, transferred_volume_name,
+    CopyConsistency, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeRef, VolumeTransfer,
+    transferred_volume_name,
 };
 
 use super::{

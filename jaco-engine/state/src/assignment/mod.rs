@@ -28,8 +28,8 @@ use std::{
 use jaco_model::model::{
     AssignedFile, AssignedNetwork, AssignedReplica, AssignedSubnet, AssignedVolumes, Assignment,
     ContainerSpec, DeploymentName, Digest, FileContent, FileSource, Intent, Mode, Mount, NamedFile,
-    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, ServiceDefinition, StartCheck, Subnet,
-    SubnetKey, TransferPhase, Volume,
+    NetworkName, NetworkSpec, NodeId, Replica, ReplicaId, RestartPolicy, ServiceDefinition,
+    StartCheck, Subnet, SubnetKey, TransferPhase, Volume,
 };
 
 pub(crate) use backends::BackendFinder;

@@ -1,10 +1,10 @@
-//! Begins and ends maintenance, and the lifetime of previews.
+//! Begins and ends maintenance, the lifetime of previews, and drills.
 
 use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ApiError,
-    model::{AuditType, DeploymentName, PreviewSpec, Timestamp},
+    model::{AuditType, DeploymentName, Drill, DrillResult, DrillStage, PreviewSpec, Timestamp},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,10 @@ pub enum UpdateMode {
     Reserve(PreviewSpec),
     /// Deletes a preview with its volumes, unless an apply has changed this time of expiry.
     Expire(DeploymentName, Timestamp),
+    /// Queues a drill, unless the deployment has one that has not ended.
+    RequestDrill(DeploymentName),
+    /// Takes a drill to a stage. The result comes with the last one.
+    AdvanceDrill(DeploymentName, DrillStage, Option<DrillResult>),
 }
 
 impl From<UpdateMode> for Command {
@@ -55,6 +59,23 @@ impl UpdateMode {
                 return DeleteDeployment { deployment: name.clone(), volumes: true }.apply(tx);
             }
             Self::Expire(name, _) => tx.end_preview(name),
+            Self::RequestDrill(name) => {
+                content::find_deployment(tx.view(), name)?;
+                let mut queued = Drill::new(name.clone(), tx.at());
+                tx.edit_mode(name, |mode| {
+                    if mode.drill.as_ref().is_none_or(|last| last.stage == DrillStage::Ended) {
+                        // A failure stays a problem until another drill has passed.
+                        queued.result = mode.drill.take().and_then(|last| last.result);
+                        mode.drill = Some(queued);
+                    }
+                });
+            }
+            Self::AdvanceDrill(name, stage, result) => tx.edit_mode(name, |mode| {
+                if let Some(drill) = &mut mode.drill {
+                    drill.stage = *stage;
+                    drill.result = result.clone().or(drill.result.take());
+                }
+            }),
         }
         Ok(Outcome::Done)
     }

@@ -42,6 +42,7 @@ mod compat;
 pub mod constraint;
 pub mod cron;
 pub mod drain;
+pub mod drills;
 mod eviction;
 pub mod failover;
 pub mod filter;

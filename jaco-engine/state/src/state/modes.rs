@@ -1,9 +1,9 @@
-//! The states of a deployment that no revision contains: maintenance, and the lifetime of a preview.
+//! The states of a deployment that no revision contains: maintenance, the lifetime of a preview, and drills.
 
 use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
-    model::{DeploymentName, Timestamp},
+    model::{DeploymentName, Drill, Timestamp},
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,8 @@ use super::{
 pub(crate) struct DeploymentMode {
     pub(crate) maintenance: Option<Vec<IpNet>>,
     pub(crate) preview: Option<PreviewLease>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) drill: Option<Drill>,
 }
 
 /// The claim of a preview to its name. It lasts as long as the preview or any of its volumes exists.
@@ -37,6 +39,21 @@ impl State {
     /// Returns the lease of a deployment that is a preview.
     pub fn preview(&self, deployment: &DeploymentName) -> Option<&PreviewLease> {
         self.modes.find(deployment)?.preview.as_ref()
+    }
+
+    /// Returns the drill of a deployment that has had one.
+    pub fn drill(&self, deployment: &DeploymentName) -> Option<&Drill> {
+        self.modes.find(deployment)?.drill.as_ref()
+    }
+
+    /// Lists the drills of all deployments.
+    pub fn drills(&self) -> impl Iterator<Item = &Drill> {
+        self.modes.iter().filter_map(|(_, mode)| mode.drill.as_ref())
+    }
+
+    /// Returns whether a deployment is the copy in which a drill runs.
+    pub fn is_drill(&self, deployment: &DeploymentName) -> bool {
+        deployment.as_str() == Drill::DEPLOYMENT && self.preview(deployment).is_some()
     }
 
     /// Lists all previews.

@@ -89,10 +89,11 @@ fn full() -> State {
     let status = jaco_model::model::VolumeBackupStatus::new(transfer.volumes[0].clone());
     s.state.volume_backups.put(status.volume.name.clone(), Arc::new(status));
     Arc::make_mut(&mut s.state.monitoring).filling_disks.insert(NodeId(1), Default::default());
+    let drill = Some(jaco_model::model::Drill::new(name("shop"), Timestamp(8)));
     let preview = Some(super::PreviewLease { of: name("base"), expires_at: Timestamp(9) });
     s.state.modes.put(
         name("shop"),
-        Arc::new(super::DeploymentMode { maintenance: Some(Vec::new()), preview }),
+        Arc::new(super::DeploymentMode { drill, maintenance: Some(Vec::new()), preview }),
     );
     let cause = jaco_model::model::DeletionCause::Expired;
     let tombstone = super::Tombstone { node: name("a"), directory: "c1".to_owned(), cause };

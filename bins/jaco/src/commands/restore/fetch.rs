@@ -69,8 +69,11 @@ pub(super) async fn fetch_newest(
         BackupTarget::Directory(path) => Path::new(path),
     };
 
-    let entries = fs::read_dir(directory)
-        .map_err(|source| Error::Local { operation: "read", path: directory.into(), source })?;
+    let entries = fs::read_dir(directory).map_err(|source| Error::Local {
+        operation: "read",
+        path: directory.into(),
+        source,
+    })?;
     let files = entries.flatten().map(|entry| entry.file_name().display().to_string());
     let path = directory.join(choose_newest(target, files.collect())?);
     out.say(&format!("Using {}", path.display()));

@@ -12,10 +12,7 @@ use super::{
     transfers::TransferWait,
 };
 use crate::{
-    args::{
-        complete,
-        target::Target,
-    },
+    args::{complete, target::Target},
     error::Error,
     output::Output,
     project::{ProjectArgs, check_services},

@@ -121,7 +121,10 @@ fn describe_replica(replica: &ReplicaStatus) -> String {
     }
 }
 
-pub(super) async fn wait_for_services(transfer: &VolumeTransfer, client: &Client) -> Result<(), Error> {
+pub(super) async fn wait_for_services(
+    transfer: &VolumeTransfer,
+    client: &Client,
+) -> Result<(), Error> {
     let query = StatusQuery::default();
     let mut waiting = Vec::new();
     let settled = client.follow(&query, |view| {

@@ -124,6 +124,8 @@ pub struct BackupSettings {
     pub volume_target: Option<BackupTarget>,
     /// The percentage of each repository in a bucket that may be downloaded per day to check it, and again to repack it.
     pub volume_download_percent: u8,
+    /// The schedule of drills. It is checked like `schedule`.
+    pub drill_schedule: Option<String>,
 }
 
 impl Default for BackupSettings {
@@ -138,6 +140,7 @@ impl Default for BackupSettings {
             volume_schedule: None,
             volume_target: None,
             volume_download_percent: 1,
+            drill_schedule: None,
         }
     }
 }
@@ -150,6 +153,7 @@ impl BackupSettings {
         "backup_s3_style",
         "backup_schedule",
         "backup_target",
+        "drill_schedule",
         "recovery_key",
         "volume_backup_download_budget",
         "volume_backup_schedule",
@@ -169,6 +173,7 @@ impl BackupSettings {
             volume_schedule,
             volume_target,
             volume_download_percent,
+            drill_schedule,
         } = self;
         let recipients: Vec<_> = recipients.iter().map(ToString::to_string).collect();
         BTreeMap::from([
@@ -179,6 +184,7 @@ impl BackupSettings {
             ("backup_keep", keep.to_string()),
             ("backup_schedule", schedule.clone().unwrap_or_default()),
             ("backup_target", target.as_ref().map(ToString::to_string).unwrap_or_default()),
+            ("drill_schedule", drill_schedule.clone().unwrap_or_default()),
             ("recovery_key", recipients.join(",")),
             ("backup_s3_style", if *is_host_style { "host" } else { "path" }.to_owned()),
             ("volume_backup_download_budget", format!("{volume_download_percent}%")),
@@ -234,6 +240,7 @@ impl BackupSettings {
                 _ => return Err(invalid("backup_s3_style", "path or host")),
             },
             "backup_schedule" => next.schedule = parse_schedule("backup_schedule")?,
+            "drill_schedule" => next.drill_schedule = parse_schedule("drill_schedule")?,
             "backup_target" => next.target = parse_target("backup_target")?,
             "volume_backup_download_budget" => {
                 let percent = value.trim_end_matches('%').trim_end().parse().ok();

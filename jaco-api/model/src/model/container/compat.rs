@@ -109,7 +109,8 @@ impl ContainerSpec {
     #[must_use]
     pub fn split_off_dumps(&self) -> (Self, BTreeMap<String, String>) {
         let is_dump = |label: &String| label.starts_with(DUMP) || label.starts_with(LOAD);
-        let (dumps, labels) = self.labels.clone().into_iter().partition(|(label, _)| is_dump(label));
+        let (dumps, labels) =
+            self.labels.clone().into_iter().partition(|(label, _)| is_dump(label));
         (Self { labels, ..self.clone() }, dumps)
     }
 

@@ -26,6 +26,7 @@ impl ClusterProblem {
             ("rollout", _) => ProblemSubject::Rollout(name.parse().ok()?),
             ("ports", _) => ProblemSubject::Ports(name.parse().ok()?),
             ("settings", _) => ProblemSubject::StoredSettings(name.parse().ok()?),
+            ("drill", _) => ProblemSubject::Drill(name.parse().ok()?),
             ("service", _) => {
                 let (deployment, service) = read_service(name)?;
                 ProblemSubject::Service { deployment, service }

@@ -29,6 +29,8 @@ pub enum ProblemSubject {
     Ports(DeploymentName),
     /// The settings that the cluster stores for a deployment.
     StoredSettings(DeploymentName),
+    /// The last drill of a deployment.
+    Drill(DeploymentName),
     /// A service.
     Service {
         /// Its deployment.
@@ -69,6 +71,7 @@ impl fmt::Display for ProblemSubject {
             Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),
             Self::Ports(deployment) => write!(f, "ports/{deployment}"),
             Self::StoredSettings(deployment) => write!(f, "settings/{deployment}"),
+            Self::Drill(deployment) => write!(f, "drill/{deployment}"),
             Self::Service { deployment, service } => write!(f, "service/{deployment}/{service}"),
             Self::Route { address } => write!(f, "route/{address}"),
             Self::Certificate { domain } => write!(f, "certificate/{domain}"),

@@ -1,8 +1,10 @@
 //! What the loss of hosts would cost, judged by the copies and backups that exist.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
-use super::transfer::VolumeRef;
+use super::{drill::Drill, transfer::VolumeRef};
 use crate::model::{NodeName, Timestamp};
 
 /// The data that a cluster would lose with its hosts.
@@ -13,6 +15,8 @@ pub struct Exposure {
     pub volumes: Vec<VolumeExposure>,
     /// The state of the cluster: its deployments, secrets, certificates and settings.
     pub cluster: ClusterExposure,
+    /// The drills of the applications that have had one.
+    pub drills: Vec<Drill>,
 }
 
 /// The writes that a volume would lose with its hosts.

@@ -11,6 +11,7 @@ use super::{DeploymentName, ReplicaId, ServiceName, VolumeSummary};
 
 pub(super) mod backup;
 pub(super) mod copy_policy;
+pub(super) mod drill;
 pub(super) mod dump;
 pub(super) mod exposure;
 pub(super) mod ids;

@@ -5,7 +5,10 @@ use std::{fmt, num::NonZeroU32};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    backup::{BackedUpVolume, VolumeBackup}, copy_policy::CopyConsistency, lineage::Lineages, volume_location,
+    backup::{BackedUpVolume, VolumeBackup},
+    copy_policy::CopyConsistency,
+    lineage::Lineages,
+    volume_location,
 };
 use crate::model::{DeploymentName, Digest, Identity, NodeName, Span, Timestamp};
 

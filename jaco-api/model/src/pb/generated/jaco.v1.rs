@@ -10718,6 +10718,12 @@ pub struct StartTransfersRequest {
     /// The number of leading directories that an import removes from each path.
     #[prost(uint32, tag = "16")]
     pub strip_components: u32,
+    /// Makes a restore without `volume` take all volumes of this deployment.
+    #[prost(string, optional, tag = "17")]
+    pub deployment: ::core::option::Option<::prost::alloc::string::String>,
+    /// Limits that to the volumes whose data is lost.
+    #[prost(bool, tag = "18")]
+    pub lost: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StartTransfersResponse {
@@ -10864,6 +10870,15 @@ pub struct VolumeTransfer {
     pub destinations: ::prost::alloc::vec::Vec<VolumeRef>,
     #[prost(uint32, tag = "28")]
     pub strip_components: u32,
+    /// The other backups that a restore reads. Their volumes follow those of `backup` in `volumes`.
+    #[prost(message, repeated, tag = "29")]
+    pub further_backups: ::prost::alloc::vec::Vec<VolumeBackup>,
+    /// The last volumes of a restore, which start empty.
+    #[prost(message, repeated, tag = "30")]
+    pub emptied: ::prost::alloc::vec::Vec<VolumeRef>,
+    /// The routes of its deployment show the maintenance page until it has switched.
+    #[prost(bool, tag = "31")]
+    pub holds_clients: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {
@@ -12190,6 +12205,8 @@ pub struct Exposure {
     pub volumes: ::prost::alloc::vec::Vec<VolumeExposure>,
     #[prost(message, optional, tag = "2")]
     pub cluster: ::core::option::Option<ClusterExposure>,
+    #[prost(message, repeated, tag = "3")]
+    pub drills: ::prost::alloc::vec::Vec<Drill>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeExposure {
@@ -12255,6 +12272,43 @@ pub struct TryTargetRequest {
 pub struct TryTargetResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackUpClusterRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartDrillsRequest {
+    /// Empty for all deployments with volumes that the caller may change.
+    #[prost(string, repeated, tag = "1")]
+    pub deployments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StartDrillsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub drills: ::prost::alloc::vec::Vec<Drill>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Drill {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    /// `queued`, `restoring`, `starting`, `removing` or `ended`.
+    #[prost(string, tag = "2")]
+    pub stage: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub requested_at: u64,
+    /// Of the last drill that has ended.
+    #[prost(message, optional, tag = "4")]
+    pub result: ::core::option::Option<DrillResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrillResult {
+    #[prost(uint64, tag = "1")]
+    pub ended_at: u64,
+    #[prost(string, optional, tag = "2")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// The instant of the oldest backup that it has restored.
+    #[prost(uint64, optional, tag = "3")]
+    pub backed_up_at: ::core::option::Option<u64>,
+    /// The services that it has not started.
+    #[prost(string, repeated, tag = "4")]
+    pub left_out: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod protection_client {
@@ -12407,6 +12461,31 @@ pub mod protection_client {
                 .insert(GrpcMethod::new("jaco.v1.Protection", "BackUpCluster"));
             self.inner.unary(req, path, codec).await
         }
+        /// Queues drills. `Assess` shows their progress.
+        pub async fn start_drills(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartDrillsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartDrillsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Protection/StartDrills",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Protection", "StartDrills"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -12441,6 +12520,14 @@ pub mod protection_server {
             &self,
             request: tonic::Request<super::BackUpClusterRequest>,
         ) -> std::result::Result<tonic::Response<super::ScheduledBackup>, tonic::Status>;
+        /// Queues drills. `Assess` shows their progress.
+        async fn start_drills(
+            &self,
+            request: tonic::Request<super::StartDrillsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartDrillsResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct ProtectionServer<T> {
@@ -12636,6 +12723,51 @@ pub mod protection_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = BackUpClusterSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Protection/StartDrills" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartDrillsSvc<T: Protection>(pub Arc<T>);
+                    impl<
+                        T: Protection,
+                    > tonic::server::UnaryService<super::StartDrillsRequest>
+                    for StartDrillsSvc<T> {
+                        type Response = super::StartDrillsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartDrillsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Protection>::start_drills(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartDrillsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

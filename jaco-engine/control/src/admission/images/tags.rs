@@ -190,7 +190,8 @@ impl AdmittedManifest {
                 before.unwrap_or(&image.name).clone()
             });
             let planned = state.active_service(&self.document.deployment, name);
-            if moved.is_empty() && planned.is_some_and(|old| unchanged.is_stored_as(old.container)) {
+            if moved.is_empty() && planned.is_some_and(|old| unchanged.is_stored_as(old.container))
+            {
                 *spec = unchanged;
                 continue;
             }

@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The volumes that one restore replaces together, and their new data.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct RestoreSelection {
     /// Each backup with the volumes that it fills. It has only their data, in the same order.
     parts: Vec<(VolumeBackup, Vec<VolumeRef>)>,
@@ -105,7 +105,10 @@ impl<'a> TransferPlanner<'a> {
         let foreign = transfer.list_backups().find(is_foreign).filter(|_| !images.is_empty());
         transfer.reason = foreign.map(|backup| {
             let writers = backup.images.join(", ");
-            format!("the backup was written by {writers}, but will be used by {}", images.join(", "))
+            format!(
+                "the backup was written by {writers}, but will be used by {}",
+                images.join(", ")
+            )
         });
 
         let mut alternatives = Vec::new();

@@ -3,6 +3,7 @@
 mod announce;
 mod backups;
 mod cron;
+mod drills;
 mod former_members;
 mod liveness;
 mod lost;
@@ -16,6 +17,7 @@ mod subnets;
 pub(super) use announce::Announce;
 pub(super) use backups::{BACKUPS, ScheduledBackups};
 pub(super) use cron::CronTask;
+pub(super) use drills::Drills;
 pub(super) use former_members::FormerMembers;
 pub(super) use liveness::Liveness;
 pub(super) use members::MembersTask;

@@ -25,8 +25,8 @@ use jaco_client::ImageTransfer;
 use tonic::{Request, Response, Status, Streaming};
 
 pub use self::members::fetch;
-pub use self::unregistered::list_unregistered;
 pub use self::own::{ImagePieces, IncomingImage, MissingParts, OwnImages};
+pub use self::unregistered::list_unregistered;
 pub(super) use self::{
     pruning::of_this_node as prune_own,
     tags::{find_platforms, resolve_tags},

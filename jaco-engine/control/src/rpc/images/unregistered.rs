@@ -26,7 +26,8 @@ pub async fn list_unregistered(
         let open = deployment.rollout.iter().filter(|rollout| rollout.ended_at.is_none());
         for number in open.map(|rollout| rollout.from).chain([deployment.revision]) {
             let Some(revision) = state.stored_revision(&deployment.name, number) else { continue };
-            let document = open_definition(&state, &membership.keyring, &deployment.name, revision)?;
+            let document =
+                open_definition(&state, &membership.keyring, &deployment.name, revision)?;
             let images = document.services.values().flat_map(|(_, spec)| image_names(spec));
             // Only a registry gives an image a digest.
             names.extend(images.filter(|name| !name.contains('@')).map(str::to_owned));

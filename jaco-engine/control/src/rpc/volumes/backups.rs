@@ -9,14 +9,17 @@ use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        BackupChange, BackupTarget, DeploymentName, Feature, Node, Principal,
-        VolumeBackup, VolumeBackupList,
+        BackupChange, BackupTarget, DeploymentName, Feature, Node, Principal, VolumeBackup,
+        VolumeBackupList,
     },
     pb,
 };
 use tokio::time::timeout;
 
-use super::{catalog::find_current, data::{BackupListQuery, VolumeData, reach_volume_data}};
+use super::{
+    catalog::find_current,
+    data::{BackupListQuery, VolumeData, reach_volume_data},
+};
 use crate::{
     admission::{
         BackupHistory, VisibleDeployments, list_last_backed_up, may_read_backup, permit_change,
@@ -137,7 +140,11 @@ pub(in crate::rpc) async fn list_backed_up(
 }
 
 /// Lists the backups of the deployments that match the patterns, or of all, the oldest first.
-pub(super) async fn read_repositories(api: &Api, state: &State, deployments: &[String]) -> VolumeBackupList {
+pub(super) async fn read_repositories(
+    api: &Api,
+    state: &State,
+    deployments: &[String],
+) -> VolumeBackupList {
     read_some_repositories(api, state, deployments, |_node| true).await
 }
 

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
-    model::{DeploymentName, Feature, Lineage, Principal, Timestamp, VolumeBackup, VolumeBackupList},
+    model::{
+        DeploymentName, Feature, Lineage, Principal, Timestamp, VolumeBackup, VolumeBackupList,
+    },
 };
 
 use super::backups::{BackupSubject, identify, read_repositories};

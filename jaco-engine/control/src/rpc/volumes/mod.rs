@@ -1,9 +1,10 @@
 //! `jaco.v1.Resources`.
 
 pub(super) mod backups;
-pub(super) mod data;
-pub(super) mod inventories;
 mod catalog;
+pub(super) mod data;
+pub(super) mod drills;
+pub(super) mod inventories;
 mod planning;
 mod progress;
 mod protection;

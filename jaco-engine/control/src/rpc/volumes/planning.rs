@@ -9,10 +9,7 @@ use jaco_api::{
     pb,
 };
 
-use super::{
-    data::reach_volume_data,
-    transfers::TransferService,
-};
+use super::{data::reach_volume_data, transfers::TransferService};
 use crate::{
     admission::{
         NodeOption, TransferPlanner, check_transfer_options, permit_unlimited, permit_volumes,

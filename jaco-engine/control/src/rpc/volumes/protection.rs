@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, Exposure, Feature},
+    model::{BackupTarget, DeploymentName, Exposure, Feature, Principal},
     pb::{self, protection_server::Protection},
 };
 use tonic::{Request, Response, Status};
@@ -15,10 +15,12 @@ use super::{
     transfers::TransferService,
 };
 use crate::{
-    admission::{VisibleDeployments, permit_unlimited, require_feature},
+    admission::{VisibleDeployments, permit_change, permit_unlimited, require_feature},
     backup::{exposure::assess_cluster, schedule},
-    command::Command,
+    command::{Command, UpdateMode},
     rpc::{nodes::ask::with_time_limit, transport::gate::caller},
+    scheduler::drills::list_drillable,
+    state::State,
 };
 
 #[tonic::async_trait]
@@ -34,7 +36,27 @@ impl Protection for TransferService {
         exposure.cluster = assess_cluster(&state);
         exposure.volumes = state.assess_volumes();
         exposure.volumes.retain(|own| visible.includes(&own.volume.deployment));
+        exposure.drills =
+            state.drills().filter(|drill| visible.includes(&drill.deployment)).cloned().collect();
         Ok(Response::new(exposure.into()))
+    }
+
+    async fn start_drills(
+        &self,
+        request: Request<pb::StartDrillsRequest>,
+    ) -> Result<Response<pb::StartDrillsResponse>, Status> {
+        let who = caller(&request)?;
+        let (membership, state) = self.0.state()?;
+        require_feature(&state, Feature::ApplicationRecovery, "drills")?;
+
+        let names = choose_drilled(&state, &who, &request.get_ref().deployments)?;
+        for name in &names {
+            membership.submit(&who, "", UpdateMode::RequestDrill(name.clone()).into()).await?;
+        }
+
+        let state = membership.state.newest();
+        let drills = names.iter().filter_map(|name| state.drill(name)).cloned().map(Into::into);
+        Ok(Response::new(pb::StartDrillsResponse { drills: drills.collect() }))
     }
 
     async fn try_target(
@@ -86,6 +108,35 @@ impl Protection for TransferService {
         writer.store_images(settings).await?;
         Ok(Response::new(backup))
     }
+}
+
+/// Returns the deployments that a request names, or else all that the caller may drill.
+fn choose_drilled(
+    state: &State,
+    who: &Principal,
+    named: &[String],
+) -> Result<Vec<DeploymentName>, ApiError> {
+    let mut drillable: Vec<_> = list_drillable(state).cloned().collect();
+    if named.is_empty() {
+        drillable.retain(|name| permit_change(who, name).is_ok());
+        return Ok(drillable);
+    }
+
+    let check = |name: &String| {
+        let name: DeploymentName = name.parse()?;
+        permit_change(who, &name)?;
+        if state.deployment(&name).is_none() {
+            let message = format!("there is no deployment {name}");
+            return Err(ApiError::new(ErrorCode::DeploymentNotFound, message));
+        }
+        if !drillable.contains(&name) {
+            let message = format!("{name} has no volume that JACO backs up");
+            return Err(ApiError::new(ErrorCode::ValidationFailed, message)
+                .with("hint", "`jaco protect` shows the applications with data"));
+        }
+        Ok(name)
+    };
+    named.iter().map(check).collect()
 }
 
 impl TryFrom<pb::TryTargetRequest> for ProposedTarget {

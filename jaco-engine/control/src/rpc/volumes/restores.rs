@@ -87,7 +87,8 @@ impl TransferService {
         let ChosenBackup { backup, volume_name, warning } = catalog.choose(&query).await?;
 
         let destination = request.destination.as_deref();
-        let selection = planner.select_restored(&volume_name, &backup, destination, &self.0.node)?;
+        let selection =
+            planner.select_restored(&volume_name, &backup, destination, &self.0.node)?;
         let mut draft = RestoreDraft { selection, warnings: Vec::from_iter(warning) };
         if state.supports(Feature::ApplicationRecovery) {
             let stranded = planner.list_stranded(&draft.selection.list_volumes());

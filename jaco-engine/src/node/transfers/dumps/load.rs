@@ -139,9 +139,8 @@ async fn unpack(
     // The worker's thread blocks on the stream, which must therefore end with this future.
     let ended = CancellationToken::new();
     let _end = ended.clone().drop_guard();
-    let chunks = dump
-        .map_err(|error| io::Error::other(error.message))
-        .take_until(ended.cancelled_owned());
+    let chunks =
+        dump.map_err(|error| io::Error::other(error.message)).take_until(ended.cancelled_owned());
 
     let archive = BlockingStream::new(StreamReader::new(chunks.boxed()));
     mirror.run(move |mirror| mirror.unpack(&root, archive, None)).await

@@ -118,7 +118,8 @@ impl NodeTransfers {
         self.runtime.stop_within(&container, grace.max(STOP_TIMEOUT)).await?;
 
         if fs::read_dir(&directory).is_ok_and(|mut entries| entries.next().is_none()) {
-            let message = format!("{deployment}/{name} has loaded the dump, but not into its volume");
+            let message =
+                format!("{deployment}/{name} has loaded the dump, but not into its volume");
             return Err(TransferError::fail(message));
         }
         self.runtime.remove(&container).await?;
@@ -275,7 +276,8 @@ impl NodeTransfers {
         mut dump: VolumeChunks,
     ) -> Result<(), TransferError> {
         let request = ExecCommand { stdin: true, ..command.to_exec() };
-        let Exec { mut input, mut output, control } = self.runtime.exec(container, &request).await?;
+        let Exec { mut input, mut output, control } =
+            self.runtime.exec(container, &request).await?;
 
         // The result is false if the command has closed its input.
         let writing = async move {

@@ -106,7 +106,8 @@ impl NodeTransfers {
             return Err(TransferError::fail("the dump has no volume"));
         };
 
-        let not_running = || TransferError::fail("the service with the `dump` command is not running");
+        let not_running =
+            || TransferError::fail("the service with the `dump` command is not running");
         let service = self.find_writing_service(volume)?.ok_or_else(not_running)?;
         let dump = service.dump.as_ref().ok_or_else(not_running)?;
 

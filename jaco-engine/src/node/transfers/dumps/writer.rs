@@ -28,7 +28,9 @@ impl WritingService {
     pub(super) fn identify(&self, mount: &Mount) -> Option<&String> {
         self.schedule.volumes.iter().find(|volume| match &mount.source {
             MountSource::Volume { name, .. } => name == *volume,
-            MountSource::Bind { path, .. } => is_host_path(volume) && path == volume_location(volume),
+            MountSource::Bind { path, .. } => {
+                is_host_path(volume) && path == volume_location(volume)
+            }
             _ => false,
         })
     }

@@ -39,7 +39,10 @@ impl Transaction<'_> {
             self.remove_event(replica, sequence);
         }
         self.put_inactive_services(name, None);
-        self.edit_mode(name, |mode| mode.maintenance = None);
+        self.edit_mode(name, |mode| {
+            mode.maintenance = None;
+            mode.drill = None;
+        });
         if self.state.volumes_of(name).next().is_none() {
             self.end_preview(name);
         }

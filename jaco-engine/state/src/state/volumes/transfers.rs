@@ -303,10 +303,7 @@ pub fn misses_volume(replica: &Replica) -> bool {
 }
 
 /// Removes the constraints that bind a service to the nodes of its relative directories, as far as these `are_moved`.
-pub(crate) fn unbind_from_paths(
-    schedule: &mut ServiceDefinition,
-    are_moved: impl Fn(&str) -> bool,
-) {
+pub fn unbind_from_paths(schedule: &mut ServiceDefinition, are_moved: impl Fn(&str) -> bool) {
     let volumes = &schedule.volumes;
     schedule.constraints.retain(|constraint| {
         let node = constraint.strip_prefix("node.hostname == ");

@@ -110,6 +110,13 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
     all.extend(volumes::check_volumes(state, now));
+    all.extend(volumes::check_drills(state));
+
+    // What goes wrong in a drill becomes its result.
+    all.retain(|symptom| {
+        let mut affected = symptom.problem.deployments.iter().peekable();
+        affected.peek().is_none() || affected.any(|name| !state.is_drill(name))
+    });
     all
 }
 

@@ -52,6 +52,19 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     found
 }
 
+pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
+    state.drills().filter_map(|drill| {
+        let name = &drill.deployment;
+        let result = drill.result.as_ref()?;
+        let title = format!("The drill of {name} has failed, so its backups may be of no use");
+
+        let subject = ProblemSubject::Drill(name.clone());
+        let symptom = Symptom::new(ProblemKind::Backup, subject, title, result.ended_at);
+        let command = format!("jaco protect --drill {name}");
+        Some(symptom.affecting([name]).with_advice(result.error.as_ref()?, command))
+    })
+}
+
 fn describe_volume(volume: &VolumeRef, title: String, since: Timestamp) -> Symptom {
     let subject = ProblemSubject::Volume(volume.volume_id());
     Symptom::new(ProblemKind::Backup, subject, title, since).affecting([&volume.deployment])
