@@ -10,8 +10,8 @@ const MAX_MILLIS: u64 = 100 * 365 * 86_400_000;
 /// Decodes a duration and rounds it up to milliseconds.
 pub(crate) fn duration(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Span> {
     let text = node.as_text().unwrap_or("").trim();
-    if let Some(ms) = parse(text) {
-        return Some(Span(ms));
+    if let Some(span) = span(text) {
+        return Some(span);
     }
     if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
         let message = format!("{} has no unit", report.subject());
@@ -33,9 +33,11 @@ pub(crate) fn micros(node: &YamlNode, most: i64, report: &mut ProblemList<'_>) -
     parsed.filter(|us| (0..=most).contains(us)).or_else(|| wrong(node, &expected(), report))
 }
 
-/// Parses a duration.
+/// Parses a duration as Compose does, or else as options and settings do: `5min`, `1h 30m`.
 pub(crate) fn span(text: &str) -> Option<Span> {
-    parse(text).map(Span)
+    // In capitals, `5M` would be five months.
+    let in_words = || text.to_lowercase().parse::<Span>().ok().filter(|span| span.0 <= MAX_MILLIS);
+    parse(text).map(Span).or_else(in_words)
 }
 
 fn parse(text: &str) -> Option<u64> {
@@ -72,7 +74,15 @@ fn microseconds(text: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::parse;
+    use super::{parse, span};
+
+    #[test]
+    fn durations_may_be_written_as_in_settings() {
+        for text in ["90min", "1h 30m", "90 minutes", "1H30M", "1.5h"] {
+            assert_eq!(span(text).map(|span| span.0), Some(5_400_000), "{text}");
+        }
+        assert_eq!(span("200 years"), None);
+    }
 
     #[test]
     fn durations_are_read_as_compose_reads_them() {

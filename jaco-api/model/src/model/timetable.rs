@@ -195,6 +195,11 @@ fn fields(text: &str) -> Result<&str, InvalidCron> {
     let first = match parts.len() {
         5 => 1,
         6 => 0,
+        1 => {
+            let hint = "for each night, write `@daily` or `0 3 * * *`; for each hour, `@hourly`";
+            let message = "has 1 field, a cron expression has 5";
+            return Err(InvalidCron::new((0, text.len()), message).hint(hint));
+        }
         n => {
             let message = format!("has {n} {}, a cron expression has 5", plural(n));
             let hint = "minute, hour, day of the month, month, day of the week; \
