@@ -19,7 +19,7 @@ use jaco_model::{
     sync::{LockExt as _, RwLockExt as _},
 };
 use rustls_pki_types::ServerName;
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, time::Instant};
 use tokio_rustls::TlsConnector;
 use tonic::{
     Code, Status,
@@ -46,6 +46,9 @@ const CONNECTION_WINDOW: u32 = 256 * STREAM_WINDOW;
 /// Number of calls after which streams get a new connection. A connection carries 256 streams, and further ones would wait
 /// until one of them ends. The old connection closes with its last stream.
 const MAX_STREAM_CALLS: u32 = 128;
+/// Time without calls after which a connection is replaced. Only one with open calls is pinged, so it may have died
+/// unnoticed, for example because this node has got another address.
+const MAX_IDLE_TIME: Duration = Duration::from_secs(5);
 /// Size of a snapshot chunk.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -64,6 +67,7 @@ struct TransportState {
 struct PooledChannel {
     channel: Channel,
     calls: u32,
+    used_at: Instant,
 }
 
 /// The kind of traffic on a connection. Slow readers of streams can fill their connection, so raft calls use another
@@ -116,9 +120,13 @@ impl GrpcTransport {
 
     fn channel(&self, to: &Peer, addr: SocketAddr, lane: Lane) -> Result<Channel, CallError> {
         let mut channels = self.shared.channels.lock_anyway();
-        if let Some(pooled) =
-            channels.get_mut(&(to.id, addr, lane)).filter(|p| p.calls < MAX_STREAM_CALLS)
-        {
+        // Raft repeats a call that fails.
+        let is_usable = |pooled: &&mut PooledChannel| {
+            pooled.calls < MAX_STREAM_CALLS
+                && (addr == to.member.raft_addr || pooled.used_at.elapsed() < MAX_IDLE_TIME)
+        };
+        if let Some(pooled) = channels.get_mut(&(to.id, addr, lane)).filter(is_usable) {
+            pooled.used_at = Instant::now();
             pooled.calls += u32::from(lane == Lane::Streams);
             return Ok(pooled.channel.clone());
         }
@@ -128,7 +136,8 @@ impl GrpcTransport {
         channels.retain(|(id, at, _), _| {
             *id != to.id || *at == to.member.raft_addr || *at == to.member.api_addr
         });
-        channels.insert((to.id, addr, lane), PooledChannel { channel: channel.clone(), calls: 1 });
+        let pooled = PooledChannel { channel: channel.clone(), calls: 1, used_at: Instant::now() };
+        channels.insert((to.id, addr, lane), pooled);
         Ok(channel)
     }
 
