@@ -68,7 +68,20 @@ impl RepositoryWriter {
         // Snapshots are deleted first, then index files, then packs, so that nothing ever refers to
         // a missing file.
         self.remove_snapshots(&forgotten, &kept)?;
-        let obsolete = self.drop_wasteful(&used)?;
+        let allowed_bytes = match self.repository.budget {
+            Some(budget) => budget.measure(self.table.total_bytes()),
+            None => {
+                // On a full disk, only the packs that nothing needs make room for rewriting others.
+                self.delete_wasteful(&used, 0)?;
+                u64::MAX
+            }
+        };
+        self.delete_wasteful(&used, allowed_bytes)
+    }
+
+    /// Deletes the packs of which too much is unused, and reads at most `allowed_bytes` of them.
+    fn delete_wasteful(&mut self, used: &UsedRecords, allowed_bytes: u64) -> Result<()> {
+        let obsolete = self.drop_wasteful(used, allowed_bytes)?;
         if obsolete.is_empty() {
             return Ok(());
         }
@@ -139,11 +152,11 @@ impl RepositoryWriter {
 
     /// Drops the packs of which too much is unused, after copying the rest to open packs. Returns
     /// their ids.
-    fn drop_wasteful(&mut self, used: &UsedRecords) -> Result<Vec<ContentId>> {
-        let total_bytes = self.table.total_bytes();
-        let budget = self.repository.budget;
-        let mut allowed_bytes = budget.map_or(u64::MAX, |budget| budget.measure(total_bytes));
-
+    fn drop_wasteful(
+        &mut self,
+        used: &UsedRecords,
+        mut allowed_bytes: u64,
+    ) -> Result<Vec<ContentId>> {
         let mut dropped = Vec::new();
         for WastefulPack { pack, .. } in self.list_wasteful(used)? {
             self.lock.keep()?;

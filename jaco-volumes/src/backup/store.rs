@@ -100,10 +100,12 @@ impl BackupStore for DirectoryStore {
 
     fn write(&self, path: &str, bytes: &[u8]) -> io::Result<()> {
         let drafts = self.0.join(super::upkeep::DRAFTS);
+        // No pack can be deleted before the index is rewritten.
+        let is_index = path.starts_with("index/");
         self.at(path, |path| {
             create_private_directory(directory_of(path))?;
             fs::create_dir_all(&drafts)?;
-            if bytes.len() > SMALL_FILE_BYTES {
+            if bytes.len() > SMALL_FILE_BYTES && !is_index {
                 require_space(&self.0, bytes.len() as u64)?;
             }
 
