@@ -138,9 +138,7 @@ impl Repository {
         for node in blobs.read_tree(snapshot.tree)? {
             let chunks =
                 node?.content.ok_or(CopyError::Protocol("the snapshot is not a stream"))?;
-            for chunk in chunks {
-                to.write_all(&blobs.read_data(chunk)?)?;
-            }
+            blobs.read_file(&chunks, |bytes| Ok(to.write_all(&bytes)?))?;
         }
 
         to.flush()?;
@@ -190,14 +188,15 @@ impl Extraction<'_> {
         }
 
         let mut offset = 0;
-        for &chunk in node.chunks() {
-            let Some(bytes) = tolerate_damage(self.blobs.read_data(chunk))? else {
-                self.note_damage(&entry.path);
-                return self.send(RestoreStep::Remove(entry.path));
-            };
+        let written = self.blobs.read_file(node.chunks(), |bytes| {
             let length = bytes.len() as u64;
-            self.send(RestoreStep::Write { offset, bytes })?;
+            let step = RestoreStep::Write { offset, bytes };
             offset += length;
+            self.steps.send(step).map_err(|_| CopyError::Cancelled)
+        });
+        if tolerate_damage(written)?.is_none() {
+            self.note_damage(&entry.path);
+            return self.send(RestoreStep::Remove(entry.path));
         }
 
         // Other paths may link to the file only now, because a damaged file is removed again.
