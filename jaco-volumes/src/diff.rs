@@ -139,14 +139,11 @@ impl TreeDiff {
         self.unsent.push(unchanged);
 
         self.reading = content.map(|file| ComparedFile { entry: entry.clone(), file, offset: 0 });
-        self.new.write(&IndexRecord::Entry(entry, stamp))?;
-        if self.reading.is_none() {
-            // The walk has not opened the file because it is unchanged, so its hashes still apply.
-            while let Some(block) = self.old.take_block(u64::MAX)? {
-                self.new.write(&IndexRecord::Block(block))?;
-            }
+        if self.reading.is_some() {
+            return self.new.write(&IndexRecord::Entry(entry, stamp));
         }
-        Ok(())
+        // The walk has not opened the file because it is unchanged, so its hashes still apply.
+        self.new.copy_entry(entry, stamp, &mut self.old)
     }
 
     /// Compares the next chunk that is not a hole, and returns its end.

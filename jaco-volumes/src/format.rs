@@ -4,8 +4,9 @@
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
+    fs::Metadata,
     io::{self, Read, Write},
-    os::unix::ffi::OsStrExt as _,
+    os::unix::{ffi::OsStrExt as _, fs::MetadataExt as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -43,6 +44,20 @@ impl EntryPath {
 
     pub(crate) fn name(&self) -> &OsStr {
         self.names().next_back().unwrap_or_default()
+    }
+
+    pub(crate) fn root(&self) -> &OsStr {
+        self.names().next().unwrap_or_default()
+    }
+
+    pub(crate) fn with_root(&self, root: &str) -> Self {
+        Self([root.as_bytes(), &self.0[self.root().len()..]].concat())
+    }
+
+    /// Returns the path of its directory, which is empty for a root.
+    pub(crate) fn parent(&self) -> Self {
+        let length = self.0.iter().rposition(|byte| *byte == 0).unwrap_or_default();
+        Self(self.0[..length].to_vec())
     }
 
     /// Returns the number of names below the root.
@@ -135,6 +150,17 @@ pub(crate) struct ChangeStamp {
     pub(crate) is_of_mirror: bool,
     pub(crate) inode: u64,
     pub(crate) changed: FileTime,
+}
+
+impl ChangeStamp {
+    pub(crate) fn of_source(status: &Metadata) -> Self {
+        let changed = FileTime { seconds: status.ctime(), nanoseconds: status.ctime_nsec() };
+        Self { is_of_mirror: false, inode: status.ino(), changed }
+    }
+
+    pub(crate) fn of_mirror(status: &Metadata) -> Self {
+        Self { is_of_mirror: true, ..Self::of_source(status) }
+    }
 }
 
 /// A block that contains more than zeros.

@@ -107,6 +107,14 @@ impl IndexReader {
         Ok(None)
     }
 
+    /// Returns the path of the next entry. The blocks of the current one must have been taken.
+    pub(crate) fn peek_path(&self) -> Option<&EntryPath> {
+        match &self.next {
+            IndexRecord::Entry(entry, _) => Some(&entry.path),
+            _ => None,
+        }
+    }
+
     pub(crate) fn skip_while(&mut self, is_skipped: impl Fn(&EntryPath) -> bool) -> io::Result<()> {
         while self.take_entry(&is_skipped)?.is_some() {}
         Ok(())
@@ -132,6 +140,20 @@ impl IndexWriter {
         self.buffer.clear();
         append(&mut self.buffer, record);
         write_frame(&mut self.file, &self.buffer)
+    }
+
+    /// Writes the entry that was last taken from another index, with its blocks.
+    pub(crate) fn copy_entry(
+        &mut self,
+        entry: TreeEntry,
+        stamp: Option<ChangeStamp>,
+        from: &mut IndexReader,
+    ) -> io::Result<()> {
+        self.write(&IndexRecord::Entry(entry, stamp))?;
+        while let Some(block) = from.take_block(u64::MAX)? {
+            self.write(&IndexRecord::Block(block))?;
+        }
+        Ok(())
     }
 
     /// Replaces the previous index.

@@ -12,6 +12,7 @@ mod inode;
 mod links;
 mod mirror;
 mod names;
+mod quiet;
 mod source;
 mod space;
 mod walk;

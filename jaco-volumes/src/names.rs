@@ -5,7 +5,7 @@ use std::{
     collections::BinaryHeap,
     fs::{self, File},
     io::{self, BufReader, BufWriter, Seek as _},
-    os::unix::ffi::OsStringExt as _,
+    os::unix::{ffi::OsStringExt as _, fs::DirEntryExt as _},
     path::Path,
 };
 
@@ -34,12 +34,22 @@ pub(crate) struct SortedNames {
 }
 
 impl SortedNames {
-    pub(crate) fn read(directory: &Path, scratch: &Path) -> io::Result<Self> {
+    /// Reads the names of the entries whose inode numbers are wanted.
+    pub(crate) fn read(
+        directory: &Path,
+        scratch: &Path,
+        is_wanted: impl Fn(u64) -> bool,
+    ) -> io::Result<Self> {
         let mut sorted = Self::default();
         let mut names = Vec::new();
         let mut bytes = 0;
         for entry in fs::read_dir(directory)? {
-            let name = entry?.file_name().into_vec();
+            let entry = entry?;
+            if !is_wanted(entry.ino()) {
+                continue;
+            }
+
+            let name = entry.file_name().into_vec();
             bytes += name.len() + size_of_val(&name);
             names.push(name);
             if bytes > MAX_RUN_BYTES {

@@ -5,6 +5,7 @@ use std::{
     fs::{self, File},
     io::{self, Read, Seek as _, Write},
     path::{Path, PathBuf},
+    sync::Arc,
     time::Instant,
 };
 
@@ -15,6 +16,7 @@ use crate::{
     index::{self, IndexReader, IndexRecord, IndexWriter},
     inode::Inode,
     mirror::{Mirror, lock_directory},
+    quiet::QuietFiles,
     space::require_space,
     walk::{Roots, StampPolicy, TreeWalk, WalkedEntry},
     worker::Cancellation,
@@ -54,6 +56,13 @@ enum PassState {
     Spooled(File),
 }
 
+/// The files that the current capture leaves out.
+struct Omission {
+    files: Arc<QuietFiles>,
+    /// True once they were found unchanged after the capture.
+    is_confirmed: bool,
+}
+
 /// Sends directories to one [`Mirror`]. Its methods block.
 pub struct CopySource {
     roots: Roots,
@@ -61,6 +70,7 @@ pub struct CopySource {
     directory: Inode,
     handshake: Handshake,
     pass: Option<PassState>,
+    omission: Option<Omission>,
     cancellation: Cancellation,
 }
 
@@ -85,6 +95,7 @@ impl CopySource {
             directory,
             handshake: Handshake::Greeting,
             pass: None,
+            omission: None,
             cancellation: Cancellation::default(),
         })
     }
@@ -99,6 +110,38 @@ impl CopySource {
     /// Begins a pass. The previous one must have been sent completely.
     pub fn begin_pass(&mut self, kind: PassKind) {
         self.pass = Some(PassState::Requested(kind));
+        self.omission = None;
+    }
+
+    /// Lets the next [`capture`](Self::capture) look only at directories, at changed files, and at
+    /// this number of the most recently changed ones in each root. That capture is valid only if
+    /// [`confirm_capture`](Self::confirm_capture) says so.
+    ///
+    /// # Errors
+    /// Fails if the cache cannot be read or written.
+    #[doc(hidden)]
+    pub fn narrow_capture(&mut self, watched_files: usize) -> Result<()> {
+        let quiet = QuietFiles::separate(&self.index(), watched_files)?;
+        self.omission = quiet.map(|files| Omission { files: Arc::new(files), is_confirmed: false });
+        Ok(())
+    }
+
+    /// Checks that the files which a capture has left out are unchanged. Applications may write
+    /// meanwhile. If one has changed, it discards the capture and returns false.
+    ///
+    /// # Errors
+    /// Fails if the cache cannot be read.
+    #[doc(hidden)]
+    pub fn confirm_capture(&mut self) -> Result<bool> {
+        let Some(omission) = &mut self.omission else { return Ok(true) };
+        omission.is_confirmed = omission.files.are_unchanged(&self.roots, &self.cancellation)?;
+        if omission.is_confirmed {
+            return Ok(true);
+        }
+
+        self.pass = None;
+        self.omission = None;
+        Ok(false)
     }
 
     /// Begins the final pass, and saves what it needs on the local disk, so that applications may
@@ -125,7 +168,7 @@ impl CopySource {
         }
 
         let mut spool = tempfile::tempfile_in(&self.cache)?;
-        self.begin_pass(PassKind::Final);
+        self.pass = Some(PassState::Requested(PassKind::Final));
         while let Some(CopyMessage { bytes, .. }) = self.continue_pass(Some(deadline))? {
             require_space(&self.cache, 0)?;
             write_frame(&mut spool, &bytes)?;
@@ -166,7 +209,13 @@ impl CopySource {
             Handshake::FetchingIndex(file) => {
                 CopyRecord::ReadIndex { offset: file.stream_position()? }
             }
-            Handshake::Done => return self.continue_pass(None),
+            Handshake::Done if self.omission.as_ref().is_some_and(|own| !own.is_confirmed) => {
+                return Err(CopyError::Protocol("a narrow capture must be confirmed"));
+            }
+            Handshake::Done => match self.continue_pass(None)? {
+                None => return self.commit_narrow_capture(),
+                message => return Ok(message),
+            },
         };
         Ok(Some(CopyMessage { bytes: encode(&request), needs_response: true }))
     }
@@ -205,12 +254,22 @@ impl CopySource {
         self.cache.join("index")
     }
 
+    /// Returns the index that the current pass reads and replaces.
+    fn index_of_pass(&self) -> PathBuf {
+        self.omission.as_ref().map_or_else(|| self.index(), |own| own.files.watched_index.clone())
+    }
+
     fn walk(&self, kind: PassKind) -> io::Result<TreeWalk> {
+        let walk = TreeWalk::new(self.roots.clone(), &self.cache);
+        if let Some(omission) = &self.omission {
+            return walk.without(Arc::clone(&omission.files));
+        }
+
         let policy = match kind {
             PassKind::Preliminary => StampPolicy::AfterSync,
             PassKind::Final => StampPolicy::Never,
         };
-        TreeWalk::new(self.roots.clone(), &self.cache).with_index(&self.index(), policy)
+        walk.with_index(&self.index(), policy)
     }
 
     fn check_time(&self, deadline: Option<Instant>) -> Result<()> {
@@ -224,11 +283,11 @@ impl CopySource {
         let message = match self.pass.take() {
             None => return Ok(None),
             Some(PassState::Requested(kind)) => {
-                let diff = TreeDiff::new(self.walk(kind)?, &self.index())?;
+                let diff = TreeDiff::new(self.walk(kind)?, &self.index_of_pass())?;
                 self.read_changes(kind, Box::new(diff), deadline)?
             }
             Some(PassState::Reading(kind, diff)) => self.read_changes(kind, diff, deadline)?,
-            Some(PassState::Spooled(spool)) => self.read_spool(spool)?,
+            Some(PassState::Spooled(spool)) => return self.read_spool(spool),
         };
         Ok(Some(message))
     }
@@ -255,6 +314,11 @@ impl CopySource {
             return Ok(CopyMessage { bytes, needs_response: false });
         };
 
+        // The digest of a part of the index commits nothing.
+        if self.omission.is_some() {
+            return Ok(CopyMessage { bytes, needs_response: false });
+        }
+
         let commit = match kind {
             PassKind::Preliminary => None,
             PassKind::Final => Some(digest),
@@ -264,13 +328,25 @@ impl CopySource {
     }
 
     /// Returns the next message that [`capture`](Self::capture) has saved.
-    fn read_spool(&mut self, mut spool: File) -> Result<CopyMessage> {
-        let bytes = read_frame(&mut spool)?.ok_or(CopyError::Incomplete)?;
+    fn read_spool(&mut self, mut spool: File) -> Result<Option<CopyMessage>> {
+        let bytes = match read_frame(&mut spool)? {
+            Some(bytes) => bytes,
+            None if self.omission.is_some() => return Ok(None),
+            None => return Err(CopyError::Incomplete),
+        };
+
         let is_last = Mirror::is_commit(&bytes);
         if !is_last {
             self.pass = Some(PassState::Spooled(spool));
         }
-        Ok(CopyMessage { bytes, needs_response: is_last })
+        Ok(Some(CopyMessage { bytes, needs_response: is_last }))
+    }
+
+    /// Returns the last message of a capture that has left out files, if that is what was sent.
+    fn commit_narrow_capture(&mut self) -> Result<Option<CopyMessage>> {
+        let Some(omission) = self.omission.take() else { return Ok(None) };
+        let commit = Some(omission.files.join_into(&self.index())?);
+        Ok(Some(CopyMessage { bytes: encode(&CopyRecord::End { commit }), needs_response: true }))
     }
 
     /// Lists the trees and clones their changed files. Returns a comparison that reads only this
@@ -302,7 +378,7 @@ impl CopySource {
             let content = if clone.try_exists()? { Some(File::open(clone)?) } else { None };
             Ok(WalkedEntry { entry, stamp, content, shared_inode: None })
         });
-        Ok(TreeDiff::new(snapshot, &self.index())?)
+        Ok(TreeDiff::new(snapshot, &self.index_of_pass())?)
     }
 }
 

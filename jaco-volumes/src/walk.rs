@@ -10,6 +10,7 @@ use std::{
     io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -20,6 +21,7 @@ use crate::{
     inode::Inode,
     links::HardLinks,
     names::SortedNames,
+    quiet::QuietFiles,
 };
 
 /// The directories that are copied together, by their names in the mirror.
@@ -68,7 +70,33 @@ struct WalkedDirectory {
     path: EntryPath,
     inode: Inode,
     /// The entries that have not been visited.
-    names: SortedNames,
+    names: PendingNames,
+}
+
+#[derive(Debug)]
+enum PendingNames {
+    Listed(SortedNames),
+    /// The directory is unchanged, so they are the entries of the index after this path.
+    IndexedAfter(EntryPath),
+}
+
+impl WalkedDirectory {
+    fn take_path(&mut self, index: Option<&mut IndexReader>) -> io::Result<Option<EntryPath>> {
+        match (&mut self.names, index) {
+            (PendingNames::Listed(names), _) => Ok(names.take()?.map(|name| self.path.join(&name))),
+            (PendingNames::IndexedAfter(_), None) => Ok(None),
+            (PendingNames::IndexedAfter(previous), Some(index)) => {
+                let is_deeper = |path: &EntryPath| path.parent().is_below(&self.path);
+                index.skip_while(|path| path <= previous || is_deeper(path))?;
+
+                let next = index.peek_path().filter(|path| path.is_below(&self.path)).cloned();
+                if let Some(path) = &next {
+                    previous.clone_from(path);
+                }
+                Ok(next)
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -77,6 +105,7 @@ pub(crate) struct TreeWalk {
     scratch: PathBuf,
     index: Option<IndexReader>,
     policy: StampPolicy,
+    quiet: Option<Arc<QuietFiles>>,
     /// Files that have changed since this Unix time get no stamp.
     clean_at: Duration,
     /// The file system of the current root.
@@ -94,6 +123,7 @@ impl TreeWalk {
             scratch: scratch.to_owned(),
             index: None,
             policy: StampPolicy::Never,
+            quiet: None,
             clean_at: Duration::ZERO,
             device: 0,
             links: None,
@@ -106,6 +136,12 @@ impl TreeWalk {
         Ok(Self { index: Some(IndexReader::open(index)?), policy, ..self })
     }
 
+    /// Leaves out the quiet files, and takes the others from their part of the index.
+    pub(crate) fn without(self, quiet: Arc<QuietFiles>) -> io::Result<Self> {
+        let walk = self.with_index(&quiet.watched_index, StampPolicy::Never)?;
+        Ok(Self { quiet: Some(quiet), ..walk })
+    }
+
     /// Describes every path of an inode in full, instead of referring to the first one.
     pub(crate) fn with_repeated_links(self) -> Self {
         Self { repeats_links: true, ..self }
@@ -113,12 +149,11 @@ impl TreeWalk {
 
     fn advance(&mut self) -> Result<Option<WalkedEntry>> {
         while let Some(directory) = self.open.last_mut() {
-            let Some(name) = directory.names.take()? else {
+            let Some(path) = directory.take_path(self.index.as_mut())? else {
                 self.open.pop();
                 continue;
             };
 
-            let path = directory.path.join(&name);
             let inode = match directory.inode.open_child(path.name()) {
                 Ok(inode) => inode,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -164,7 +199,7 @@ impl TreeWalk {
 
         let mut found = self.describe(path, &inode, &status)?;
         if status.is_dir() {
-            let names = SortedNames::read(&inode.path(), &self.scratch)?;
+            let names = self.list_names(&found, &inode, &status)?;
             self.open.push(WalkedDirectory { path: path.clone(), inode, names });
             return Ok(found);
         }
@@ -192,6 +227,26 @@ impl TreeWalk {
         Ok(WalkedEntry { entry, stamp: None, content: None, shared_inode: None })
     }
 
+    fn list_names(
+        &self,
+        directory: &WalkedEntry,
+        inode: &Inode,
+        status: &Metadata,
+    ) -> io::Result<PendingNames> {
+        let path = &directory.entry.path;
+        if let Some(quiet) = &self.quiet {
+            quiet.note_directory(path, status.ino());
+            // This walk gives no new stamps, so that one is from the index.
+            if directory.stamp.is_some() {
+                return Ok(PendingNames::IndexedAfter(path.clone()));
+            }
+        }
+
+        let is_wanted =
+            |inode| self.quiet.as_ref().is_none_or(|own| !own.hides(path.root(), inode));
+        SortedNames::read(&inode.path(), &self.scratch, is_wanted).map(PendingNames::Listed)
+    }
+
     /// Takes an entry from the index if its stamp is unchanged. Otherwise reads the entry, and
     /// opens its content.
     fn describe(
@@ -201,8 +256,8 @@ impl TreeWalk {
         status: &Metadata,
     ) -> io::Result<WalkedEntry> {
         let is_of_mirror = self.policy == StampPolicy::Mirror;
-        let changed = FileTime { seconds: status.ctime(), nanoseconds: status.ctime_nsec() };
-        let stamp = ChangeStamp { is_of_mirror, inode: status.ino(), changed };
+        let stamp = ChangeStamp { is_of_mirror, ..ChangeStamp::of_source(status) };
+        let changed = stamp.changed;
 
         if let Some(index) = &mut self.index {
             index.skip_while(|other| other < path)?;

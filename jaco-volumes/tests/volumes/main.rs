@@ -6,6 +6,7 @@ mod backups;
 mod budgets;
 mod copies;
 mod properties;
+mod quiet_files;
 
 use std::{
     collections::BTreeMap,
@@ -126,6 +127,14 @@ fn retry_busy<T>(open: impl Fn() -> Result<T, CopyError>) -> T {
         .find(|opened| !matches!(opened, Err(CopyError::Busy)) || Instant::now() > deadline)
         .unwrap()
         .unwrap()
+}
+
+/// Waits until the files that were written so far are old enough for a walk to trust their times.
+fn let_files_age(age: Duration) {
+    let began = Instant::now();
+    while began.elapsed() < age {
+        std::thread::yield_now();
+    }
 }
 
 fn in_a_minute() -> Instant {

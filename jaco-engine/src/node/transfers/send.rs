@@ -30,6 +30,11 @@ use crate::{
 const MAX_PRELIMINARY_PASSES: usize = 3;
 /// After a pass that has sent less, another one would save no time.
 const SMALL_PASS_BYTES: u64 = 32 << 20;
+/// The number of a volume's most recently changed files that a pause examines. The others are
+/// checked afterwards.
+const WATCHED_FILES: usize = 5000;
+/// The number of such pauses before one that examines all files.
+const MAX_NARROW_PAUSES: usize = 2;
 const MAX_STOP_TIME: Duration = Duration::from_hours(1);
 const MAX_QUEUED_MESSAGES: usize = 4;
 
@@ -225,6 +230,29 @@ impl NodeTransfers {
         transfer: &VolumeTransfer,
         session: &mut CopySession,
     ) -> Result<CopyTiming, TransferError> {
+        let mut attempts = 0;
+        loop {
+            if attempts < MAX_NARROW_PAUSES {
+                session.source.run(|source| source.narrow_capture(WATCHED_FILES)).await?;
+            }
+            attempts += 1;
+
+            let timing = self.capture_paused(transfer, session).await?;
+            if session.source.run(CopySource::confirm_capture).await? {
+                session.send_captured().await?;
+                return Ok(timing);
+            }
+
+            tracing::info!(transfer = transfer.id, "an old file has changed; repeating the pause");
+            session.send_pass(PassKind::Preliminary).await?;
+        }
+    }
+
+    async fn capture_paused(
+        &self,
+        transfer: &VolumeTransfer,
+        session: &mut CopySession,
+    ) -> Result<CopyTiming, TransferError> {
         let locations = self.list_locations(&transfer.volumes);
         let policy = self.state().copy_policy(&transfer.volumes);
         let limit = policy.max_pause.unwrap_or(CopyPolicy::DEFAULT_MAX_PAUSE);
@@ -242,10 +270,7 @@ impl NodeTransfers {
             )),
             other => other.into(),
         })?;
-        let instant = captured?;
-
-        session.send_captured().await?;
-        Ok(CopyTiming { instant, pause })
+        Ok(CopyTiming { instant: captured?, pause })
     }
 
     /// Captures the last pass while the services are stopped, and sends it once they may run again.
