@@ -28,7 +28,7 @@ pub(crate) fn is_zero(block: &[u8]) -> bool {
 }
 
 /// Hashes a block, unless it contains only zeros.
-fn hash_block(offset: u64, bytes: &[u8]) -> Option<BlockHash> {
+pub(crate) fn hash_block(offset: u64, bytes: &[u8]) -> Option<BlockHash> {
     if is_zero(bytes) {
         return None;
     }

@@ -20,7 +20,7 @@ mod worker;
 
 pub use archive::{ArchiveOutline, UnpackOptions, write_tar};
 pub use error::CopyError;
-pub use mirror::Mirror;
+pub use mirror::{Mirror, MirrorSelection};
 pub use source::{CopyMessage, CopySource, PassKind};
 pub use space::{TreeSize, is_short_of_space, measure, usable_bytes};
 pub use walk::Roots;

@@ -7,8 +7,10 @@
 //! | `received/` | the journal while it is written: a file for each pass |
 //! | `committed/` | the same after the last pass was synced. It is replayed after a crash |
 //! | `index` | describes `data/` |
+//! | `chunks/` | lists the chunks of the last backup |
 
 use std::{
+    collections::BTreeMap,
     fs::{self, File, TryLockError},
     io::{self, Read, Write},
     os::unix::fs::FileExt as _,
@@ -39,6 +41,16 @@ pub(crate) fn lock_directory(path: &Path) -> Result<Inode> {
         Err(TryLockError::WouldBlock) => Err(CopyError::Busy),
         Err(TryLockError::Error(error)) => Err(error.into()),
     }
+}
+
+/// Roots of a complete mirror, for a backup. The mirror must stay open meanwhile.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct MirrorSelection {
+    pub(crate) mirror: PathBuf,
+    /// The names of the roots in the mirror, by their names in the backup.
+    pub(crate) names: BTreeMap<String, String>,
+    pub(crate) roots: Roots,
 }
 
 /// A directory that receives copies from a [`CopySource`](crate::CopySource). Its methods block.
@@ -108,6 +120,21 @@ impl Mirror {
             return Err(CopyError::Incomplete);
         }
         Ok(self.path.join("data").join(name))
+    }
+
+    /// Selects roots for a backup. `names` maps their names in the backup to those in the mirror.
+    ///
+    /// # Errors
+    /// [`CopyError::Incomplete`] unless a copy was committed.
+    #[doc(hidden)]
+    pub fn select(&self, names: BTreeMap<String, String>) -> Result<MirrorSelection> {
+        let mut roots = Roots::new();
+        for (stored, own) in &names {
+            roots.insert(stored.clone(), self.root(own)?);
+        }
+
+        index::verify(&self.path.join("index"))?;
+        Ok(MirrorSelection { mirror: self.path.clone(), names, roots })
     }
 
     /// Moves a directory of the same file system into the mirror, unless the mirror has this root

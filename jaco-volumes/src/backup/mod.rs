@@ -6,12 +6,14 @@
 
 mod blob_table;
 mod budget;
+mod content;
 mod crypto;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
 mod incomplete;
 mod index;
+mod known_chunks;
 mod lock;
 mod pack;
 mod prune;

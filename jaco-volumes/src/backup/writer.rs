@@ -7,30 +7,26 @@ use std::{
     time::SystemTime,
 };
 
-use fastcdc::v2020::{FastCDC, Normalization};
 use serde_json::{Value, json};
 use zstd::bulk::Compressor;
 
 use super::{
     BackupSnapshot, Repository,
     blob_table::BlobTable,
+    content::{Chunk, Content, Cutter, Stream},
     crypto::ContentId,
+    known_chunks::KnownChunks,
     lock::RepositoryLock,
     pack::{BlobKind, PackBuilder, PackedBlob},
     tree::{TreeBuilder, TreeNode},
 };
 use crate::{
+    MirrorSelection,
     error::{CopyError, Result},
     format::{EntryKind, EntryPath, FileTime, TreeEntry},
     walk::{Roots, TreeWalk},
 };
 
-// Chunks are a sixteenth of restic's size, because databases change scattered pages.
-const MIN_CHUNK_BYTES: usize = 32 << 10;
-const AVERAGE_CHUNK_BYTES: usize = 64 << 10;
-const MAX_CHUNK_BYTES: usize = 512 << 10;
-/// The amount of a file that is read before it is cut into chunks.
-const BUFFER_BYTES: usize = 4 << 20;
 const COMPRESSION_LEVEL: i32 = 1;
 
 /// A pack that another thread writes and reads back, while the next one is filled.
@@ -81,8 +77,7 @@ pub struct RepositoryWriter {
     tree_pack: PackBuilder,
     upload: Option<PackUpload>,
     compressor: Compressor<'static>,
-    /// Empty between files. It is kept to save an allocation for each of them.
-    buffer: Vec<u8>,
+    cutter: Cutter,
     staged: Option<StagedSnapshot>,
     /// The paths of the packs that were found missing or damaged.
     pub(super) damaged: Vec<String>,
@@ -121,7 +116,7 @@ impl RepositoryWriter {
             tree_pack: PackBuilder::default(),
             upload: None,
             compressor: Compressor::new(COMPRESSION_LEVEL)?,
-            buffer: Vec::new(),
+            cutter: Cutter::default(),
             staged: None,
             damaged: Vec::new(),
             added_bytes: 0,
@@ -149,6 +144,34 @@ impl RepositoryWriter {
     /// # Errors
     /// Fails if a file cannot be read, or the store fails.
     pub fn store_trees(&mut self, roots: Roots, on_bytes: impl Fn(u64)) -> Result<Vec<u64>> {
+        self.store_roots(roots, |_| Ok(None), on_bytes)
+    }
+
+    /// Works like [`store_trees`](Self::store_trees), but reads only the chunks that have changed
+    /// since the last backup of a mirror, and those that the repository lacks.
+    ///
+    /// # Errors
+    /// The same as `store_trees`. It also fails if the disk has damaged what it reads.
+    #[doc(hidden)]
+    pub fn store_mirror(
+        &mut self,
+        MirrorSelection { mirror, names, roots }: MirrorSelection,
+        on_bytes: impl Fn(u64),
+    ) -> Result<Vec<u64>> {
+        let open_known = |root: &EntryPath| {
+            let own_name = root.name().to_str().and_then(|stored| names.get(stored));
+            own_name.map(|name| KnownChunks::open(&mirror, name)).transpose()
+        };
+        self.store_roots(roots, open_known, on_bytes)
+    }
+
+    fn store_roots(
+        &mut self,
+        roots: Roots,
+        open_known: impl Fn(&EntryPath) -> io::Result<Option<KnownChunks>>,
+        on_bytes: impl Fn(u64),
+    ) -> Result<Vec<u64>> {
+        let mut known: Option<KnownChunks> = None;
         let scratch = self.repository.scratch.clone();
         let names: Vec<String> = roots.keys().cloned().collect();
         let mut directories = DirectoryStack { top: TreeBuilder::new(&scratch)?, open: Vec::new() };
@@ -164,6 +187,8 @@ impl RepositoryWriter {
             let is_root = directories.open.is_empty();
             if is_root {
                 root_sizes.push(0);
+                known.map(KnownChunks::finish).transpose()?;
+                known = open_known(path)?;
             }
 
             let mut node = TreeNode::from_entry(&found.entry).map_err(CopyError::at(path))?;
@@ -179,7 +204,12 @@ impl RepositoryWriter {
             }
 
             if let Some(file) = found.content {
-                self.store_content(&mut node, file, |error| CopyError::at(path)(error), &on_bytes)?;
+                let mut content = match &mut known {
+                    Some(known) => known.open_file(path, file)?,
+                    None => Box::new(Stream(file)),
+                };
+                let explain = |error| CopyError::at(path)(error);
+                self.store_content(&mut node, &mut *content, explain, &on_bytes)?;
                 if let Some(root_size) = root_sizes.last_mut() {
                     *root_size += node.size;
                 }
@@ -187,6 +217,7 @@ impl RepositoryWriter {
             directories.add(&node)?;
         }
 
+        known.map(KnownChunks::finish).transpose()?;
         self.close_directories(&mut directories, 0)?;
         self.stage(names, directories.top)?;
         Ok(root_sizes)
@@ -212,7 +243,7 @@ impl RepositoryWriter {
         let mut node = TreeNode::from_entry(&entry)?;
         let mut top = TreeBuilder::new(&self.repository.scratch)?;
 
-        self.store_content(&mut node, stream, CopyError::from, &on_bytes)?;
+        self.store_content(&mut node, &mut Stream(stream), CopyError::from, &on_bytes)?;
         top.add(&node)?;
         self.stage(vec![name.to_owned()], top)?;
         Ok(node.size)
@@ -269,61 +300,36 @@ impl RepositoryWriter {
     fn store_content(
         &mut self,
         node: &mut TreeNode,
-        mut from: impl Read,
+        content: &mut dyn Content,
         explain: impl Fn(io::Error) -> CopyError,
         on_bytes: &impl Fn(u64),
     ) -> Result<()> {
-        let mut buffer = std::mem::take(&mut self.buffer);
-        buffer.reserve(BUFFER_BYTES);
-        let chunks = node.content.insert(Vec::new());
+        let mut cutter = std::mem::take(&mut self.cutter);
+        cutter.rewind();
+        let seed = self.repository.key.chunker_seed();
 
-        loop {
+        let ids = node.content.insert(Vec::new());
+        while !content.ends_at(node.size) {
             self.lock.keep()?;
+            let offset = node.size;
+            let chunk = match content.recall(offset)? {
+                Some(known) if self.contains(BlobKind::Data, known.id)? => known,
+                _ => {
+                    let Some(bytes) = cutter.cut(offset, seed, content).map_err(&explain)? else {
+                        break;
+                    };
+                    Chunk { offset, length: bytes.len() as u64, id: self.store_chunk(bytes)? }
+                }
+            };
 
-            let room = (BUFFER_BYTES - buffer.len()) as u64;
-            from.by_ref().take(room).read_to_end(&mut buffer).map_err(&explain)?;
-            let is_last = buffer.len() < BUFFER_BYTES;
-
-            let stored_bytes = self.store_chunks(&buffer, is_last, chunks)?;
-            buffer.drain(..stored_bytes);
-            node.size += stored_bytes as u64;
-            on_bytes(stored_bytes as u64);
-
-            if is_last {
-                self.buffer = buffer;
-                return Ok(());
-            }
+            content.remember(chunk)?;
+            ids.push(chunk.id);
+            node.size = chunk.end();
+            on_bytes(chunk.length);
         }
-    }
 
-    /// Cuts the start of a buffer into chunks, stores them, and appends their ids. Returns their
-    /// total length, which is that of the buffer if it `is_last` in its file.
-    fn store_chunks(
-        &mut self,
-        buffer: &[u8],
-        is_last: bool,
-        ids: &mut Vec<ContentId>,
-    ) -> Result<usize> {
-        let cuts = FastCDC::with_level_and_seed(
-            buffer,
-            MIN_CHUNK_BYTES,
-            AVERAGE_CHUNK_BYTES,
-            MAX_CHUNK_BYTES,
-            Normalization::Level1,
-            self.repository.key.chunker_seed(),
-        );
-
-        let mut end = 0;
-        for cut in cuts {
-            // The end of the buffer must not decide where a chunk ends, or the same content would
-            // be cut differently at another offset.
-            if !is_last && cut.offset + MAX_CHUNK_BYTES > buffer.len() {
-                break;
-            }
-            end = cut.offset + cut.length;
-            ids.push(self.store_chunk(&buffer[cut.offset..end])?);
-        }
-        Ok(end)
+        self.cutter = cutter;
+        Ok(())
     }
 
     /// Stores a chunk unless the repository has it, and returns its id.

@@ -5,6 +5,7 @@ mod archives;
 mod backups;
 mod budgets;
 mod copies;
+mod known_chunks;
 mod properties;
 mod quiet_files;
 

@@ -16,7 +16,7 @@ use jaco_api::{
     sync::LockExt as _,
 };
 use jaco_volumes::{
-    CopyError, Mirror, Roots,
+    CopyError, Mirror, MirrorSelection,
     backup::{Repository, RepositoryWriter, SnapshotMark},
 };
 use tokio::sync::OwnedMutexGuard;
@@ -34,7 +34,7 @@ const PUBLIC_KEY_HEADER: &[u8] = b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x6e\x03\x21\
 
 /// The data that goes into a backup.
 enum BackupInput {
-    Files(Roots),
+    Files(MirrorSelection),
     Dump(Box<dyn Read + Send>),
 }
 
@@ -122,20 +122,14 @@ fn describe_backup(
     backup
 }
 
-/// Returns the directory that each volume of a backup has in a copy, by its path in the backup.
+/// Finds the volumes of a backup in a copy.
 async fn find_roots(
     copy: &FileWorker<Mirror>,
     backup: &VolumeBackup,
-) -> Result<Roots, TransferError> {
-    let volumes = backup.volumes.clone();
-    copy.run(move |copy| {
-        let mut roots = Roots::new();
-        for stored in volumes {
-            roots.insert(stored.path, copy.root(&transferred_volume_name(&stored.volume.name))?);
-        }
-        Ok(roots)
-    })
-    .await
+) -> Result<MirrorSelection, TransferError> {
+    let name_root = |own: &BackedUpVolume| transferred_volume_name(&own.volume.name);
+    let names = backup.volumes.iter().map(|own| (own.path.clone(), name_root(own))).collect();
+    copy.run(move |copy| copy.select(names)).await
 }
 
 /// Lets the recovery keys open a repository with restic. The cluster has only their public halves,
@@ -170,7 +164,7 @@ fn write_backup(
     count: impl Fn(u64),
 ) -> Result<(), CopyError> {
     let sizes = match input {
-        BackupInput::Files(roots) => writer.store_trees(roots, count)?,
+        BackupInput::Files(roots) => writer.store_mirror(roots, count)?,
         BackupInput::Dump(output) => {
             let bytes = writer.store_stream(&backup.volumes[0].path, output, count)?;
             if bytes == 0 {
