@@ -286,7 +286,23 @@ impl NodeTransfers {
         };
 
         let count = self.progress.restart_count(&transfer.id);
-        repository.run(move |repository| job.run(repository, input, count)).await
+        let obstacle = self.find_restore_obstacle(transfer, &job.backup);
+        let mut event = repository.run(move |repository| job.run(repository, input, count)).await?;
+        if let TransferEvent::Archived { warning: warning @ None, .. } = &mut event {
+            *warning = obstacle;
+        }
+        Ok(event)
+    }
+
+    /// Says why this node could not restore a backup, so that nobody learns it in an emergency.
+    fn find_restore_obstacle(
+        &self,
+        transfer: &VolumeTransfer,
+        backup: &VolumeBackup,
+    ) -> Option<String> {
+        let check = |own: &BackedUpVolume| self.check_partial_mounts(transfer, &own.volume);
+        let refusal = backup.volumes.iter().try_for_each(check).err()?;
+        Some(format!("a restore would fail: {}", refusal.message()))
     }
 
     /// Gathers what a backup needs from the state, and waits for the turn at its repository.

@@ -165,8 +165,17 @@ impl NodeTransfers {
             needed_bytes.div_ceil(1 << 20),
             usable >> 20
         );
-        let hint = "free some space; `jaco volume copies` and `jaco volume list --trash` show what \
-                    takes some";
+        let state = self.state();
+        let hint = match state.standing_copies(&planned.volumes).find(|copy| copy.node == *node) {
+            Some(copy) => format!(
+                "free some space; `jaco volume remove {}` deletes the standing copy, until the \
+                 next backup makes it again",
+                copy.id
+            ),
+            None => "free some space; `jaco volume copies` and `jaco volume list --trash` show \
+                     what takes some"
+                .to_owned(),
+        };
         Err(TransferError::Fail(ApiError::new(ErrorCode::DiskFull, message).with("hint", hint)))
     }
 
@@ -191,7 +200,7 @@ impl NodeTransfers {
     }
 
     /// Refuses a volume of which a service mounts a part, if this node's engine cannot do that.
-    fn check_partial_mounts(
+    pub(super) fn check_partial_mounts(
         &self,
         planned: &VolumeTransfer,
         volume: &VolumeRef,
