@@ -81,7 +81,12 @@ pub(crate) async fn run(
 /// Describes the newest backup of a volume in a few words.
 pub(super) fn summarize(status: &VolumeBackupStatus, now: Timestamp) -> String {
     let newest = status.taken_at.map_or("none".to_owned(), |at| {
-        format!("{} ({})", style::age(now, at), style::bytes(status.bytes))
+        let place = match &status.node {
+            Some(node) => format!(" on {node}"),
+            None if status.repository.starts_with("s3") => " in a bucket".to_owned(),
+            None => String::new(),
+        };
+        format!("{} ({}){place}", style::age(now, at), style::bytes(status.bytes))
     });
     format!("backup: {newest}{}", if status.error.is_some() { " (failing)" } else { "" })
 }
