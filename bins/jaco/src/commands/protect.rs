@@ -49,15 +49,18 @@ pub async fn run(args: &ProtectArgs, client: &Client, out: &mut Output) -> Resul
     if let Some(deployments) = &args.drill {
         return drill::run(deployments, client, out).await;
     }
+    let mut round = BackupRound::default();
     if let Some(target) = &args.to {
         let options = choose_options(args, target, client, out).await?;
+        let earlier = client.transfers().await?;
         client.protect(target, &options).await?;
         out.say(&format!("Every node can use {target}. Scheduled backups go there from now on."));
+        round.follow_schedule(&earlier, client, out).await?;
     }
 
     let mut backed_up = Ok(());
     if args.to.is_some() || args.now {
-        backed_up = back_up_everything(client, out).await;
+        backed_up = back_up_everything(round, client, out).await;
     }
 
     let found = client.exposure().await?;
@@ -99,9 +102,13 @@ async fn choose_options(
 }
 
 /// Backs up the volumes and then the state, which so knows their backups.
-async fn back_up_everything(client: &Client, out: &mut Output) -> Result<(), Error> {
+async fn back_up_everything(
+    mut round: BackupRound,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
     let volumes = client.exposure().await?.volumes;
-    let mut round = BackupRound::start(&volumes, &BackupScope::Everything, client, out).await;
+    round.start(&volumes, &BackupScope::Everything, client, out).await;
     round.wait(None, client, out).await?;
 
     let state = client.back_up_cluster().await?;

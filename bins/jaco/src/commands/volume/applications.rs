@@ -1,6 +1,6 @@
 //! Backs up all volumes of a service, of an application or of the cluster.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use jaco_api::model::{VolumeExposure, VolumeTransfer};
 use jaco_client::{Client, VolumeBackupOptions};
@@ -10,6 +10,9 @@ use super::{
     report::{describe_backup_plan, describe_result, list_archived, print_warnings},
 };
 use crate::{args::target::Target, error::Error, output::Output};
+
+/// The time in which a node starts a backup that has become due.
+const SCHEDULE_DELAY: Duration = Duration::from_secs(1);
 
 /// The volumes that a command backs up.
 pub(crate) enum BackupScope {
@@ -41,18 +44,50 @@ pub(crate) struct BackupRound {
 }
 
 impl BackupRound {
-    /// Starts a backup of each group of volumes in a scope that JACO can back up.
+    /// Follows the backups that the schedule starts, until it starts no more. The `earlier`
+    /// transfers are not among them.
+    pub(crate) async fn follow_schedule(
+        &mut self,
+        earlier: &[VolumeTransfer],
+        client: &Client,
+        out: &Output,
+    ) -> Result<(), Error> {
+        loop {
+            tokio::time::sleep(SCHEDULE_DELAY).await;
+            let mut started = client.transfers().await?;
+            started.retain(|transfer| {
+                transfer.kind.is_backup()
+                    && earlier.iter().all(|other| other.id != transfer.id)
+                    && !list_archived(transfer).iter().all(|volume| self.covers(&volume.id))
+            });
+            if started.is_empty() {
+                return Ok(());
+            }
+
+            for transfer in started {
+                self.follow(transfer, None, client, out).await?;
+            }
+        }
+    }
+
+    /// Returns whether a volume has had its turn.
+    fn covers(&self, id: &str) -> bool {
+        let mut started = self.transfers.iter().flat_map(list_archived);
+        started.any(|volume| volume.id == id) || self.failed.iter().any(|failed| failed == id)
+    }
+
+    /// Starts a backup of each group of volumes in a scope that JACO can back up, unless the round
+    /// has one.
     pub(crate) async fn start(
+        &mut self,
         volumes: &[VolumeExposure],
         scope: &BackupScope,
         client: &Client,
         out: &Output,
-    ) -> Self {
-        let mut round = Self::default();
-        let mut covered = BTreeSet::new();
+    ) {
         for own in volumes.iter().filter(|own| scope.includes(own) && own.limit.is_none()) {
             let id = &own.volume.id;
-            if covered.contains(id) {
+            if self.covers(id) {
                 continue;
             }
 
@@ -60,13 +95,11 @@ impl BackupRound {
                 Ok(started) => {
                     let backup = started.accepted();
                     print_warnings(backup, out);
-                    covered.extend(list_archived(backup).into_iter().map(|volume| volume.id));
-                    round.transfers.push(backup.clone());
+                    self.transfers.push(backup.clone());
                 }
-                Err(error) => round.note_failure(id, &error, out),
+                Err(error) => self.note_failure(id, &error, out),
             }
         }
-        round
     }
 
     fn note_failure(&mut self, id: &str, error: &jaco_client::Error, out: &Output) {
@@ -84,20 +117,32 @@ impl BackupRound {
         client: &Client,
         out: &Output,
     ) -> Result<(), Error> {
-        for transfer in std::mem::take(&mut self.transfers) {
-            out.say(&describe_backup_plan(&transfer));
-            match follow(&transfer, limit, client, out).await {
-                Ok(done) => {
-                    out.say(&describe_result(&done));
-                    self.transfers.push(done);
-                }
-                Err(Error::Client(error)) => {
-                    for volume in list_archived(&transfer) {
-                        self.note_failure(&volume.id, &error, out);
-                    }
-                }
-                Err(other) => return Err(other),
+        let open: Vec<_> = self.transfers.extract_if(.., |own| !own.has_succeeded()).collect();
+        for transfer in open {
+            self.follow(transfer, limit, client, out).await?;
+        }
+        Ok(())
+    }
+
+    async fn follow(
+        &mut self,
+        transfer: VolumeTransfer,
+        limit: Option<Duration>,
+        client: &Client,
+        out: &Output,
+    ) -> Result<(), Error> {
+        out.say(&describe_backup_plan(&transfer));
+        match follow(&transfer, limit, client, out).await {
+            Ok(done) => {
+                out.say(&describe_result(&done));
+                self.transfers.push(done);
             }
+            Err(Error::Client(error)) => {
+                for volume in list_archived(&transfer) {
+                    self.note_failure(&volume.id, &error, out);
+                }
+            }
+            Err(other) => return Err(other),
         }
         Ok(())
     }

@@ -110,7 +110,8 @@ async fn back_up_all(
         return Err(Error::refused(message, "`jaco volume list` shows the volumes"));
     }
 
-    let mut round = BackupRound::start(volumes, &scope, client, out).await;
+    let mut round = BackupRound::default();
+    round.start(volumes, &scope, client, out).await;
     if wait.is_some() {
         round.wait(wait, client, out).await?;
     }

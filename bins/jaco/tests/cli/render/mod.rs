@@ -17,6 +17,7 @@ mod laptop;
 mod members;
 mod monitoring;
 mod projects;
+mod protect;
 mod readable;
 mod records;
 mod registries;
