@@ -41,6 +41,7 @@ pub fn plan_backup(
 
     // A standing copy has all that is placed together, so that it can be promoted.
     archived.retain(|volume| group.volumes.contains(volume));
+    archived.retain(|volume| kind == TransferKind::Dump || state.has_file_backups(volume));
     if !archived.is_empty() && !state.wants_standing_copy(&group.volumes) {
         group.volumes.clone_from(&archived);
     }
