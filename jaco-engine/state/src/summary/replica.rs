@@ -1,8 +1,11 @@
 //! Summarizes one replica: its node, its state and, unless it simply runs, the reason.
 
-use jaco_model::model::{
-    DeploymentPhase, Health, Intent, Reason, Replica, ReplicaState, ReplicaStatus, RolloutPhase,
-    ServiceDefinition,
+use jaco_model::{
+    error::ErrorCode,
+    model::{
+        DeploymentPhase, Health, Intent, Reason, Replica, ReplicaState, ReplicaStatus,
+        RolloutPhase, ServiceDefinition,
+    },
 };
 
 use super::{
@@ -121,7 +124,13 @@ fn pending(state: &State, replica: &Replica) -> (ReplicaState, Option<Reason>) {
         let reason = format!("waits for {}", waiting_on.join(", "));
         return (ReplicaState::Pending, wait(reason));
     }
-    if let Some(reason) = replica.observed.reason.clone() {
+    if let Some(mut reason) = replica.observed.reason.clone() {
+        // A new host with the name of a lost one knows only that it lacks the volume.
+        let deployment = &replica.id.deployment;
+        if reason.code == Some(ErrorCode::VolumeMissing) && state.awaits_recovery(deployment) {
+            reason.message +=
+                &format!("; `jaco volume restore {deployment} --lost` brings it back");
+        }
         return (ReplicaState::Pending, Some(reason));
     }
     if !state.is_first_generation(replica.generation) {
