@@ -102,7 +102,12 @@ async fn a_restore_replaces_every_file_and_can_be_undone() {
             (&first.node, site.list_backups().await),
             (&Some(node("a")), vec![first.clone(), second])
         );
-        assert_eq!(site.laptop.protection_gaps().await.unwrap(), []);
+        let gaps = site.laptop.protection_gaps().await.unwrap();
+        if nodes == 1 {
+            assert_mentions(gaps, "no copy or backup of it would survive the loss of a");
+        } else {
+            assert_eq!(gaps, []);
+        }
 
         site.finish(
             site.laptop
@@ -164,7 +169,8 @@ async fn every_kind_of_volume_is_restored_when_its_node_is_down_or_removed() {
         if is_removed {
             site.local().remove_node(&node("b"), true).await.unwrap();
         }
-        site.reason("jaco volume restore shop/").await;
+        let hint = if is_removed { "restore shop/" } else { "restore shop --lost" };
+        site.reason(&format!("jaco volume {hint}")).await;
         assert!(site.nodes[0].runtime.containers().is_empty());
         site.restore(&RestoreOptions::new()).await.unwrap();
         shop.deploy(&site.laptop).await;

@@ -18,6 +18,9 @@ pub(super) enum Command {
     Preview,
     BackUp,
     Restore,
+    /// Restores the volumes of a deployment that are missing or on a lost node.
+    RestoreLost,
+    Drill,
     Import,
     Clone,
     Move,
@@ -53,6 +56,7 @@ const FEATURES: &[&[(Command, u32)]] = &[
     &[(Command::DeleteWithVolumes, 3), (Command::Undelete, 3), (Command::Purge, 1)],
     &[(Command::Preview, 1)],
     &[(Command::BackUp, 4), (Command::Restore, 4)],
+    &[(Command::BackUp, 3), (Command::Drill, 2), (Command::RestoreLost, 2)],
     &[(Command::Import, 2), (Command::Clone, 2)],
     &[(Command::Move, 2), (Command::Drain, 1)],
     &[(Command::RemoveCopy, 1), (Command::RestoreCopy, 2)],

@@ -172,7 +172,7 @@ impl Site {
     }
 
     /// Deletes everything on a host that is switched off.
-    pub(super) async fn destroy_disk(&mut self, at: usize) {
+    pub async fn destroy_disk(&mut self, at: usize) {
         let host = self.cluster.host(at);
         let engine = host.engine();
         for container in engine.containers() {
@@ -201,8 +201,14 @@ impl Site {
         Ok(())
     }
 
+    /// Backs up the leader's state, if it can do that now.
+    pub fn back_up_cluster(&self) -> Option<ClusterBackup> {
+        let leader = self.cluster.host(self.cluster.leader()?);
+        ClusterBackup::write(leader, self.now()).expect("a backup can be written")
+    }
+
     /// Switches all hosts off, and restores the cluster on one of them.
-    pub(super) async fn restore_cluster(&mut self, at: usize, backup: ClusterBackup) {
+    pub async fn restore_cluster(&mut self, at: usize, backup: ClusterBackup) {
         for host in self.hosts() {
             self.switch_off(host).await;
             self.cluster.wipe(host);

@@ -9,7 +9,7 @@ use jaco_runtime::{ContainerRuntime as _, container::VolumeRequest};
 use rand::RngExt as _;
 
 use super::{Attempt, Checked, Operator};
-use crate::{ledger::files, world::restore::ClusterBackup};
+use crate::ledger::files;
 
 /// A smaller cluster has no quorum without one of its nodes.
 const MIN_NODES_FOR_OUTAGE: usize = 3;
@@ -231,11 +231,12 @@ impl Operator {
     }
 
     pub(super) fn back_up_cluster(&mut self) -> Attempt {
-        let Some(leader) = self.site.cluster.leader() else { return Attempt::Skipped };
+        if self.site.cluster.leader().is_none() {
+            return Attempt::Skipped;
+        }
 
         self.note(format_args!("back up the cluster"));
-        let backup = ClusterBackup::write(self.site.cluster.host(leader), self.site.now());
-        self.cluster_backup = backup.expect("the scratch directory has room");
+        self.cluster_backup = self.site.back_up_cluster();
         Attempt::Made
     }
 

@@ -1,5 +1,6 @@
 //! Carries out commands through the API, lets the services write, and checks the ledger.
 
+mod applications;
 mod deployments;
 mod exposure;
 mod hosts;
@@ -152,6 +153,11 @@ impl Operator {
             Command::Preview => self.preview().await,
             Command::BackUp => self.back_up().await,
             Command::Restore => self.restore_any().await,
+            Command::RestoreLost => {
+                let deployment = self.choose_project().name;
+                self.restore_lost(deployment).await
+            }
+            Command::Drill => self.drill().await,
             Command::Import => self.import().await,
             Command::Clone => self.clone_volume().await,
             Command::Move => self.move_volume().await,

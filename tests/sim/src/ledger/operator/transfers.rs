@@ -77,21 +77,41 @@ impl Operator {
         installs: BTreeMap<String, Option<Write>>,
     ) -> Checked<Option<VolumeTransfer>> {
         let Some(started) = self.accept(started) else { return Ok(None) };
-        let VolumeTransfer { id, kind, from, to, .. } = started.accepted().clone();
-        self.note(format_args!("  {kind} {id} from {from} to {to}"));
-
         let faults = self.faults;
-        let faults_before = self.site.is_up(self.site.find_host(&from)).then_some(faults);
+        self.open_transfer(started.accepted(), installs);
+
+        let failed = self.wait_for_transfer(started.accepted()).await?;
+        Ok(failed.filter(|_| self.faults == faults))
+    }
+
+    /// Tells the ledger of a transfer, unless it knows it.
+    pub(super) fn open_transfer(
+        &mut self,
+        VolumeTransfer { id, kind, from, to, .. }: &VolumeTransfer,
+        installs: BTreeMap<String, Option<Write>>,
+    ) {
+        self.note(format_args!("  {kind} {id} from {from} to {to}"));
+        if self.transfers.iter().any(|open| open.id == *id) {
+            return;
+        }
+
+        let faults_before = self.site.is_up(self.site.find_host(from)).then_some(self.faults);
         let survivors = BTreeSet::new();
         self.transfers.push(OpenTransfer { id: id.clone(), installs, faults_before, survivors });
+    }
 
+    /// Waits for a transfer, and returns it if it has failed.
+    pub(super) async fn wait_for_transfer(
+        &mut self,
+        VolumeTransfer { id, kind, .. }: &VolumeTransfer,
+    ) -> Checked<Option<VolumeTransfer>> {
         if self.faults > 0 && self.rng.random_bool(0.2) {
             let milliseconds = self.rng.random_range(0..60);
             tokio::time::sleep(std::time::Duration::from_millis(milliseconds)).await;
             self.switch_off().await?;
         }
         let is_decided =
-            |own: &Self| own.site.state().transfer(&id).is_none_or(|t| !t.is_undecided());
+            |own: &Self| own.site.state().transfer(id).is_none_or(|t| !t.is_undecided());
         if !self.wait_until(is_decided).await? && self.site.is_whole() {
             return Err(Violation {
                 invariant: "a transfer ends while all nodes are up",
@@ -99,12 +119,12 @@ impl Operator {
             });
         }
 
-        let ended = self.site.state().transfer(&id).cloned();
+        let ended = self.site.state().transfer(id).cloned();
         let failed = ended.filter(|transfer| transfer.phase == TransferPhase::Failed);
         if let Some(failed) = &failed {
             self.note(format_args!("  failed: {}", failed.reason.as_deref().unwrap_or_default()));
         }
-        Ok(if self.faults == faults { failed } else { None })
+        Ok(failed)
     }
 
     /// Tells the ledger what the open transfers have installed and replaced.
@@ -346,6 +366,7 @@ impl Operator {
         let client = self.site.client();
         let (volume, result) = match hint.split(' ').collect::<Vec<_>>()[..] {
             ["restore", volume, "--copy", copy] => return self.restore_copy(volume, copy).await,
+            ["restore", deployment, "--lost"] => return self.restore_lost(deployment).await,
             ["restore", volume] => return self.restore(volume).await,
             ["promote", volume] => return self.promote(volume).await,
             ["forget", volume, ..] => {

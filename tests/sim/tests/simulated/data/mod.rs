@@ -1,6 +1,9 @@
 //! Tests sequences of ordinary commands that could delete data, on real files.
 
+mod applications;
 mod backups;
+mod drills;
+mod dumps;
 mod exposure;
 mod groups;
 mod hazards;
@@ -177,7 +180,7 @@ impl Shop {
             let engine = self.site.cluster.host(at).engine();
             let running = engine.containers().into_iter().filter(|container| {
                 container.status == ContainerStatus::Running
-                    && container.labels[label::DEPLOYMENT] == deployment
+                    && container.labels.get(label::DEPLOYMENT).is_some_and(|own| own == deployment)
             });
             for mount in running.flat_map(|container| engine.mounts(&container.id)) {
                 if let MountSource::Volume { name, .. } = &mount.source
