@@ -17,14 +17,26 @@ use super::{
 };
 use crate::restores::text;
 
-const BUILD: &[&str] = &["--build", "--wait=240s"];
+pub(super) const BUILD: &[&str] = &["--build", "--wait=240s"];
+
+const ACCESS_KEY: [(&str, &str); 2] =
+    [("AWS_ACCESS_KEY_ID", "jaco"), ("AWS_SECRET_ACCESS_KEY", "password")];
 
 pub(crate) struct Minio {
     process: Process,
-    bucket: String,
+    pub(crate) bucket: String,
 }
 
 impl Minio {
+    /// Returns whether the server is not installed, and records that.
+    pub(crate) fn is_missing(fleet: &Fleet) -> bool {
+        let is_missing = Command::new("minio").arg("--version").text().is_err();
+        if is_missing {
+            fleet.record("skipped", "minio is not in PATH; conda-forge has it as minio-server");
+        }
+        is_missing
+    }
+
     pub(crate) fn start(fleet: &Fleet) -> Outcome<Self> {
         let address = format!("{}:9000", fleet.cluster().rig().gateway());
         let directory = fleet.scratch()?.join("minio");
@@ -89,20 +101,30 @@ impl Minio {
             .text()?)
     }
 
+    fn list_keys(&self, prefix: &str) -> Outcome<Vec<String>> {
+        let listing = self.call(&format!("?prefix={prefix}"), &[])?;
+        let keys = listing.split("<Key>").filter_map(|rest| rest.split_once("</Key>"));
+        Ok(keys.map(|(key, _)| key.to_owned()).collect())
+    }
+
+    /// Deletes the files whose paths contain a text.
+    pub(super) fn remove_objects(&self, part: &str) -> Outcome {
+        for key in self.list_keys("")?.iter().filter(|key| key.contains(part)) {
+            self.call(&format!("/{key}"), &["-X", "DELETE"])?;
+        }
+        Ok(())
+    }
+
     /// Downloads the files whose paths have this beginning, and returns the last local path.
     fn download(&self, fleet: &Fleet, prefix: &str) -> Outcome<String> {
         let mut last = None;
-        for (key, _) in self
-            .call(&format!("?prefix={prefix}"), &[])?
-            .split("<Key>")
-            .filter_map(|rest| rest.split_once("</Key>"))
-        {
+        for key in self.list_keys(prefix)? {
             self.call(
                 &format!("/{key}"),
                 &[
                     "--create-dirs",
                     "-o",
-                    last.insert(fleet.scratch()?.join(key).display().to_string()),
+                    last.insert(fleet.scratch()?.join(&key).display().to_string()),
                 ],
             )?;
         }
@@ -113,8 +135,7 @@ impl Minio {
 pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_hosts(
     fleet: &mut Fleet,
 ) -> Outcome {
-    if Command::new("minio").arg("--version").text().is_err() {
-        fleet.record("skipped", "minio is not in PATH; conda-forge has it as minio-server");
+    if Minio::is_missing(fleet) {
         return Ok(());
     }
     fleet.cluster().rig().load_applications(&ApplicationImage::EXAMPLE)?;
@@ -146,7 +167,7 @@ pub(crate) fn the_example_stack_returns_from_a_bucket_after_the_loss_of_all_host
     for (name, hosts) in [("node1", 3), ("rescue", 1)] {
         destroy_hosts(testbed.fleet, name)?;
         let began = Instant::now();
-        restore_cluster(&mut testbed, &backup, name, hosts)?;
+        restore_cluster(&mut testbed, &["--input", &backup], name, hosts)?;
         let cli = &testbed.laptop;
         assert!(project.list_running("db")?.is_empty(), "the database has started empty");
         assert_mentions(
@@ -233,7 +254,7 @@ fn back_up_overnight(testbed: &Testbed<'_>, project: &Project, minio: &Minio) ->
 }
 
 /// Leaves nothing on the hosts but the images of registries. The first host gets this name.
-fn destroy_hosts(fleet: &mut Fleet, name: &str) -> Outcome {
+pub(super) fn destroy_hosts(fleet: &mut Fleet, name: &str) -> Outcome {
     fleet.cluster_mut().nodes_mut().iter_mut().try_for_each(|node| node.kill())?;
     for (host, node) in fleet.cluster().rig().hosts().iter().zip(fleet.cluster().nodes()) {
         node.delete_state()?;
@@ -255,10 +276,17 @@ fn destroy_hosts(fleet: &mut Fleet, name: &str) -> Outcome {
     )?)
 }
 
-fn restore_cluster(testbed: &mut Testbed<'_>, backup: &str, name: &str, hosts: usize) -> Outcome {
+/// Restores the cluster from a `source`, which are options of `jaco restore`, and joins hosts.
+pub(super) fn restore_cluster(
+    testbed: &mut Testbed<'_>,
+    source: &[&str],
+    name: &str,
+    hosts: usize,
+) -> Outcome {
     let cluster = testbed.fleet.cluster_mut();
-    let mut restore = cluster.cli(0).command(&["restore", "--input", backup, "--name", name]);
+    let mut restore = cluster.cli(0).command(&[&["restore", "--name", name], source].concat());
     restore
+        .envs(ACCESS_KEY)
         .env("JACO_DATA_DIR", cluster.node(0).data_dir())
         .env("JACO_RECOVERY_KEY", &testbed.recovery_key)
         .text()?;

@@ -1,16 +1,25 @@
-//! Runs the commands of `docs/operations/volume-backups.md` as they are written.
+//! Runs the commands of the manual's pages on backups as they are written.
 
 use std::{path::Path, process::Command};
 
 use jaco_e2e::Outcome;
 use jaco_harness::{Cli, Run as _};
 
-const PAGE: &str = include_str!("../../../../../../docs/operations/volume-backups.md");
+const PAGES: &str = concat!(
+    include_str!("../../../../../../docs/operations/volume-backups.md"),
+    include_str!("../../../../../../docs/operations/dumps.md")
+);
 
-/// Returns the first code block in a language after a heading.
+/// Lists the code blocks in a language after a heading.
+pub(super) fn list_blocks(heading: &str, language: &str) -> Vec<&'static str> {
+    let section = PAGES.split_once(&format!("# {heading}\n")).unwrap().1;
+    let fence = format!("```{language}\n");
+    section.split(&fence).skip(1).map(|rest| rest.split_once("\n```").unwrap().0).collect()
+}
+
+/// Returns the first of them.
 pub(super) fn find_block(heading: &str, language: &str) -> &'static str {
-    let section = PAGE.split_once(&format!("# {heading}\n")).unwrap().1;
-    section.split_once(&format!("```{language}\n")).unwrap().1.split_once("\n```").unwrap().0
+    list_blocks(heading, language)[0]
 }
 
 /// Runs a script in which `jaco` is this client.

@@ -23,6 +23,7 @@ mod placement;
 mod postgres;
 mod previews;
 mod project;
+mod protection;
 mod tasks;
 mod testbed;
 mod transfers;
@@ -47,6 +48,9 @@ pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use mixed_versions::guards_moves_and_backups_work_while_versions_are_mixed;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
 pub(crate) use previews::five_previews_run_beside_production_and_expire;
+pub(crate) use protection::{
+    a_drill_fails_unless_the_backup_is_of_use, five_commands_bring_back_what_one_has_protected,
+};
 pub(crate) use tasks::tasks_restore_and_repair_a_database_and_leave_nothing;
 use testbed::Testbed;
 pub(crate) use transfers::{

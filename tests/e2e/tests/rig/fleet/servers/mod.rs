@@ -3,6 +3,7 @@
 mod getting_started;
 mod laptop;
 mod outside;
+mod recovery;
 
 use std::time::Instant;
 
@@ -16,6 +17,7 @@ pub(crate) use self::{
         a_certificate_and_a_backup_pass_through_a_proxy,
         wildcards_wait_for_a_slow_name_server_behind_a_cname,
     },
+    recovery::the_manual_leads_from_a_bucket_to_new_servers,
 };
 use super::monitoring::lacks;
 use crate::stacks::pages;
