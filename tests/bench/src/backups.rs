@@ -116,8 +116,7 @@ impl<'a> BackupBench<'a> {
         let rig = self.cluster.rig();
         let cli = self.cluster.cli(0);
         let apply = |copy: &str| {
-            let jaco =
-                format!("deployment: shop\nvolumes: {{data: {{copy: {copy}, max_pause: 5m}}}}");
+            let jaco = format!("deployment: shop\nvolumes: {{data: {{copy: {copy}}}}}");
             cli.run(&[
                 "apply",
                 &Stack::write(rig.directory().join("shop"), &jaco, COMPOSE)?.manifest(),
