@@ -141,8 +141,14 @@ pub(super) async fn finish(
         out.warn(warning);
     }
 
+    name_previous_data(&done, client, out).await;
+    Ok(())
+}
+
+/// Says how to return to the data that a transfer has replaced.
+pub(super) async fn name_previous_data(done: &VolumeTransfer, client: &Client, out: &Output) {
     // The transfer has succeeded, so the command must not fail because this remark is missing.
-    let Ok(copies) = client.volume_copies().await else { return Ok(()) };
+    let Ok(copies) = client.volume_copies().await else { return };
     let previous = copies.iter().find(|copy| copy.copy_id() == done.previous_data());
     if let Some(copy) = previous
         && copy.expires_at.is_some()
@@ -154,5 +160,4 @@ pub(super) async fn finish(
              and `jaco volume restore {volume} --copy {id}` returns to it."
         ));
     }
-    Ok(())
 }

@@ -12,7 +12,7 @@ use jaco_client::{Client, DeploymentRestoreOptions, RestoreOptions, StatusQuery}
 use super::{
     compat::NodeAsTarget,
     follow::{limit_wait, show_progress, wait_for_services},
-    report::{announce, describe_result, print_dry_run, print_warnings},
+    report::{announce, describe_result, name_previous_data, print_dry_run, print_warnings},
     transfers::TransferWait,
 };
 use crate::{
@@ -207,6 +207,9 @@ async fn restore_applications(
     out.flush()?;
     if wait.is_none() && !args.dry_run && !restores.is_empty() {
         out.say("`jaco volume transfers --wait` follows them.");
+    }
+    for restore in restores.iter().filter(|restore| restore.has_succeeded()) {
+        name_previous_data(restore, client, out).await;
     }
 
     let Some(first) = failures.first() else { return Ok(()) };

@@ -143,6 +143,9 @@ impl TransferService {
             restores.push(restore);
         }
 
+        // A dump is the most likely to fail, and should do so before anything is replaced.
+        restores.sort_by_key(|restore| !restore.list_backups().any(|backup| backup.is_dump));
+
         match restores.first_mut() {
             Some(first) => first.warnings.append(&mut warnings),
             None if request.lost => {}

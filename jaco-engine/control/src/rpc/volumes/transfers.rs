@@ -84,6 +84,10 @@ impl VolumeTransfers for TransferService {
             for transfer in &transfers {
                 let command = Command::StartTransfer(Box::new(StartTransfer(transfer.clone())));
                 membership.submit(&who, &transfer.id, command).await?;
+                // These have an order, and the queue knows only the millisecond of each.
+                if transfer.holds_clients {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
             }
         }
 

@@ -107,7 +107,7 @@ impl NodeTransfers {
         };
 
         let not_running =
-            || TransferError::fail("the service with the `dump` command is not running");
+            || TransferError::fail("the service with the `dump` command is not running; start it");
         let service = self.find_writing_service(volume)?.ok_or_else(not_running)?;
         let dump = service.dump.as_ref().ok_or_else(not_running)?;
 

@@ -151,7 +151,10 @@ impl AdvanceTransfer {
         };
 
         match &self.event {
-            TransferEvent::Fail(reason) if self.may_fail(&transfer) => fail(tx, transfer, reason),
+            TransferEvent::Fail(reason) if self.may_fail(&transfer) => {
+                recovery::end_rest_of_application(tx, &transfer);
+                fail(tx, transfer, reason);
+            }
             event => {
                 note_lost_source(tx.view(), &mut transfer);
                 let phase = phases::apply_event(tx, &mut transfer, event)?;

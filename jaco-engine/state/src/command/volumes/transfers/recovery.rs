@@ -13,6 +13,28 @@ use crate::{
     state::{ReplicaVolume, Transaction},
 };
 
+/// Ends the other restores of a whole application when one fails or is cancelled, so that its
+/// volumes do not end up at different times. Lost data is better old than absent, and is restored.
+pub(super) fn end_rest_of_application(tx: &mut Transaction<'_>, failed: &VolumeTransfer) {
+    if !failed.holds_clients {
+        return;
+    }
+
+    let state = tx.view().clone();
+    let is_owned = |own: &VolumeRef| failed.volumes.iter().any(|v| v.deployment == own.deployment);
+    let rest = state.transfers().filter(|other| {
+        let may_end = other.is_undecided() && other.phase != TransferPhase::Installing;
+        let replaces_data =
+            other.volumes.iter().all(|own| is_owned(own) && !state.has_lost_data(own));
+        other.holds_clients && other.id != failed.id && may_end && replaces_data
+    });
+
+    let reason = format!("it stays as it is, like {}", VolumeRef::join(&failed.volumes));
+    for other in rest {
+        fail(tx, other.clone(), &reason);
+    }
+}
+
 /// Ends the transfers that a recovery would otherwise wait for, because they wait for its lost
 /// source or read its copy.
 pub(super) fn end_stranded_transfers(tx: &mut Transaction<'_>, recovery: &VolumeTransfer) {
