@@ -188,8 +188,12 @@ impl TransferReview<'_> {
             return;
         }
 
+        // A copy with another lineage has data that somebody has replaced on purpose.
+        let record = self.state.used_volume(&volume.name).filter(|own| own.confirmed);
         if let Some(copy) = self.state.find_newest_copy(&volume.name)
             && copy.role != CopyRole::Diverged
+            && !self.state.is_down(&copy.node)
+            && record.is_none_or(|own| own.data_lineage().id == copy.lineages.of(&volume.name).id)
             && let Some(taken_at) = copy.taken_at.filter(|at| *at > backup.taken_at)
         {
             let id = &volume.id;

@@ -169,3 +169,42 @@ async fn a_backup_of_files_does_not_claim_the_dumped_volume_in_its_standing_copy
     let started = shop.volume("shop/conf").start_backup(&VolumeBackupOptions::new()).await;
     assert_eq!(started.unwrap().accepted().archived, ["jaco_shop_conf"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_or_a_cancellation_leaves_the_other_volumes_as_they_are() {
+    let both = ["shop/data", "shop/uploads"];
+    for cancelled in [None, Some(both[0]), Some(both[1])] {
+        let volumes = json!({"uploads": {"backup": {"dump": "echo rows", "load": "sleep 10"}}});
+        let shop = Shop::with(&two_services(), &volumes).await;
+        shop.write_and_back_up(&both, "saved").await;
+        both.iter().for_each(|id| shop.write(id, "newer"));
+
+        let options = DeploymentRestoreOptions::new();
+        shop.client().start_deployment_restore(&name("shop"), &options).await.unwrap();
+        if let Some(id) = cancelled {
+            sleep(Duration::from_secs(2)).await;
+            shop.volume(id).cancel_transfer().await.unwrap();
+        }
+        shop.settle().await;
+        assert_eq!(both.map(|id| shop.read(id)), ["newer"; 2], "{cancelled:?}");
+        assert!(!shop.holds_clients());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn data_that_a_restore_has_replaced_is_not_recommended_after_a_loss() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({"data": {"copy": "1h"}})).await;
+    shop.write_and_back_up(&["shop/data"], "saved").await;
+    shop.write("shop/data", "mistake");
+    shop.skip(Duration::from_hours(2)).await;
+    shop.restore("shop/data").await;
+    let standing = shop.find_copy_with("saved").await;
+    shop.client().remove_copy(standing.copy_id()).await.unwrap();
+    shop.lose(&shop.node_of("shop/data")).await;
+
+    let planned = shop.client().plan_deployment_restore(&name("shop"), &only_lost()).await.unwrap();
+    for copy in shop.client().volume_copies().await.unwrap() {
+        let is_named = planned[0].warnings.iter().any(|warning| warning.contains(&copy.id));
+        assert!(!is_named || shop.read_copy(&copy) == "saved", "{:?}", planned[0].warnings);
+    }
+}
