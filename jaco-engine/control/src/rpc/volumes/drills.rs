@@ -7,8 +7,8 @@ use futures::FutureExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        Actor, DeploymentName, DeploymentState, DrillResult, DrillStage, Health, Identity, NodeId,
-        Principal, Role, TransferPhase, VolumeRef, VolumeTransfer,
+        Actor, Availability, DeploymentName, DeploymentState, DrillResult, DrillStage, Health,
+        Identity, NodeId, NodeName, Principal, Role, TransferPhase, VolumeRef, VolumeTransfer,
     },
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -54,7 +54,13 @@ pub async fn run_drill(
     let mut run = DrillRun { api, membership, deployment, copy, result: DrillResult::default() };
     tracing::info!(%deployment, "starting a drill");
 
-    let outcome = run.try_backups().boxed().await;
+    let mut outcome = run.try_backups().boxed().await;
+    if outcome.is_err()
+        && let Some(node) = run.find_withdrawn_node()
+    {
+        tracing::info!(%deployment, %node, "repeating a drill on another node");
+        outcome = run.try_backups().boxed().await;
+    }
     run.enter(DrillStage::Removing, None).await?;
     if let Err(error) = run.remove_copy().await {
         tracing::warn!(%deployment, %error, "cannot remove the copy of a drill");
@@ -93,6 +99,13 @@ impl DrillRun<'_> {
 
     async fn enter(&self, stage: DrillStage, result: Option<DrillResult>) -> Result<(), ApiError> {
         self.submit(UpdateMode::AdvanceDrill(self.deployment.clone(), stage, result)).await
+    }
+
+    /// Returns a node that has data of the copy, and no longer takes replicas.
+    fn find_withdrawn_node(&self) -> Option<NodeName> {
+        let state = self.state();
+        let mut nodes = state.volumes_of(&self.copy).filter_map(|volume| state.node(volume.node));
+        nodes.find(|node| node.availability != Availability::Active).map(|node| node.name.clone())
     }
 
     async fn try_backups(&mut self) -> Result<(), ApiError> {
@@ -227,6 +240,9 @@ impl DrillRun<'_> {
                 let reason = replica.reason.as_ref().map_or("it is unhealthy", |own| &own.message);
                 let service = &replica.id.service;
                 return Err(fail(format!("{service} does not run on the restored data: {reason}")));
+            }
+            if !is_healthy && let Some(node) = self.find_withdrawn_node() {
+                return Err(fail(format!("{node} has the restored data, but takes no replicas")));
             }
             if began.elapsed() > START_TIMEOUT {
                 let reason = status.reason.unwrap_or_default();

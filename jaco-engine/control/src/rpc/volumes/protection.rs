@@ -36,6 +36,7 @@ impl Protection for TransferService {
         exposure.cluster = assess_cluster(&state);
         exposure.volumes = state.assess_volumes();
         exposure.volumes.retain(|own| visible.includes(&own.volume.deployment));
+        exposure.volumes.retain(|own| !state.is_drill(&own.volume.deployment));
         exposure.drills =
             state.drills().filter(|drill| visible.includes(&drill.deployment)).cloned().collect();
         Ok(Response::new(exposure.into()))

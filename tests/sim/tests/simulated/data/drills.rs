@@ -1,6 +1,6 @@
 //! Tests drills: what fails them, and that they leave production alone.
 
-use jaco_api::model::{Drill, DrillResult, DrillStage};
+use jaco_api::model::{Availability, Drill, DrillResult, DrillStage};
 use jaco_runtime::container::Container;
 
 use super::*;
@@ -132,4 +132,21 @@ async fn the_backups_of_all_volumes_leave_out_those_of_a_drill() {
     assert_eq!(shop.drill().await.error, None);
 
     assert_eq!(shop.client().volume_backups(None).await.unwrap().backups.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_drill_moves_on_when_its_node_is_drained() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    shop.back_up("shop/data").await;
+    shop.client().start_drills(&[]).await.unwrap();
+    let find_restore = |state: &State| state.transfers().find(|own| own.is_undecided()).cloned();
+    while find_restore(&shop.site.state()).is_none() {
+        sleep(Duration::from_millis(1)).await;
+    }
+
+    let node = find_restore(&shop.site.state()).unwrap().to;
+    shop.client().set_availability(&node, Availability::Draining, false).await.unwrap();
+    shop.wait_for_drill(DrillStage::Starting).await;
+    assert_eq!(shop.client().exposure().await.unwrap().volumes.len(), 1);
+    assert_eq!(shop.finish_drill().await.error, None);
 }
