@@ -37,7 +37,14 @@ pub struct ProtectArgs {
 }
 
 pub(super) fn parse_target(text: &str) -> Result<BackupTarget, String> {
-    text.trim().parse().map_err(|expected| format!("it must be {expected}"))
+    let text = text.trim();
+    if let Some(address) = text.strip_prefix("https://") {
+        return Err(format!("write a bucket as s3://{address}"));
+    }
+    if text.starts_with("http://") {
+        return Err(format!("write a bucket without TLS as s3+{text}"));
+    }
+    text.parse().map_err(|expected| format!("it must be {expected}"))
 }
 
 /// Runs the command.
@@ -66,11 +73,13 @@ pub async fn run(args: &ProtectArgs, client: &Client, out: &mut Output) -> Resul
     let found = client.exposure().await?;
     exposure::print(&found, out)?;
     backups::warn_of_problems(client, out).await;
+    backups::warn_of_failed_drills(&found.drills, out);
+    let has_outage = exposure::warn_of_outages(&found, client, out).await;
     backed_up?;
 
     if let Some(target) = &args.to {
         say_what_to_keep(target, out);
-    } else {
+    } else if !has_outage {
         exposure::suggest_next_step(&found, out);
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Shows the backups of volumes, and the volumes that lack protection.
 
 use jaco_api::model::{
-    CopyConsistency, DeploymentName, ProtectionGap, Timestamp, VolumeBackup, VolumeBackupStatus,
-    VolumeRef,
+    CopyConsistency, DeploymentName, Drill, ProtectionGap, Timestamp, VolumeBackup,
+    VolumeBackupStatus, VolumeRef,
 };
 use jaco_client::Client;
 
@@ -106,6 +106,10 @@ pub(crate) async fn warn_of_gaps(
             None => bare.push(volume),
         }
     }
+    // Nodes before 0.1.3 have no drills.
+    let drills = client.exposure().await.unwrap_or_default().drills;
+    warn_of_failed_drills(drills.iter().filter(|drill| is_shown(&drill.deployment)), out);
+
     if !bare.is_empty() {
         out.say(&format!(
             "No backup or copy: {}. `jaco protect` shows what is at risk, and how to change that.",
@@ -113,6 +117,14 @@ pub(crate) async fn warn_of_gaps(
         ));
     }
     Ok(())
+}
+
+pub(crate) fn warn_of_failed_drills<'a>(drills: impl IntoIterator<Item = &'a Drill>, out: &Output) {
+    for Drill { deployment, result, .. } in drills {
+        if let Some(error) = result.as_ref().and_then(|result| result.error.as_ref()) {
+            out.warn(&format!("{deployment} has failed its last drill: {error}"));
+        }
+    }
 }
 
 /// Prints what is wrong with the backups and failovers of volumes. Never fails.

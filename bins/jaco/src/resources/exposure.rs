@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_api::model::{
-    DeploymentName, DrillResult, ExpectedLoss, Exposure, ProtectionLimit, ProtectionStep,
-    Timestamp, VolumeExposure,
+    DeploymentName, DrillResult, ExpectedLoss, Exposure, NodeCondition, ProtectionLimit,
+    ProtectionStep, Timestamp, VolumeExposure, VolumeRef,
 };
+use jaco_client::Client;
 
 use crate::{
     error::Error,
@@ -111,6 +112,24 @@ pub(crate) fn print(exposure: &Exposure, out: &mut Output) -> Result<(), Error> 
         out.say(&format!("Backups leave out {id}, because {reason}."));
     }
     Ok(())
+}
+
+/// Names the volumes whose nodes are down already, and returns whether there are any.
+pub(crate) async fn warn_of_outages(exposure: &Exposure, client: &Client, out: &Output) -> bool {
+    let nodes = client.nodes().await.unwrap_or_default().into_iter().map(|summary| summary.node);
+    let mut has_outage = false;
+    for name in nodes.filter(|node| node.condition == NodeCondition::Down).map(|node| node.name) {
+        let is_there = |own: &&VolumeExposure| own.node.as_ref() == Some(&name);
+        let volumes = exposure.volumes.iter().filter(is_there).map(|own| own.volume.clone());
+        let volumes = VolumeRef::join(&Vec::from_iter(volumes));
+        if !volumes.is_empty() {
+            has_outage = true;
+            out.warn(&format!(
+                "{name} is down, and has {volumes}; `jaco status` shows the way back"
+            ));
+        }
+    }
+    has_outage
 }
 
 /// Prints the step that helps most, if there is one.

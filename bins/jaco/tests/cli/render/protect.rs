@@ -111,3 +111,20 @@ async fn one_failed_drill_fails_the_command() {
 
     insta::assert_snapshot!(jaco(&fake, &["protect", "--drill"]).await);
 }
+
+#[tokio::test]
+async fn a_failed_drill_and_a_node_that_is_down_are_named() {
+    let drills = vec![end_drill("shop", Some("db is unhealthy"))];
+    let fake = start_cluster(vec![describe_volume("shop", "data")], drills);
+    let mut lost = super::members::node_b();
+    let node = lost.node.as_mut().unwrap();
+    node.name = "one".to_owned();
+    node.condition = pb::NodeCondition::Down.into();
+    fake.edit(|tables| tables.nodes = vec![lost]);
+
+    let warning = "warning: shop has failed its last drill: db is unhealthy";
+    let printed = jaco(&fake, &["protect"]).await;
+    assert!(printed.contains(warning) && !printed.contains("Next:"), "{printed}");
+    assert!(printed.contains("one is down, and has shop/data"), "{printed}");
+    assert!(jaco(&fake, &["volume", "list"]).await.contains(warning));
+}
