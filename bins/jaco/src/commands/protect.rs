@@ -3,7 +3,7 @@
 mod drill;
 
 use clap::Args;
-use jaco_api::model::{BackupTarget, DeploymentName};
+use jaco_api::model::{BackupTarget, DeploymentName, ExpectedLoss, Exposure};
 use jaco_client::{Client, ProtectOptions};
 
 use super::volume::applications::{BackupRound, BackupScope};
@@ -78,7 +78,7 @@ pub async fn run(args: &ProtectArgs, client: &Client, out: &mut Output) -> Resul
     backed_up?;
 
     if let Some(target) = &args.to {
-        say_what_to_keep(target, out);
+        say_what_to_keep(target, &found, out);
     } else if !has_outage {
         exposure::suggest_next_step(&found, out);
     }
@@ -126,7 +126,14 @@ async fn back_up_everything(
     round.check()
 }
 
-fn say_what_to_keep(target: &BackupTarget, out: &Output) {
+fn say_what_to_keep(target: &BackupTarget, found: &Exposure, out: &Output) {
+    if found.cluster.if_all_lost == ExpectedLoss::Everything {
+        out.warn(&format!(
+            "{target} is on the hosts' own disks, and would be lost with them; copy it elsewhere, \
+             or use a bucket or a network file system"
+        ));
+    }
+
     out.say("To recover from the loss of all hosts, keep these outside the cluster:");
     out.say("  the recovery key, which `jaco cluster init` has printed");
     out.say(&format!("  the target, {target}"));

@@ -128,3 +128,16 @@ async fn a_failed_drill_and_a_node_that_is_down_are_named() {
     assert!(printed.contains("one is down, and has shop/data"), "{printed}");
     assert!(jaco(&fake, &["volume", "list"]).await.contains(warning));
 }
+
+#[tokio::test]
+async fn a_target_that_would_be_lost_with_the_hosts_gets_a_warning() {
+    let fake = start_cluster(Vec::new(), Vec::new());
+    let warning = "/backups is on the hosts' own disks";
+    assert!(!jaco(&fake, &["protect", "--to", "/backups"]).await.contains(warning));
+
+    fake.edit_transfers(|tables| {
+        let exposure = tables.exposure.as_mut().unwrap();
+        exposure.cluster.as_mut().unwrap().if_all_lost = lose("everything");
+    });
+    assert!(jaco(&fake, &["protect", "--to", "/backups"]).await.contains(warning));
+}
