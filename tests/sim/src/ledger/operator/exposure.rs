@@ -55,8 +55,9 @@ impl Operator {
 
         let is_backed_up =
             backups.iter().filter(|backup| backup.node.as_ref() != Some(own)).any(|backup| {
-                let last =
-                    backup.find_volume(&volume.id).and_then(|own| Write::from_size(own.bytes));
+                // A volume that a node finds again is called after its name in the engine.
+                let stored = backup.find_volume(&volume.id).or(backup.find_volume(&volume.name));
+                let last = stored.and_then(|own| Write::from_size(own.bytes));
                 last.is_some_and(|last| self.writes.descends_from(last, write))
             });
         is_copied || is_backed_up
