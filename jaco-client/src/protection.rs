@@ -14,7 +14,7 @@ const SECRET_NAME: &str = "jaco-backup-store";
 /// A pattern that no deployment matches, because names have no parentheses.
 const NO_DEPLOYMENT: &str = "(none)";
 /// The settings with the schedules, and their values for nightly backups. The state comes last, so
-/// that its backup knows those of the volumes.
+/// that its backup lists the volume backups.
 const NIGHTLY: [(&str, &str); 2] =
     [("volume_backup_schedule", "0 3 * * *"), ("backup_schedule", "30 3 * * *")];
 
@@ -65,7 +65,7 @@ impl Client {
     /// cluster's state there. They run each night, unless they have a schedule already.
     ///
     /// The first backups of the volumes start immediately; [`back_up_cluster`](Self::back_up_cluster)
-    /// takes that of the state.
+    /// backs up the state.
     ///
     /// # Errors
     /// `backup_failed` if a node cannot use the target, or `recovery_key_missing`. Nothing has

@@ -18,8 +18,8 @@ use crate::{
     state::{State, StoredService},
 };
 
-/// Returns the container to store, and seals its commands into the schedule. `active` is the
-/// service in force, whose container and ciphertext stay if nothing has changed.
+/// Returns the container to store, and seals its commands into the schedule. The `active`
+/// service's container and ciphertext stay if nothing has changed.
 pub(super) fn seal_dumps(
     state: &State,
     keyring: &Keyring,
