@@ -100,12 +100,18 @@ async fn download(bucket: &BackupBucket, out: &Output) -> Result<FetchedBackup, 
 
     out.say(&format!("Downloading {}", bucket.url_of(&name)));
     let content = client.download(&name, None).await.map_err(|error| refuse(&error))?;
-    let written = NamedTempFile::new().and_then(|mut file| file.write_all(&content).map(|()| file));
-    written.map(FetchedBackup::Downloaded).map_err(|source| Error::Local {
+    let file = write_temporary(&content).map_err(|source| Error::Local {
         operation: "write",
         path: std::env::temp_dir(),
         source,
-    })
+    })?;
+    Ok(FetchedBackup::Downloaded(file))
+}
+
+fn write_temporary(content: &[u8]) -> std::io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new()?;
+    file.write_all(content)?;
+    Ok(file)
 }
 
 /// Connects to a bucket, and lists its files. The inner error is the store's.

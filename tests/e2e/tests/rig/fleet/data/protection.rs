@@ -149,7 +149,8 @@ fn recover_among_visitors(
         });
         let recovered = recover();
         is_over.store(true, Ordering::Relaxed);
-        recovered.map(|()| visitors.join().unwrap())
+        recovered?;
+        Ok(visitors.join().unwrap())
     })
 }
 
