@@ -70,10 +70,17 @@ impl World {
         for deployment in Deployment::WITH_DATA {
             let name = deployment.name().parse().expect("our names are valid");
             let services = state.active_revision(&name).map_or(0, |r| r.services.len());
+            // A service that has exited with status 0 stays so until it is changed or restarted.
+            let has_exited = state.replicas_of(&name).any(|replica| {
+                replica.is_completed() && self.exited.contains(&format!("jaco.{}", replica.id))
+            });
             let operation = match phase_of(&state, deployment) {
                 Some(DeploymentPhase::Stopped) => Operation::Start(deployment),
-                _ if services == layout.services().count() => continue,
-                _ => Operation::ApplyLayout(deployment, layout),
+                _ if services != layout.services().count() => {
+                    Operation::ApplyLayout(deployment, layout)
+                }
+                _ if has_exited => Operation::Restart(deployment),
+                _ => continue,
             };
             is_repaired = false;
             self.operate(operation, leader);

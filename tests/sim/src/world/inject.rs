@@ -161,6 +161,9 @@ impl World {
             }
         };
         let named = container.name.clone();
+        if matches!(fault, Fault::Exit(_, 0)) {
+            self.exited.push(named.clone());
+        }
         self.note(format_args!("... of {named}"));
     }
 

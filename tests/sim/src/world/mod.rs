@@ -107,6 +107,8 @@ pub struct World {
     reinstalled: Option<usize>,
     /// The containers whose health check was made to fail, with their engines.
     ailing: Vec<(FakeRuntime, String)>,
+    /// The names of the containers that a fault has ended with status 0.
+    exited: Vec<String>,
     /// The containers of each host at the last check.
     containers: Vec<Vec<Container>>,
     sabotage: Option<Sabotage>,
@@ -161,6 +163,7 @@ impl World {
             delay: scenario.delay,
             reinstalled: None,
             ailing: Vec::new(),
+            exited: Vec::new(),
             containers: Vec::new(),
             sabotage,
         };
