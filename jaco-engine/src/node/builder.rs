@@ -18,7 +18,7 @@ use super::{
     config::{NodeConfig, host_name},
     containers::{api::EngineContainers, logs::EngineLogs, tasks::TaskEngine},
     data_dir::{DataDirectory, MemberFile},
-    dependencies::{IngressOptions, NodeDependencies},
+    dependencies::{IngressOptions, MountReader, NodeDependencies},
     error::NodeError,
     images::EngineImages,
     ingress::served::NodeIngress,
@@ -43,6 +43,7 @@ use crate::{
     clock::{Clock, SystemClock},
     contents::ContentStore,
     control::AcmeOptions,
+    mount_table::MountTable,
     raft::{
         DiskStorage, GrpcTransport, PeerTransport, RaftStorage, RaftTiming, storage::StorageError,
     },
@@ -72,6 +73,7 @@ pub struct Builder {
     runtime: Option<Arc<dyn ContainerRuntime>>,
     open_storage: OpenStorage,
     clock: Arc<dyn Clock>,
+    read_mounts: MountReader,
     transport: Option<Arc<dyn PeerTransport>>,
     peers: Option<Arc<dyn Peers>>,
     timing: RaftTiming,
@@ -101,6 +103,7 @@ impl Builder {
             runtime: None,
             open_storage: Arc::new(open_disk_storage),
             clock: Arc::new(SystemClock),
+            read_mounts: Arc::new(MountTable::from_process),
             transport: None,
             peers: None,
             timing: RaftTiming::default(),
@@ -203,6 +206,12 @@ impl Builder {
         self.reports_load = false;
         self
     }
+    /// Replaces the mounts of this process, for a simulated host.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn mounts(mut self, mounts: MountTable) -> Self {
+        self.read_mounts = Arc::new(move || mounts.clone());
+        self
+    }
     /// Obtains certificates for the domains of routes while this node is the leader.
     pub fn acme(mut self, options: AcmeOptions) -> Self {
         self.acme = Some(options);
@@ -237,6 +246,7 @@ impl Builder {
             runtime,
             open_storage,
             clock,
+            read_mounts,
             transport,
             peers,
             timing,
@@ -388,6 +398,7 @@ impl Builder {
                 monitoring,
                 volumes,
                 clock,
+                read_mounts,
                 transport,
                 tls,
                 timing,

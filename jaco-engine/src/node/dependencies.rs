@@ -23,6 +23,7 @@ use crate::{
     clock::Clock,
     contents::ContentStore,
     control::AcmeOptions,
+    mount_table::MountTable,
     raft::{GrpcTransport, PeerTransport, RaftTiming},
 };
 
@@ -37,6 +38,9 @@ pub struct IngressOptions {
     pub limits: Limits,
 }
 
+/// Reads the current mounts of the host.
+pub(crate) type MountReader = Arc<dyn Fn() -> MountTable + Send + Sync>;
+
 /// The dependencies of a node. All of them can be replaced.
 pub(crate) struct NodeDependencies {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
@@ -48,6 +52,7 @@ pub(crate) struct NodeDependencies {
     /// Lists volumes while the node is a member.
     pub(crate) volumes: watch::Sender<Weak<NodeVolumes>>,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) read_mounts: MountReader,
     /// `None` means mutual TLS.
     pub(crate) transport: Option<Arc<dyn PeerTransport>>,
     /// Mutual TLS between members. It trusts no peer before the node has a certificate.

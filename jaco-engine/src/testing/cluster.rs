@@ -26,6 +26,7 @@ use super::{
 };
 use crate::{
     Node, NodeConfig, NodeError,
+    mount_table::MountTable,
     raft::{RaftStatus, RaftStorage, RaftTiming},
     rpc::{Containers, Membership, Peers, VolumeData},
     state::State,
@@ -60,6 +61,7 @@ pub struct Host {
     clock: SimulatedClock,
     hangs: watch::Sender<bool>,
     peers: Arc<dyn Peers>,
+    mounts: MountTable,
     process: Option<NodeProcess>,
 }
 
@@ -167,6 +169,7 @@ impl Cluster {
             clock: SimulatedClock::at(EPOCH),
             hangs: watch::Sender::new(false),
             peers: Arc::new(NoStreams),
+            mounts: MountTable::from_process(),
             process: None,
             name,
         });
@@ -176,6 +179,13 @@ impl Cluster {
     /// Gives the nodes that start later on a host streams to other nodes. By default, they have none.
     pub fn set_peers(&mut self, at: usize, peers: Arc<dyn Peers>) {
         self.hosts[at].peers = peers;
+    }
+
+    /// Sets the mounts that the nodes which start later on a host see. By default, they are this
+    /// process's.
+    #[doc(hidden)]
+    pub fn set_mounts(&mut self, at: usize, mounts: MountTable) {
+        self.hosts[at].mounts = mounts;
     }
 
     /// Returns the hosts, in the order in which they were added.
@@ -229,6 +239,7 @@ impl Cluster {
             .clock(Arc::new(host.clock.clone()))
             .transport(self.network.port(host.name.as_str()))
             .peers(Arc::clone(&host.peers))
+            .mounts(host.mounts.clone())
             .timing(self.timing.clone())
             .unmeasured()
             .start()

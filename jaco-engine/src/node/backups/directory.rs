@@ -23,51 +23,60 @@ use crate::{
 };
 
 /// A directory for backups, which need not exist yet.
-pub(super) struct DirectoryTarget(pub(super) PathBuf);
+pub(super) struct DirectoryTarget {
+    pub(super) path: PathBuf,
+    pub(super) is_on_network: bool,
+}
 
 impl DirectoryTarget {
     /// Refuses a directory in which backups would be lost when they are needed.
-    pub(super) fn open(path: PathBuf, data_dir: &Path) -> Result<Self, TargetError> {
+    pub(super) fn open(
+        path: PathBuf,
+        data_dir: &Path,
+        mounts: &MountTable,
+    ) -> Result<Self, TargetError> {
         if path.starts_with(data_dir) {
             return Err(TargetError::InDataDirectory(path));
         }
         // An earlier version, or a node with other mounts, may have accepted the setting.
-        if MountTable::from_process().find_restriction(&path) == Some(PathRestriction::PrivateTmp) {
+        if mounts.find_restriction(&path) == Some(PathRestriction::PrivateTmp) {
             return Err(TargetError::InPrivateTmp(path));
         }
-        Ok(Self(path))
+
+        let is_on_network = mounts.is_on_network(&path);
+        Ok(Self { path, is_on_network })
     }
 }
 
 #[async_trait]
 impl OpenTarget for DirectoryTarget {
     async fn write(&self, source: BackupSource, name: &str) -> Result<u64, ApiError> {
-        let directory = self.0.clone();
+        let directory = self.path.clone();
         let name = name.to_owned();
         run_blocking(move || write_backup(&source, &directory, &name)).await
     }
 
     async fn list(&self, _beginning: &str) -> Result<Vec<String>, ApiError> {
-        let directory = self.0.clone();
+        let directory = self.path.clone();
         run_blocking(move || list_names(&directory)).await
     }
 
     async fn delete(&self, name: &str) -> Result<(), ApiError> {
-        let path = self.0.join(name);
+        let path = self.path.join(name);
         run_blocking(move || fs::remove_file(&path).map_err(TargetError::file("delete", &path)))
             .await
     }
 
     fn location(&self, node: &str, name: &str) -> String {
-        format!("{node}:{}", self.0.join(name).display())
+        format!("{node}:{}", self.path.join(name).display())
     }
 
     fn is_on_network(&self) -> bool {
-        MountTable::from_process().is_on_network(&self.0)
+        self.is_on_network
     }
 
     fn into_store(self: Box<Self>, _: StoreUser) -> Arc<dyn BackupStore> {
-        Arc::new(DirectoryStore(self.0))
+        Arc::new(DirectoryStore(self.path))
     }
 }
 

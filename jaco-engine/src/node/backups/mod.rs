@@ -39,6 +39,7 @@ pub(super) use self::{
     target::{OpenTarget, StoreUser},
 };
 use self::{directory::DirectoryTarget, error::TargetError};
+use super::dependencies::MountReader;
 use crate::{
     backup::schedule::{file_name, outdated_files},
     control::TakeBackup,
@@ -52,6 +53,7 @@ pub(crate) struct BackupTargets {
     /// The data directory of this node. Backups for a store are written there first.
     pub(crate) data_dir: PathBuf,
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
+    pub(crate) read_mounts: MountReader,
 }
 
 #[async_trait]
@@ -114,7 +116,8 @@ impl BackupTargets {
     ) -> Result<Box<dyn OpenTarget>, TargetError> {
         match target {
             BackupTarget::Directory(path) => {
-                Ok(Box::new(DirectoryTarget::open(path.into(), &self.data_dir)?))
+                let mounts = (self.read_mounts)();
+                Ok(Box::new(DirectoryTarget::open(path.into(), &self.data_dir, &mounts)?))
             }
             #[cfg(feature = "s3")]
             BackupTarget::Bucket(bucket) => {

@@ -103,7 +103,7 @@ async fn a_backup_outlasts_a_busy_store_unless_it_is_cancelled() {
 async fn a_directory_is_created_for_the_daemon_alone() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("backups/jaco");
-    let target = DirectoryTarget(path.clone());
+    let target = DirectoryTarget { path: path.clone(), is_on_network: false };
     let backup = file_name(cluster(), Timestamp(1_000_000));
     let bytes = target.write(source(dir.path()), &backup).await.unwrap();
     assert_eq!(fs::metadata(path.join(&backup)).unwrap().len(), bytes);
@@ -113,7 +113,7 @@ async fn a_directory_is_created_for_the_daemon_alone() {
     target.delete(&backup).await.unwrap();
     assert_eq!(target.list("").await.unwrap(), [""; 0]);
 
-    let blocked = DirectoryTarget(path.join("file/below"));
+    let blocked = DirectoryTarget { path: path.join("file/below"), is_on_network: false };
     fs::write(path.join("file"), "").unwrap();
     let error = blocked.write(source(dir.path()), &backup).await.unwrap_err();
     assert!(error.message.contains("file/below"), "{}", error.message);

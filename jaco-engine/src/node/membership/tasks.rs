@@ -150,14 +150,10 @@ impl MemberTasks {
         });
         node.dependencies.image_cleaner.send_replace(Arc::downgrade(&image_cleaner));
         background.spawn(image_cleaner.run());
-        let runtime = Arc::clone(&node.dependencies.runtime);
         let transfers = Arc::new(NodeTransfers::new(
-            Arc::clone(&node.api),
-            m(),
-            runtime,
+            open_targets(node, &m()),
             agent.volume_files(),
             assignments.subscribe(),
-            node.config.data_dir.clone(),
         ));
         background.spawn(Arc::clone(&transfers).run(catching_up.clone()));
         let volumes = Arc::new(NodeVolumes {
@@ -388,5 +384,6 @@ fn open_targets(node: &NodeParts, membership: &Arc<Membership>) -> BackupTargets
         membership: Arc::clone(membership),
         data_dir: node.config.data_dir.clone(),
         runtime: Arc::clone(&node.dependencies.runtime),
+        read_mounts: Arc::clone(&node.dependencies.read_mounts),
     }
 }

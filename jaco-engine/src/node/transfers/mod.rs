@@ -44,7 +44,6 @@ mod writers;
 
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
     sync::{Arc, Mutex},
 };
 
@@ -81,23 +80,14 @@ pub(crate) struct NodeTransfers {
 
 impl NodeTransfers {
     pub(crate) fn new(
-        api: Arc<Api>,
-        membership: Arc<Membership>,
-        runtime: Arc<dyn ContainerRuntime>,
+        targets: BackupTargets,
         files: Arc<VolumeFiles>,
         assignments: watch::Receiver<Option<Arc<Assignment>>>,
-        data_dir: PathBuf,
     ) -> Self {
-        let targets = BackupTargets {
-            api: Arc::clone(&api),
-            membership: Arc::clone(&membership),
-            data_dir,
-            runtime: Arc::clone(&runtime),
-        };
         Self {
-            api,
-            membership,
-            runtime,
+            api: Arc::clone(&targets.api),
+            membership: Arc::clone(&targets.membership),
+            runtime: Arc::clone(&targets.runtime),
             files,
             assignments,
             targets,
