@@ -10,6 +10,7 @@ use std::{
     time::SystemTime,
 };
 
+use jaco_test_machine::SmallDisk;
 use jaco_volumes::backup::{
     BackupSnapshot, BackupStore, DamagedFiles, DirectoryStore, DownloadBudget, Repository,
     RepositoryWriter, SnapshotMark,
@@ -156,6 +157,29 @@ fn an_interruption_at_any_step_leaves_every_snapshot_whole() {
             Err(error) => assert!(error.is_disk_full(), "{error}"),
         }
     }
+}
+
+#[test]
+fn backups_can_be_deleted_from_a_disk_that_they_have_filled() {
+    let fixture = CopyFixture::new();
+    fs::create_dir(fixture.path("repository")).unwrap();
+    let Some(_disk) = SmallDisk::mount(&fixture.path("repository"), 32 << 10) else { return };
+
+    // The first backup shares a pack with the later ones, so deleting it rewrites that pack.
+    fixture.run("head -c 3M /dev/urandom > kept; seq 200 | split -l 1");
+    let mut snapshots = Vec::new();
+    for _ in 0..3 {
+        fixture.run("head -c 6M /dev/urandom > table");
+        snapshots.push(fixture.back_up());
+    }
+    let usable = jaco_volumes::usable_bytes(&fixture.path("repository")).unwrap();
+    fixture.run(&format!("head -c {usable} /dev/zero > ../repository/ballast"));
+
+    let newest = snapshots.pop().unwrap();
+    let older: Vec<_> = snapshots.into_iter().map(|snapshot| snapshot.id).collect();
+    RepositoryWriter::lock(fixture.repository(), "node1", 0).unwrap().prune(&older).unwrap();
+    assert!(jaco_volumes::usable_bytes(&fixture.path("repository")).unwrap() > 11 << 20);
+    fixture.assert_whole(&newest);
 }
 
 #[test]

@@ -4,10 +4,12 @@
 
 #![deny(missing_docs)]
 
+mod disks;
 mod ports;
 mod programs;
 mod stopwatch;
 
+pub use disks::SmallDisk;
 pub use ports::{reserve_address, reserve_port};
 pub use programs::write_program;
 pub use stopwatch::Stopwatch;

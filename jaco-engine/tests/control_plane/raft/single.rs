@@ -7,7 +7,7 @@ use jaco_engine::{
     raft::{DiskStorage, GrpcTransport, Raft, RaftError, RaftTiming},
     state::{State, snapshot},
 };
-use jaco_test_machine::Stopwatch;
+use jaco_test_machine::{SmallDisk, Stopwatch};
 
 use super::nodes::{init, mark, marks, member, start, write};
 
@@ -89,7 +89,7 @@ async fn present_soon(raft: &Raft) -> Arc<State> {
 #[tokio::test]
 async fn a_node_on_a_full_disk_refuses_writes_and_goes_on_by_itself() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(_unmount) = mount_small_disk(&dir, 256) else { return };
+    let Some(_disk) = SmallDisk::mount(dir.path(), 256) else { return };
     let raft = open(&dir, timing()).await;
     raft.initialize(member(1)).await.unwrap();
     write(&raft, init()).await.unwrap();
@@ -128,7 +128,7 @@ async fn a_node_on_a_full_disk_refuses_writes_and_goes_on_by_itself() {
 #[tokio::test]
 async fn a_snapshot_that_does_not_fit_on_the_disk_waits_for_space() {
     let dir = tempfile::tempdir().unwrap();
-    let Some(_unmount) = mount_small_disk(&dir, 512) else { return };
+    let Some(_disk) = SmallDisk::mount(dir.path(), 512) else { return };
     let timing = RaftTiming { snapshot_every: 10, keep: 3, ..timing() };
     let raft = open(&dir, timing.clone()).await;
     raft.initialize(member(1)).await.unwrap();
@@ -155,26 +155,4 @@ async fn a_snapshot_that_does_not_fit_on_the_disk_waits_for_space() {
     let raft = open(&dir, timing).await;
     assert_eq!(marks(&*present_soon(&raft).await).len(), 37);
     raft.shutdown(SHUTDOWN_TIMEOUT).await.unwrap();
-}
-
-/// Mounts a disk of this size in a directory. Returns `None` if this machine does not allow it.
-fn mount_small_disk(dir: &tempfile::TempDir, kibibytes: u32) -> Option<Unmount> {
-    let mounted = std::process::Command::new("mount")
-        .args(["-t", "tmpfs", "-o", &format!("size={kibibytes}k"), "jaco-test"])
-        .arg(dir.path())
-        .stderr(std::process::Stdio::null())
-        .status();
-    if mounted.is_ok_and(|status| status.success()) {
-        return Some(Unmount(dir.path().to_owned()));
-    }
-    println!("SKIPPED: a small tmpfs cannot be mounted here");
-    None
-}
-
-struct Unmount(std::path::PathBuf);
-
-impl Drop for Unmount {
-    fn drop(&mut self) {
-        let _ = std::process::Command::new("umount").arg("-l").arg(&self.0).status();
-    }
 }

@@ -1,0 +1,36 @@
+//! Mounts disks that a test can fill.
+
+use std::{
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+/// A small file system in memory, which is unmounted when this value is dropped.
+#[derive(Debug)]
+pub struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    /// Mounts a disk of this size on a directory. Returns `None`, and says that the test is skipped,
+    /// if this machine does not allow it.
+    #[must_use]
+    pub fn mount(directory: &Path, kibibytes: u32) -> Option<Self> {
+        let mounted = Command::new("mount")
+            .args(["-t", "tmpfs", "-o", &format!("size={kibibytes}k"), "jaco-test"])
+            .arg(directory)
+            .stderr(Stdio::null())
+            .status();
+        if mounted.is_ok_and(|status| status.success()) {
+            return Some(Self(directory.to_owned()));
+        }
+
+        println!("SKIPPED: a small tmpfs cannot be mounted here");
+        None
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        // A test that has failed must report its own error.
+        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
+    }
+}
