@@ -30,6 +30,7 @@ use tokio::{
     task::JoinHandle,
 };
 use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
 use tonic::transport::{Endpoint, Server, server::Connected};
 
 use super::nodes::{init, mark, marks, start, write};
@@ -186,6 +187,48 @@ async fn a_new_member_gets_a_large_snapshot_over_the_wire() {
     let reached = second.raft.state().wait_for_index(first.raft.state().newest().index()).await;
     assert_eq!(marks(&reached.unwrap()).len(), 64);
     assert!(second.raft.status().borrow().snapshot > 30);
+}
+
+/// Relays connections to an address. The first one drops all packets once `cut` is cancelled.
+async fn start_relay(to: SocketAddr, cut: CancellationToken) -> SocketAddr {
+    let listener = TcpListener::bind(reserve_address()).await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let mut cut = Some(cut);
+
+    tokio::spawn(async move {
+        loop {
+            let mut client = listener.accept().await.unwrap().0;
+            let mut server = TcpStream::connect(to).await.unwrap();
+            let cut = cut.take().unwrap_or_default();
+            tokio::spawn(async move {
+                let relay = tokio::io::copy_bidirectional(&mut client, &mut server);
+                cut.run_until_cancelled(relay).await;
+                std::future::pending::<()>().await;
+            });
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn a_call_succeeds_after_an_idle_connection_has_died_unnoticed() {
+    let ca = Authority::create(cluster(), now()).unwrap();
+    let host = Host::start(&ca, 1, RaftTiming::default()).await;
+    host.raft.initialize(host.peer.member.clone()).await.unwrap();
+    write(&host.raft, init()).await.unwrap();
+
+    let address_change = CancellationToken::new();
+    let mut peer = host.peer.clone();
+    peer.member.api_addr = start_relay(peer.member.api_addr, address_change.clone()).await;
+    let caller = transport(&ca, ca.ca_pem(), "node-1");
+    let timeout = Duration::from_secs(20);
+    caller.call(&peer, PeerRequest::ReadIndex, timeout).await.unwrap();
+
+    address_change.cancel();
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(20)).await;
+    tokio::time::resume();
+    caller.call(&peer, PeerRequest::ReadIndex, timeout).await.unwrap();
 }
 
 #[tokio::test]

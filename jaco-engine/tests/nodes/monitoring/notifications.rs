@@ -141,3 +141,25 @@ async fn wrong_targets_and_limited_administrators_are_refused() {
     ];
     assert_eq!(results.map(code), [ErrorCode::PermissionDenied; 4]);
 }
+
+#[tokio::test]
+async fn heartbeats_are_less_than_a_minute_apart() {
+    let hosts = cluster(&["a"]).await;
+    let listener = tokio::net::TcpListener::bind(reserve_address()).await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let (sender, mut arrivals) = tokio::sync::mpsc::unbounded_channel();
+    let record = async move || sender.send(tokio::time::Instant::now()).unwrap();
+    tokio::spawn(axum::serve(listener, Router::new().fallback(record)).into_future());
+
+    let client = hosts[0].client();
+    let channel = NotificationChannel::new(Kind::Heartbeat, url);
+    client.add_notification_target("uptime", channel).await.unwrap();
+    let first = arrivals.recv().await.unwrap();
+
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(28)).await;
+    tokio::time::resume();
+
+    let period = arrivals.recv().await.unwrap() - first;
+    assert!((29..60).contains(&period.as_secs()), "{period:?}");
+}
