@@ -323,6 +323,7 @@ impl Builder {
             Arc::clone(&firewall),
             mesh.as_ref(),
             managed_network_watch,
+            Arc::clone(&read_mounts),
         );
         let (mesh_controller, mesh_controller_watch) = watch::channel(None);
         let counters = Arc::<NodeCounters>::default();

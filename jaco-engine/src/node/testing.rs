@@ -25,6 +25,7 @@ use super::{
 };
 use crate::{
     contents::ContentStore,
+    mount_table::MountTable,
     pki::{JoinSecret, NodeFiles},
     raft::PeerServer,
     rpc::{
@@ -68,7 +69,13 @@ impl HostServices {
                 monitoring: None,
                 volumes: watch::channel(std::sync::Weak::new()).1,
             }),
-            doctor: Arc::new(NodeDoctor::new(runtime, firewall, None, managed_network)),
+            doctor: Arc::new(NodeDoctor::new(
+                runtime,
+                firewall,
+                None,
+                managed_network,
+                Arc::new(MountTable::from_process),
+            )),
             mesh: Arc::new(mesh),
             serving: Arc::new(NodeIngress::new(Limits::default())),
         }

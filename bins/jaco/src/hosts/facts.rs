@@ -1,12 +1,15 @@
 //! Decides whether a host can become a node. Pure.
 
-use std::{collections::BTreeMap, fmt, net::IpAddr};
+use std::{collections::BTreeMap, fmt, net::IpAddr, path::Path};
 
 use jaco_api::model::ClusterStatus;
 use serde::de::DeserializeOwned;
 
 /// Certificates are not valid on a host whose clock is far behind.
 const MAX_CLOCK_SKEW_SECONDS: u64 = 60;
+
+/// The directories that the systemd unit makes read-only for the daemon.
+const READ_ONLY_DIRECTORIES: [&str; 5] = ["/home", "/root", "/usr", "/boot", "/etc"];
 
 /// A port on which the daemon listens by default.
 #[derive(Clone, Copy)]
@@ -101,6 +104,7 @@ pub(crate) struct HostFacts {
     /// The checksum of the package that an earlier run has installed.
     pub(super) installed_checksum: Option<String>,
     pub(super) has_service_manager: bool,
+    has_systemd: bool,
     /// The name of the active firewall.
     pub(super) firewall: Option<String>,
     has_docker: bool,
@@ -136,6 +140,7 @@ impl HostFacts {
             installed_format: report.find("installed"),
             installed_checksum: report.find("package"),
             has_service_manager: report.find("manager").is_some(),
+            has_systemd: report.find("manager").is_some_and(|name| name == "systemd"),
             firewall: report.find("firewall"),
             has_docker: report.find("docker").is_some(),
             engine,
@@ -214,6 +219,21 @@ impl HostFacts {
             ));
         }
         None
+    }
+
+    /// Describes the engine's directory if the daemon cannot write to it by default.
+    pub(super) fn find_read_only_volumes(&self) -> Option<HostObstacle> {
+        let directory = &self.engine.as_ref()?.data_directory;
+        let is_below = |parent: &&str| Path::new(directory).starts_with(parent);
+        if !self.has_systemd || !READ_ONLY_DIRECTORIES.iter().any(is_below) {
+            return None;
+        }
+
+        Some(HostObstacle::new(
+            format!("Docker keeps its volumes in {directory}, which is read-only for the daemon"),
+            "to back up or move volumes, add it to `ReadWritePaths` with `systemctl edit jaco`, \
+             and restart the daemon",
+        ))
     }
 
     fn find_clock_obstacle(&self, now: u64) -> Option<HostObstacle> {
@@ -295,6 +315,23 @@ mod tests {
             "tcp=00000000:1B58\njaco.status={}",
         ] {
             assert_eq!(judge(change), None, "{change}");
+        }
+    }
+
+    #[test]
+    fn volumes_that_the_unit_makes_read_only_are_named() {
+        for (manager, directory, is_named) in [
+            ("systemd", "/home/docker", true),
+            ("systemd", "/root/my docker", true),
+            ("systemd", "/homes/docker", false),
+            ("systemd", "/var/lib/docker", false),
+            ("openrc", "/home/docker", false),
+        ] {
+            let report = format!("jaco.manager={manager}\njaco.engine=28.1.1 {directory}");
+            let found =
+                HostFacts::from_report(&StepReport::parse(&report)).find_read_only_volumes();
+            let problem = found.map(|obstacle| obstacle.problem).unwrap_or_default();
+            assert_eq!(problem.contains(directory), is_named, "{manager} {directory}");
         }
     }
 }

@@ -111,6 +111,9 @@ impl CheckedHost {
         }
 
         self.check_ports(args, out).await?;
+        if let Some(obstacle) = self.facts.find_read_only_volumes() {
+            self.warn(&format!("{}; {}", obstacle.problem, obstacle.hint), out);
+        }
         if !self.facts.has_service_manager {
             self.warn("without systemd or OpenRC, nothing starts jacod at boot", out);
         }

@@ -21,7 +21,7 @@ use jaco_runtime::{
 use tokio::{sync::watch, time::Instant};
 
 use super::mesh::Mesh;
-use crate::rpc::Doctor;
+use crate::{mount_table::PathRestriction, node::dependencies::MountReader, rpc::Doctor};
 
 /// Maximum time for an answer of the container engine.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -54,6 +54,7 @@ pub(crate) struct NodeDoctor {
     pub(crate) firewall: Arc<dyn Firewall>,
     pub(crate) mesh: Option<Arc<dyn MeshDevice>>,
     pub(crate) managed_network: ManagedNetworkWatch,
+    pub(crate) read_mounts: MountReader,
 }
 
 #[async_trait]
@@ -86,9 +87,10 @@ impl NodeDoctor {
         firewall: Arc<dyn Firewall>,
         mesh: Option<&Mesh>,
         managed_network: ManagedNetworkWatch,
+        read_mounts: MountReader,
     ) -> Self {
         let mesh = mesh.map(|mesh| Arc::clone(&mesh.device));
-        Self { runtime, firewall, mesh, managed_network }
+        Self { runtime, firewall, mesh, managed_network, read_mounts }
     }
 
     async fn run_checks(&self) -> Vec<Finding> {
@@ -100,6 +102,9 @@ impl NodeDoctor {
             && !network.iter().any(Finding::is_failed)
         {
             network.extend(check_container_traffic(&expected, &network).await);
+        }
+        if !engine.is_failed() {
+            network.extend(self.check_volumes().await);
         }
         network.push(engine);
         network
@@ -114,6 +119,24 @@ impl NodeDoctor {
         let fix = "start the container engine (`systemctl start docker`), or correct \
                               `engine_socket` in jacod.yaml";
         Finding::failed(Check::Engine, "", cause, fix)
+    }
+
+    /// Returns a failure if the daemon's sandbox keeps it from writing to the engine's volumes.
+    async fn check_volumes(&self) -> Option<Finding> {
+        let listed = tokio::time::timeout(ENGINE_TIMEOUT, self.runtime.volumes()).await;
+        // All local volumes are in one directory.
+        let path = listed.ok()?.ok()?.into_iter().find_map(|volume| volume.path)?;
+        if (self.read_mounts)().find_restriction(&path)? != PathRestriction::ReadOnly {
+            return None;
+        }
+
+        let cause = format!(
+            "{} is read-only for the daemon, so backups, restores and moves of volumes fail",
+            path.display()
+        );
+        let fix = "add Docker's `data-root` to `ReadWritePaths` with `sudo systemctl edit jaco`, \
+                   and restart the daemon";
+        Some(Finding::failed(Check::Engine, "volumes", cause, fix))
     }
 
     /// Checks everything but the container engine, for a node that is not ready yet.
@@ -212,6 +235,7 @@ mod tests {
             Arc::new(ManagedRules { firewall: Arc::clone(&firewall), caught_up: true });
         let (managed_network, managed_network_watch) = watch::channel(Some(rules_task));
         let doctor = NodeDoctor {
+            read_mounts: Arc::new(crate::mount_table::MountTable::from_process),
             runtime: Arc::new(runtime.clone()),
             firewall: Arc::<FakeFirewall>::clone(&firewall),
             mesh: None,

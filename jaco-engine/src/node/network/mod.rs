@@ -244,6 +244,7 @@ impl NetworkTasks {
                 Arc::clone(&dependencies.firewall),
                 dependencies.mesh.as_ref(),
                 dependencies.managed_network.subscribe(),
+                Arc::clone(&dependencies.read_mounts),
             );
             let checker = NetworkChecker {
                 doctor,
