@@ -123,6 +123,6 @@ pub(super) fn detach_standing_copies(tx: &mut Transaction<'_>, name: &str, forme
         && let Some(newest) = tx.view().find_newest_copy(name).cloned()
         && newest.role == CopyRole::Previous
     {
-        keep_for_good(tx, newest, "it is the newest copy of data that was lost");
+        keep_for_good(tx, newest, "the data that had replaced it was lost");
     }
 }
