@@ -149,7 +149,7 @@ pub(super) async fn read_repositories(
 }
 
 /// Does the same for the bucket and the disks of the selected nodes.
-async fn read_some_repositories(
+pub(super) async fn read_some_repositories(
     api: &Api,
     state: &State,
     deployments: &[String],

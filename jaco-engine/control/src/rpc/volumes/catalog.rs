@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
     model::{
-        DeploymentName, Feature, Lineage, Principal, Timestamp, VolumeBackup, VolumeBackupList,
+        BackupTarget, DeploymentName, Feature, Lineage, Node, NodeName, Principal, Timestamp,
+        VolumeBackup, VolumeBackupList,
     },
 };
 
-use super::backups::{BackupSubject, identify, read_repositories};
+use super::backups::{BackupSubject, identify, read_some_repositories};
 use crate::{
     admission::{BackupHistory, may_read_backup, permit_change, permit_volumes},
     rpc::Api,
@@ -72,7 +73,8 @@ impl<'a> BackupCatalog<'a> {
         permit_change(who, &owner)?;
 
         if !self.lists.contains_key(&owner) {
-            let found = read_repositories(api, state, &[owner.to_string()]).await;
+            let is_up = |node: &Node| !state.is_down(&node.name);
+            let found = read_some_repositories(api, state, &[owner.to_string()], is_up).await;
             self.lists.insert(owner.clone(), found);
         }
         let mut found = self.lists[&owner].clone();
@@ -84,6 +86,14 @@ impl<'a> BackupCatalog<'a> {
     }
 }
 
+/// Lists the nodes that are down and may have backups. With a bucket, they have only old ones.
+fn list_unread_nodes(state: &State) -> Vec<&NodeName> {
+    if matches!(state.backup_settings().volume_target, Some(BackupTarget::Bucket(_))) {
+        return Vec::new();
+    }
+    state.nodes().map(|node| &node.name).filter(|node| state.is_down(node)).collect()
+}
+
 /// Chooses among the backups of the volume that has this `name` in them.
 fn choose_among(
     state: &State,
@@ -93,11 +103,26 @@ fn choose_among(
     VolumeBackupList { backups, problems, .. }: VolumeBackupList,
 ) -> Result<ChosenBackup, ApiError> {
     let id = query.volume;
+    let unread = list_unread_nodes(state);
     let refuse = |subcode, message: String| {
-        let message = [vec![message], problems.clone()].concat().join("; ");
-        ApiError::from_subcode(subcode, message)
-            .with("hint", format!("`jaco volume backups {id}` lists the times that `--at` takes"))
+        let outages = unread.iter().map(|node| format!("{node} is down"));
+        let reasons: Vec<_> =
+            [message].into_iter().chain(problems.clone()).chain(outages).collect();
+
+        let mut hint = format!("`jaco volume backups {id}` lists the times that `--at` takes");
+        if let (ErrorSubcode::BackupUnavailable, Some(node)) = (subcode, unread.first()) {
+            hint = format!(
+                "{hint}; if {node} will not return, `jaco node remove {node} --force` gives up \
+                 its backups"
+            );
+        }
+        ApiError::from_subcode(subcode, reasons.join("; ")).with("hint", hint)
     };
+    let recorded = state
+        .backup_statuses()
+        .filter(|status| status.volume.id == id || status.volume.name == name)
+        .filter_map(|status| status.taken_at)
+        .max();
 
     // A search for files finds dumps too, so that it does not skip them for outdated files.
     let fitting = backups
@@ -107,8 +132,10 @@ fn choose_among(
     let Some(newest) = history.backups.last() else {
         let noun = if query.is_dump { "dump" } else { "backup" };
         let until = query.at.map(|at| format!(" up to {at}")).unwrap_or_default();
-        // It may be in a repository that was not read.
-        let subcode = if problems.is_empty() {
+        // It may be in a repository that was not read. A node that is down must not block the
+        // recovery from its own loss, so the state decides for the volumes that it knows.
+        let was_never_backed_up = recorded.is_none() && find_current(state, &name).is_some();
+        let subcode = if problems.is_empty() && (unread.is_empty() || was_never_backed_up) {
             ErrorSubcode::BackupNotFound
         } else {
             ErrorSubcode::BackupUnavailable
@@ -116,11 +143,6 @@ fn choose_among(
         return Err(refuse(subcode, format!("{id} has no {noun}{until}")));
     };
 
-    let recorded = state
-        .backup_statuses()
-        .filter(|status| status.volume.id == id || status.volume.name == name)
-        .filter_map(|status| status.taken_at)
-        .max();
     if let Some(recorded) = recorded
         && query.backup.is_none()
         && query.includes(recorded)

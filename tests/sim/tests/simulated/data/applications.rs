@@ -208,3 +208,47 @@ async fn data_that_a_restore_has_replaced_is_not_recommended_after_a_loss() {
         assert!(!is_named || shop.read_copy(&copy) == "saved", "{:?}", planned[0].warnings);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_volume_that_never_had_a_backup_does_not_block_the_others_while_a_node_is_down() {
+    let mut shop = Shop::with(&pinned(two_services(), "a"), &json!({})).await;
+    let backup = shop.write_and_back_up(&["shop/data"], "saved").await;
+    shop.write("shop/data", "newer");
+    let busy = [host_name(0), backup.node.unwrap()];
+    let lost = shop.site.hosts().map(host_name).find(|node| !busy.contains(node)).unwrap();
+    let has_uploads = shop.node_of("shop/uploads") == lost;
+    shop.lose(&lost).await;
+
+    let allowed = has_uploads.then_some(Hazard::VolumeLeftOut);
+    shop.restore_all(&DeploymentRestoreOptions::new().with_allowed(allowed)).await;
+    assert_eq!(shop.read("shop/data"), "saved");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_volume_without_a_backup_starts_empty_beside_the_restored_one() {
+    let mut compose = two_services();
+    compose["services"]["saver"] =
+        json!({"image": "app:1", "volumes": ["data:/in:ro", "uploads:/out:ro"]});
+    let mut shop = Shop::with(&compose, &json!({})).await;
+    shop.write_and_back_up(&["shop/data"], "saved").await;
+    shop.lose(&shop.node_of("shop/data")).await;
+
+    let refusal = shop.client().start_deployment_restore(&name("shop"), &only_lost()).await;
+    assert_eq!(refusal.unwrap_err().hazards(), [Hazard::VolumeLeftOut]);
+    shop.restore_all(&only_lost().with_allowed([Hazard::VolumeLeftOut])).await;
+    assert_eq!(["shop/data", "shop/uploads"].map(|id| shop.read(id)), ["saved", ""]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_on_a_node_that_is_down_is_given_up_only_with_its_node() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let node = shop.write_and_back_up(&["shop/data"], "saved").await.node.unwrap();
+    let options = jaco_client::MoveOptions::new().with_target_node(node.clone());
+    shop.finish(shop.volume("shop/data").start_move(&options).await).await;
+    shop.lose(&node).await;
+
+    let options = only_lost().with_allowed([Hazard::VolumeLeftOut]);
+    let refusal = shop.client().start_deployment_restore(&name("shop"), &options).await;
+    let refusal = format!("{:?}", refusal.unwrap_err());
+    assert!(refusal.contains(&format!("`jaco node remove {node} --force`")), "{refusal}");
+}
