@@ -20,6 +20,7 @@ const MANUAL_LIFETIME: Duration = Duration::from_hours(30 * 24);
 #[derive(Debug)]
 struct SeenBackup {
     taken_at: Timestamp,
+    /// Absent if it is on the file server.
     node: Option<NodeName>,
     /// Its volumes with their histories. An empty volume has none.
     volumes: BTreeMap<String, Option<History>>,
@@ -59,7 +60,7 @@ impl BackupLedger {
         });
         let seen = self.seen.entry(backup.id.clone()).or_insert(SeenBackup {
             taken_at: backup.taken_at,
-            node: backup.node.clone(),
+            node: backup.node.clone().filter(|_| !backup.is_on_network),
             volumes: volumes.collect(),
             first_rule: self.rules.len().saturating_sub(1),
             is_manual,

@@ -43,6 +43,12 @@ pub(super) enum Command {
     DeleteVolumeOnHost,
     BackUpCluster,
     RestoreCluster,
+    /// Sends all backups to the file server from now on.
+    BackUpToShare,
+    /// Destroys a host with data, and recovers its volumes as the manual says.
+    LoseHost,
+    /// Does the same with all hosts.
+    LoseAllHosts,
     SkipHours,
     SkipWeek,
 }
@@ -72,6 +78,8 @@ const FEATURES: &[&[(Command, u32)]] = &[
     &[(Command::SwitchOff, 4), (Command::DestroyDisk, 4), (Command::RemoveNodeByForce, 2)],
     &[(Command::Stop, 2), (Command::DeleteVolumeOnHost, 4)],
     &[(Command::BackUpCluster, 2), (Command::RestoreCluster, 2)],
+    &[(Command::BackUp, 3), (Command::LoseHost, 3), (Command::Repair, 3)],
+    &[(Command::BackUpToShare, 4), (Command::BackUp, 3), (Command::LoseAllHosts, 3)],
     &[(Command::SkipHours, 3)],
     &[(Command::SkipWeek, 2)],
 ];

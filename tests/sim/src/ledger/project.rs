@@ -96,6 +96,10 @@ impl Project {
         }
     }
 
+    pub(super) const fn is_pinned(&self) -> bool {
+        self.pinned_to.is_some()
+    }
+
     /// Lists the keys of the volumes with their protection.
     pub(super) fn list_volumes(&self) -> Vec<(&'static str, Protection)> {
         let is_declared = [true, self.has_wal, self.has_uploads];

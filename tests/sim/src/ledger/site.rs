@@ -11,6 +11,7 @@ use std::{
 use jaco_api::model::{COPIES_VOLUME_PREFIX, NodeName, NodeStatus, Timestamp, VolumeCopy};
 use jaco_client::Client;
 use jaco_engine::{
+    node::MountTable,
     raft::voters::voters_of,
     state::State,
     testing::{
@@ -29,6 +30,8 @@ pub struct Site {
     pub cluster: Cluster,
     streams: Streams,
     volumes: PathBuf,
+    /// A directory on a file server, which all hosts mount.
+    share: PathBuf,
     began: Instant,
     /// The time by which all clocks were set forward.
     skipped: Duration,
@@ -43,17 +46,21 @@ impl Site {
         let hosts = if seed.is_multiple_of(4) { 4 } else { 3 };
         let streams = Streams::default();
         let volumes = root.join("volumes");
+        let share = root.canonicalize().expect("the root exists").join("share");
+        let mount = format!("1 0 0:1 / {} rw - nfs4 nas:/backups rw", share.display());
 
         let mut cluster = Cluster::new(root, seed);
         for at in 0..hosts {
             cluster.add_host();
             cluster.set_peers(at, streams.peers_of(&host_name(at)));
+            cluster.set_mounts(at, MountTable::from_mountinfo(&mount));
             cluster.host(at).engine().keep_volumes_in(&volumes.join(at.to_string()));
         }
         let cluster = cluster.with_members(hosts).await;
 
         let skipped = Duration::ZERO;
-        let site = Self { cluster, streams, volumes, began, skipped, blank: BTreeSet::new() };
+        let blank = BTreeSet::new();
+        let site = Self { cluster, streams, volumes, share, began, skipped, blank };
         site.connect();
         site
     }
@@ -136,6 +143,11 @@ impl Site {
     /// Returns the directory with the volumes of all hosts.
     pub(super) fn locate_all(&self) -> &Path {
         &self.volumes
+    }
+
+    /// Returns the directory on the file server, which outlives all hosts.
+    pub fn locate_share(&self) -> &str {
+        self.share.to_str().expect("the scratch directory is UTF-8")
     }
 
     /// Returns the directory with the volumes of a host.

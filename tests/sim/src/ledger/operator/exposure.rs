@@ -1,9 +1,9 @@
-//! Checks that the loss of a node would cost no more than the cluster says.
+//! Checks after each command that the loss of hosts would cost no more than the cluster says.
 //!
-//! The nodes need not be destroyed for that: the files and the repositories on the other hosts are
-//! all that would be left.
+//! No host is destroyed for that: the files on the other hosts and on the file server are all that
+//! would be left.
 
-use jaco_api::model::{NodeName, VolumeBackup, VolumeExposure};
+use jaco_api::model::{NodeName, RecoveryPoint, VolumeBackup, VolumeRef};
 
 use super::{Checked, Operator};
 use crate::{
@@ -11,55 +11,92 @@ use crate::{
     ledger::files::{self, Write},
 };
 
+/// The hosts that are lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Disaster {
+    OwnNode,
+    AllNodes,
+}
+
+/// A write that survives a disaster, according to the exposure of its volume.
+#[derive(Debug)]
+pub(super) struct Promise {
+    disaster: Disaster,
+    pub(super) volume: VolumeRef,
+    pub(super) node: NodeName,
+    pub(super) point: RecoveryPoint,
+    /// The volume's last write before that point.
+    pub(super) write: Write,
+}
+
+impl Promise {
+    pub(super) fn into_violation(self, finding: &str) -> Violation {
+        let Self { disaster, volume, node, point, write } = self;
+        let id = volume.id;
+        Violation {
+            invariant: "the loss of hosts costs no more than the exposure says",
+            what: format!("{write:?} of {id} on {node} {finding}, despite {disaster:?}: {point:?}"),
+        }
+    }
+}
+
 impl Operator {
+    /// Returns whether the exposure is up to date. The cluster needs some seconds to notice a fault.
+    pub(super) fn is_exposure_current(&self) -> bool {
+        self.site.is_whole() && self.site.state().transfers().all(|transfer| transfer.has_ended())
+    }
+
+    pub(super) fn list_promises(&self, disaster: Disaster) -> Vec<Promise> {
+        let mut promises = Vec::new();
+        for exposure in self.site.state().assess_volumes() {
+            let loss = match disaster {
+                Disaster::OwnNode => exposure.if_node_lost,
+                Disaster::AllNodes => exposure.if_all_lost,
+            };
+            let Some(point) = loss.recovery_point().cloned() else { continue };
+            let Some(node) = exposure.node else { continue };
+
+            let volume = exposure.volume;
+            let live = files::read(&self.site.locate_volume(&node, &volume.name));
+            let last = live.into_iter().rfind(|write| self.writes.is_older(*write, point.taken_at));
+            promises.extend(last.map(|write| Promise { disaster, volume, node, point, write }));
+        }
+        promises
+    }
+
     pub(super) fn check_exposure(&self, backups: &[VolumeBackup]) -> Checked<()> {
-        // The cluster needs some seconds to notice a fault.
-        let state = self.site.state();
-        if !self.site.is_whole() || state.transfers().any(|transfer| !transfer.has_ended()) {
+        if !self.is_exposure_current() {
             return Ok(());
         }
 
-        for exposure in state.assess_volumes() {
-            let Some(node) = &exposure.node else { continue };
-            let Some(point) = exposure.if_node_lost.recovery_point() else { continue };
-            let live = files::read(&self.site.locate_volume(node, &exposure.volume.name));
-            let owed = live.iter().rfind(|write| self.writes.is_older(**write, point.taken_at));
-
-            if let Some(owed) = owed
-                && !self.survives(*owed, &exposure, node, backups)
-            {
-                let id = &exposure.volume.id;
-                return Err(Violation {
-                    invariant: "the loss of a node costs no more than its exposure says",
-                    what: format!("only {node} has {owed:?} of {id}, despite {point:?}"),
-                });
-            }
+        let disasters = [Disaster::OwnNode, Disaster::AllNodes].into_iter();
+        let mut promises = disasters.flat_map(|disaster| self.list_promises(disaster));
+        match promises.find(|promise| !self.would_survive(promise, backups)) {
+            Some(broken) => Err(broken.into_violation("is in no copy or backup that survives")),
+            None => Ok(()),
         }
-        Ok(())
     }
 
-    /// Returns whether a standing copy or a backup on another node has a write of a volume.
-    fn survives(
-        &self,
-        write: Write,
-        exposure: &VolumeExposure,
-        own: &NodeName,
-        backups: &[VolumeBackup],
-    ) -> bool {
-        let volume = &exposure.volume;
-        let state = self.site.state();
-        let mut copies = state.copies().filter(|copy| copy.node != *own);
-        let is_copied = copies.any(|copy| {
-            files::read(&self.site.locate_in_copy(copy, &volume.name)).contains(&write)
-        });
+    /// Returns whether a standing copy or a backup that the disaster leaves has the promised write.
+    fn would_survive(&self, promise: &Promise, backups: &[VolumeBackup]) -> bool {
+        let Promise { disaster, volume, write, .. } = promise;
+        let is_spared = |node: &NodeName| *disaster == Disaster::OwnNode && *node != promise.node;
 
-        let is_backed_up =
-            backups.iter().filter(|backup| backup.node.as_ref() != Some(own)).any(|backup| {
-                // A volume that a node finds again is called after its name in the engine.
-                let stored = backup.find_volume(&volume.id).or(backup.find_volume(&volume.name));
-                let last = stored.and_then(|own| Write::from_size(own.bytes));
-                last.is_some_and(|last| self.writes.descends_from(last, write))
-            });
+        let state = self.site.state();
+        let mut copies = state.copies().filter(|copy| is_spared(&copy.node));
+        let is_copied = copies
+            .any(|copy| files::read(&self.site.locate_in_copy(copy, &volume.name)).contains(write));
+
+        let mut left = backups.iter().filter(|backup| {
+            backup.repository.starts_with(self.site.locate_share())
+                || backup.node.as_ref().is_some_and(is_spared)
+        });
+        let is_backed_up = left.any(|backup| {
+            // A volume that a node finds again is called after its name in the engine.
+            let stored = backup.find_volume(&volume.id).or(backup.find_volume(&volume.name));
+            let last = stored.and_then(|own| Write::from_size(own.bytes));
+            last.is_some_and(|last| self.writes.descends_from(last, *write))
+        });
         is_copied || is_backed_up
     }
 }

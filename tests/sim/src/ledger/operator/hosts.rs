@@ -16,7 +16,7 @@ const MIN_NODES_FOR_OUTAGE: usize = 3;
 
 impl Operator {
     /// Chooses a node of a cluster that can do without one. Nodes with data are more likely.
-    fn choose_dispensable(&mut self) -> Option<NodeName> {
+    pub(super) fn choose_dispensable(&mut self) -> Option<NodeName> {
         let state = self.site.state();
         if !self.site.is_whole() || state.nodes().count() < MIN_NODES_FOR_OUTAGE {
             return None;
@@ -52,12 +52,17 @@ impl Operator {
     pub(super) async fn switch_off(&mut self) -> Checked {
         let Some(node) = self.choose_dispensable() else { return Ok(Attempt::Skipped) };
 
+        self.cut_power(&node).await?;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn cut_power(&mut self, node: &NodeName) -> Checked<()> {
         self.note(format_args!("{node} loses power"));
         self.faults += 1;
-        self.site.switch_off(self.site.find_host(&node)).await;
-        self.wait_until(|own| own.site.state().is_down(&node)).await?;
+        self.site.switch_off(self.site.find_host(node)).await;
+        self.wait_until(|own| own.site.state().is_down(node)).await?;
         self.allow_failovers().await;
-        Ok(Attempt::Made)
+        Ok(())
     }
 
     pub(super) async fn destroy_disk(&mut self) -> Checked {
@@ -65,6 +70,11 @@ impl Operator {
             return Ok(Attempt::Skipped);
         };
 
+        self.destroy_disk_of(at).await;
+        Ok(Attempt::Made)
+    }
+
+    pub(super) async fn destroy_disk_of(&mut self, at: usize) {
         self.note(format_args!("{} loses its disk", host_name(at)));
         let directory = self.site.locate_host(at);
         let lost = files::collect(&directory);
@@ -72,7 +82,6 @@ impl Operator {
 
         self.backups.release_node(&host_name(at));
         self.note_destroyed(&lost);
-        Ok(Attempt::Made)
     }
 
     /// Claims the standing copies of the volumes whose newest writes a fault has destroyed.
@@ -256,6 +265,11 @@ impl Operator {
             self.join(at).await?;
         }
         self.wait_until(|own| own.site.is_whole()).await?;
+
+        // The restored state may be from before the target was set.
+        if self.uses_share {
+            self.set_share_as_target().await;
+        }
         Ok(Attempt::Made)
     }
 }

@@ -2,6 +2,7 @@
 
 mod applications;
 mod deployments;
+mod disasters;
 mod exposure;
 mod hosts;
 mod recovery;
@@ -58,6 +59,8 @@ pub(super) struct Operator {
     transfers: Vec<OpenTransfer>,
     /// True once a manifest has asked for automatic failover.
     may_fail_over: bool,
+    /// True once the backups go to the file server.
+    uses_share: bool,
     cluster_backup: Option<ClusterBackup>,
     /// The number of faults so far, which tells whether one has disturbed a transfer.
     faults: u32,
@@ -80,6 +83,7 @@ impl Operator {
             backups: BackupLedger::default(),
             transfers: Vec::new(),
             may_fail_over: false,
+            uses_share: false,
             cluster_backup: None,
             faults: 0,
         }
@@ -174,6 +178,9 @@ impl Operator {
             Command::DeleteVolumeOnHost => self.delete_volume_on_host().await,
             Command::BackUpCluster => Ok(self.back_up_cluster()),
             Command::RestoreCluster => self.restore_cluster().await,
+            Command::BackUpToShare => Ok(self.back_up_to_share().await),
+            Command::LoseHost => self.lose_host().await,
+            Command::LoseAllHosts => self.lose_all_hosts().await,
             Command::SkipHours => {
                 let hours = self.rng.random_range(1..12);
                 self.skip(Duration::from_hours(1), hours).await

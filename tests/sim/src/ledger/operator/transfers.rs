@@ -199,7 +199,7 @@ impl Operator {
         // The ledger cannot tell to which history an empty backup belongs.
         let plan = handle.plan_restore(&options).await;
         let Some(plan) = self.accept(plan) else { return Ok(Attempt::Made) };
-        if plan.backup.iter().flat_map(|backup| &backup.volumes).any(|stored| stored.bytes == 0) {
+        if plan.list_backups().flat_map(|backup| &backup.volumes).any(|stored| stored.bytes == 0) {
             return Ok(Attempt::Made);
         }
 
@@ -237,7 +237,7 @@ impl Operator {
             writers.iter().flat_map(|writer| &writer.volumes).map(|(id, _)| id).collect();
 
         let mut installs = BTreeMap::new();
-        let stored = restore.backup.iter().flat_map(|backup| &backup.volumes);
+        let stored = restore.list_backups().flat_map(|backup| &backup.volumes);
         for (volume, stored) in restore.volumes.iter().zip(stored) {
             let is_of_same_writer = find_service(&volume.id) == find_service(named);
             if is_of_same_writer || !written.contains(&&volume.id) {
@@ -318,7 +318,7 @@ impl Operator {
         self.promote(&volume.id).await
     }
 
-    async fn promote(&mut self, volume: &str) -> Checked {
+    pub(super) async fn promote(&mut self, volume: &str) -> Checked {
         self.note(format_args!("promote {volume}"));
         let started =
             self.site.client().volume(volume).start_promotion(&PromoteOptions::new()).await;

@@ -4,6 +4,7 @@ use jaco_api::model::{
     BackupTarget, ExpectedLoss, ProtectionLimit, ProtectionStep, RecoverySource, VolumeExposure,
 };
 use jaco_client::{ErrorCode, MoveOptions, ProtectOptions};
+use jaco_engine::node::MountTable;
 
 use super::*;
 
@@ -33,6 +34,66 @@ async fn a_backup_on_another_node_survives_one_node_but_not_all() {
     assert_eq!((point.taken_at, &point.node), (backup.taken_at, &backup.node));
     assert_eq!(exposure.if_all_lost, ExpectedLoss::Everything);
     assert_eq!(exposure.next_step, Some(ProtectionStep::SetUp));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_directory_on_a_file_server_survives_all_nodes() {
+    let shop = Shop::with(&database(&["data"]), &nightly()).await;
+    let share = shop.site.locate_share();
+
+    for (target, survives) in [(format!("{share}-local"), false), (format!("{share}/jaco"), true)] {
+        shop.client().set_setting("volume_backup_target", &target).await.unwrap();
+        shop.settle().await;
+        let exposure = assess(&shop, "shop/data").await;
+        assert_eq!(exposure.if_all_lost.recovery_point().is_some(), survives, "{target}");
+        assert_eq!(exposure.next_step.is_none(), survives, "{target}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_that_its_node_could_not_restore_says_so() {
+    let mut compose = database(&["data"]);
+    let part = json!({"type": "volume", "source": "data", "target": "/part", "volume": {"subpath": "part"}});
+    let shop = Shop::with(&compose, &json!({})).await;
+    let (at, directory) = shop.locate("shop/data");
+    fs::create_dir(directory.join("part")).unwrap();
+    compose["services"]["db"]["volumes"] = json!(["data:/data", part]);
+    shop.apply(&compose, &json!({})).await;
+    let read_warning =
+        || shop.site.state().backup_status("jaco_shop_data").unwrap().warning.clone();
+
+    let node = shop.back_up("shop/data").await.node.unwrap();
+    assert_eq!(read_warning(), None);
+
+    for host in [at, shop.site.find_host(&node)] {
+        shop.site.cluster.host(host).engine().support_subpaths(false);
+    }
+    shop.back_up("shop/data").await;
+    let warning = read_warning().unwrap();
+    assert!(
+        warning.starts_with("a restore would fail") && warning.contains("Docker 26"),
+        "{warning}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_doctor_finds_volumes_that_are_read_only_for_the_daemon() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let at = shop.locate("shop/data").0;
+    let root = shop.site.locate_host(at).canonicalize().unwrap();
+
+    for (options, failures) in [("rw", 0), ("ro", 1)] {
+        let mount = format!("1 0 8:1 / {} {options} - ext4 /dev/sda1 rw", root.display());
+        shop.site.cluster.stop(at).await;
+        shop.site.cluster.set_mounts(at, MountTable::from_mountinfo(&mount));
+        shop.site.switch_on(at).await;
+        shop.settle().await;
+
+        let client = shop.site.cluster.client(at);
+        let reports = client.diagnose(Some(&host_name(at)), false).await.unwrap();
+        let report = format!("{reports:?}");
+        assert_eq!(report.matches("`ReadWritePaths`").count(), failures, "{report}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
