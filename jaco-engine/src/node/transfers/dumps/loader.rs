@@ -45,18 +45,33 @@ const QUOTED_LINES: u32 = 3;
 /// The directories in which a server writes nothing that it needs later.
 const TRANSIENT_PATHS: [&str; 4] = ["/run", "/tmp", "/var/log", "/var/run"];
 
+/// The name of a container's first process, and the kernel's tables of its sockets.
+const SERVER_FILES: [&str; 4] =
+    ["/proc/1/comm", "/proc/net/tcp", "/proc/net/tcp6", "/proc/net/unix"];
+/// The names of the servers whose images initialize a database with a temporary server.
+const SERVER_NAMES: [&str; 3] = ["postgres", "mariadbd", "mysqld"];
+/// The state of a listening TCP socket.
+const TCP_LISTENING: &str = "0A";
+/// The flags of a listening Unix socket.
+const UNIX_LISTENING: &str = "00010000";
+
 fn name_container(transfer: &str) -> String {
     format!("jaco-load.{transfer}")
 }
 
-/// Returns whether the content of `/proc/net/tcp` has a socket that listens on all addresses. While
-/// an image initializes a database, its server listens at most on the loopback address.
-fn has_open_port(sockets: &str) -> bool {
-    sockets.lines().any(|line| {
-        let fields: Vec<_> = line.split_whitespace().collect();
-        let [_slot, local, _remote, state, ..] = fields[..] else { return false };
-        let address = local.split(':').next().unwrap_or_default();
-        state == "0A" && address.bytes().all(|digit| digit == b'0')
+/// Returns whether a container's server takes clients, by the content of its [`SERVER_FILES`].
+///
+/// While an image initializes a database, its first process is still a script, and its server
+/// listens at most on the loopback address and a Unix socket.
+fn is_serving(status: &str) -> bool {
+    let is_initialized = status.lines().any(|name| SERVER_NAMES.contains(&name));
+    status.lines().any(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [_slot, local, _remote, TCP_LISTENING, ..] => {
+            let address = local.split(':').next().unwrap_or_default();
+            is_initialized || address.bytes().all(|digit| digit == b'0')
+        }
+        [_slot, _references, _protocol, UNIX_LISTENING, ..] => is_initialized,
+        _ => false,
     })
 }
 
@@ -221,7 +236,7 @@ impl NodeTransfers {
         let WritingService { deployment, name, .. } = &job.service;
         let began = Instant::now();
         loop {
-            let sockets = self.read_sockets(container).await;
+            let status = self.read_server_files(container).await;
             if !self.runtime.inspect(container).await?.status.is_alive() {
                 let output = self.read_last_lines(container).await;
                 return Err(TransferError::fail(format!(
@@ -230,8 +245,8 @@ impl NodeTransfers {
                 )));
             }
 
-            match sockets {
-                Some(sockets) if has_open_port(&sockets) => break,
+            match status {
+                Some(status) if is_serving(&status) => break,
                 // Without `cat`, the command must do the waiting.
                 None => return Ok(()),
                 Some(_) if !job.needs_server && began.elapsed() > LISTEN_TIMEOUT => return Ok(()),
@@ -246,9 +261,9 @@ impl NodeTransfers {
         Ok(())
     }
 
-    /// Returns the kernel's table of a container's TCP sockets, if it can be read.
-    async fn read_sockets(&self, container: &str) -> Option<String> {
-        let command = ["cat", "/proc/net/tcp", "/proc/net/tcp6"].map(str::to_owned).into();
+    /// Returns the content of a container's [`SERVER_FILES`], if they can be read.
+    async fn read_server_files(&self, container: &str) -> Option<String> {
+        let command = ["cat"].into_iter().chain(SERVER_FILES).map(str::to_owned).collect();
         let request = Hook { command, ..Hook::default() }.to_exec();
         let Exec { mut output, .. } = self.runtime.exec(container, &request).await.ok()?;
 
@@ -346,7 +361,7 @@ impl NodeTransfers {
 
 #[cfg(test)]
 mod tests {
-    use super::has_open_port;
+    use super::is_serving;
 
     #[test]
     fn only_a_listener_on_all_addresses_is_an_open_port() {
@@ -360,7 +375,21 @@ mod tests {
         ];
 
         for (socket, is_open) in cases {
-            assert_eq!(has_open_port(&format!("{header}{socket}")), is_open, "{socket}");
+            assert_eq!(is_serving(&format!("{header}{socket}")), is_open, "{socket}");
+        }
+    }
+
+    #[test]
+    fn a_database_that_has_replaced_its_entrypoint_may_listen_anywhere() {
+        let cases = [
+            ("   0: 0100007F:1538 00000000:0000 0A 00000000", true),
+            ("ffff8880: 00000002 00000000 00010000 0001 01 7 /run/mysqld/mysqld.sock", true),
+            ("ffff8880: 00000003 00000000 00000000 0001 03 8", false),
+        ];
+
+        for (socket, is_listening) in cases {
+            assert_eq!(is_serving(&format!("postgres\n{socket}")), is_listening, "{socket}");
+            assert!(!is_serving(&format!("docker-entrypoi\n{socket}")), "{socket}");
         }
     }
 }
