@@ -19,6 +19,7 @@ use crate::{
         BLOCK_BYTES, BlockHash, CHUNK_BYTES, CopyRecord, EntryPath, TreeDigest, TreeEntry, append,
     },
     index::{IndexReader, IndexRecord, IndexWriter},
+    rewrites::{FileRewrites, TreeRewrites},
     walk::WalkedEntry,
 };
 
@@ -42,6 +43,8 @@ struct ComparedFile {
     file: File,
     /// The offset of its next chunk.
     offset: u64,
+    /// Its changes since the previous index, if they are known.
+    rewrites: Option<FileRewrites>,
 }
 
 pub(crate) struct TreeDiff {
@@ -53,6 +56,7 @@ pub(crate) struct TreeDiff {
     unsent: Vec<Option<TreeEntry>>,
     reading: Option<ComparedFile>,
     chunk: Vec<u8>,
+    rewrites: TreeRewrites,
     /// The records so far. Absent if only the index is wanted.
     pub(crate) records: Option<Vec<u8>>,
 }
@@ -70,19 +74,23 @@ impl TreeDiff {
             unsent: Vec::new(),
             reading: None,
             chunk: Vec::new(),
+            rewrites: TreeRewrites::default(),
             records: None,
         })
+    }
+
+    /// Reads only the parts of these files that were written since the previous index.
+    pub(crate) fn with_rewrites(self, rewrites: TreeRewrites) -> Self {
+        Self { rewrites, ..self }
     }
 
     /// Handles one entry or one chunk. Returns the digest of the tree when it has replaced the
     /// index.
     pub(crate) fn step(&mut self) -> Result<Option<TreeDigest>> {
-        if let Some(ComparedFile { entry, file, offset }) = self.reading.take() {
-            let offset = self
-                .compare_chunk(&file, offset, entry.size)
-                .map_err(CopyError::at(&entry.path))?;
-            if offset < entry.size {
-                self.reading = Some(ComparedFile { entry, file, offset });
+        if let Some(mut compared) = self.reading.take() {
+            self.advance(&mut compared).map_err(CopyError::at(&compared.entry.path))?;
+            if compared.offset < compared.entry.size {
+                self.reading = Some(compared);
             }
             return Ok(None);
         }
@@ -131,6 +139,12 @@ impl TreeDiff {
             self.old.skip_while(|path| path.is_below(&entry.path))?;
         }
 
+        let mut rewrites = self.rewrites.take(&entry.path);
+        if let Some(rewrites) = &mut rewrites {
+            let indexed = old.as_ref().filter(|_| !is_new);
+            rewrites.note_size(indexed.map_or(0, |old| old.size).min(entry.size));
+        }
+
         self.unsent.truncate(entry.path.depth());
         let unchanged = old.filter(|old| *old == entry);
         if unchanged.is_none() {
@@ -138,12 +152,27 @@ impl TreeDiff {
         }
         self.unsent.push(unchanged);
 
-        self.reading = content.map(|file| ComparedFile { entry: entry.clone(), file, offset: 0 });
+        self.reading =
+            content.map(|file| ComparedFile { entry: entry.clone(), file, offset: 0, rewrites });
         if self.reading.is_some() {
             return self.new.write(&IndexRecord::Entry(entry, stamp));
         }
         // The walk has not opened the file because it is unchanged, so its hashes still apply.
         self.new.copy_entry(entry, stamp, &mut self.old)
+    }
+
+    /// Keeps the hashes of the blocks that are known to be unchanged, and compares the next chunk.
+    fn advance(&mut self, compared: &mut ComparedFile) -> io::Result<()> {
+        if let Some(rewrites) = &compared.rewrites {
+            compared.offset = rewrites.find_next(compared.offset);
+            while let Some(block) = self.old.take_block(compared.offset)? {
+                self.new.write(&IndexRecord::Block(block))?;
+            }
+        }
+
+        compared.offset =
+            self.compare_chunk(&compared.file, compared.offset, compared.entry.size)?;
+        Ok(())
     }
 
     /// Compares the next chunk that is not a hole, and returns its end.

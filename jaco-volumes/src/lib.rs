@@ -13,6 +13,7 @@ mod links;
 mod mirror;
 mod names;
 mod quiet;
+mod rewrites;
 mod source;
 mod space;
 mod walk;

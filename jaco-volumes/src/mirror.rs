@@ -27,6 +27,7 @@ use crate::{
     },
     index,
     inode::Inode,
+    rewrites::TreeRewrites,
     space::require_space,
     walk::{Roots, StampPolicy, TreeWalk},
     worker::Cancellation,
@@ -62,6 +63,8 @@ pub struct Mirror {
     is_complete: bool,
     passes: u32,
     journal_bytes: u64,
+    /// The writes since the last scan; absent if some are unknown.
+    rewrites: Option<TreeRewrites>,
     cancellation: Cancellation,
 }
 
@@ -85,6 +88,7 @@ impl Mirror {
             is_complete,
             passes: 0,
             journal_bytes: 0,
+            rewrites: None,
             cancellation: Cancellation::default(),
         };
 
@@ -194,6 +198,7 @@ impl Mirror {
         write: impl FnOnce(&mut TreeWriter, &dyn Fn() -> Result<()>) -> Result<T>,
     ) -> Result<T> {
         self.set_complete(false)?;
+        self.rewrites = None;
 
         let may_write = || -> Result<()> {
             self.cancellation.check()?;
@@ -277,6 +282,9 @@ impl Mirror {
 
     fn apply_all(&mut self, records: &[CopyRecord<'_>]) -> Result<()> {
         for record in records {
+            if let Some(rewrites) = &mut self.rewrites {
+                rewrites.note(record);
+            }
             self.writer.apply(record)?;
         }
         Ok(())
@@ -349,16 +357,18 @@ impl Mirror {
     }
 
     /// Updates the index from the files.
-    fn scan(&self) -> Result<TreeDigest> {
+    fn scan(&mut self) -> Result<TreeDigest> {
         let index = self.path.join("index");
         index::verify(&index)?;
 
         let roots = list(&self.path.join("data"))?;
         let walk = TreeWalk::new(roots, &self.path).with_index(&index, StampPolicy::Mirror)?;
-        let mut diff = TreeDiff::new(walk, &index)?;
+        let rewrites = self.rewrites.take().unwrap_or_default();
+        let mut diff = TreeDiff::new(walk, &index)?.with_rewrites(rewrites);
         loop {
             self.cancellation.check()?;
             if let Some(digest) = diff.step()? {
+                self.rewrites = Some(TreeRewrites::default());
                 return Ok(digest);
             }
         }

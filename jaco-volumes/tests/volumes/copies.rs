@@ -146,3 +146,52 @@ fn directories_that_become_links_never_lead_outside() {
     });
     assert_eq!(describe(&fixture.path("host")), before);
 }
+
+#[test]
+fn a_mirror_reads_back_only_what_it_has_written() {
+    let fixture = CopyFixture::new();
+    fixture.run("head -c 32M /dev/urandom > table");
+    fixture.copy();
+    fixture.run("echo new | dd of=table bs=1M seek=9 conv=notrunc; echo end >> table");
+
+    let mut ends = fixture.open();
+    pass(&mut ends, PassKind::Preliminary).unwrap();
+    ends.0.capture(Instant::now() + Duration::from_secs(60)).unwrap();
+    let before = known_chunks::count_read_bytes();
+    while let Some(message) = ends.0.next_message().unwrap() {
+        ends.1.receive(&message.bytes).unwrap();
+    }
+
+    let read = known_chunks::count_read_bytes() - before;
+    assert!(read < 2 << 20, "{read}");
+    fixture.assert_same("mirror/data/v");
+}
+
+#[test]
+fn a_large_file_may_change_in_any_way_between_the_passes_of_one_copy() {
+    let changes = [
+        "truncate -s 1000 table",
+        "truncate -s 5000000 table",
+        "truncate -s 2M table",
+        "head -c 1100K /dev/urandom >> table",
+        "echo x | dd of=table bs=1048575 seek=1 conv=notrunc",
+        "dd if=/dev/zero of=table bs=64K seek=31 count=2 conv=notrunc",
+        "rm table; ln -s other table",
+        "rm -f other; ln table other",
+    ];
+
+    let fixture = CopyFixture::in_memory();
+    for first in changes {
+        for second in changes {
+            fixture.run("rm -f table other; head -c 3200K /dev/urandom > table");
+            fixture.copy();
+
+            let mut ends = fixture.open();
+            for (change, kind) in [(first, PassKind::Preliminary), (second, PassKind::Final)] {
+                fixture.run(&format!("[ -L table ] && rm table && touch table; {change}"));
+                pass(&mut ends, kind).unwrap_or_else(|error| panic!("{first}; {second}: {error}"));
+            }
+            assert_eq!(describe(&fixture.path("volume")), describe(&fixture.path("mirror/data/v")));
+        }
+    }
+}
