@@ -148,7 +148,11 @@ pub(super) fn backups(
     compare: fn(&mut Cluster, u8) -> jaco_harness::Result<Samples>,
     rounds: u8,
 ) -> Result<Results> {
-    let peers = install(&[("restic", "restic")])?;
+    install(&[("restic", "restic")])?;
+    // A newer restic than Debian's may come first in `PATH`.
+    let version = jaco_harness::run("restic", &["version"])?;
+    let peers = vec![Vec::from_iter(version.split(' ').take(2)).join(" ")];
+
     let (mut cluster, _) = start_daemons(1)?;
     cluster.form()?;
     Ok(Results { samples: compare(&mut cluster, rounds)?, peers })
