@@ -245,6 +245,10 @@ impl Operator {
             }
         }
 
+        if may_leave_out {
+            installs.extend(restore.emptied.iter().map(|volume| (volume.id.clone(), None)));
+        }
+
         for writer in &writers {
             let ids = || writer.volumes.iter().map(|(id, _)| id);
             if !may_leave_out
