@@ -40,6 +40,7 @@ mod sweep;
 #[cfg(test)]
 mod test_rows;
 mod trash;
+mod vanished;
 mod writers;
 
 use std::{

@@ -109,7 +109,7 @@ impl NodeTransfers {
         let mut swept = None;
         let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
-        let mut copies_checked_at = Instant::now();
+        let mut check_copies_at = Instant::now();
         loop {
             // The first backup must know which volumes cannot be copied.
             let seen = states.newest();
@@ -129,10 +129,10 @@ impl NodeTransfers {
                 self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;
             }
 
-            if copies_checked_at.elapsed() >= COPY_CHECK_INTERVAL {
-                copies_checked_at = Instant::now();
+            if Instant::now() >= check_copies_at {
+                check_copies_at = Instant::now() + COPY_CHECK_INTERVAL;
                 if let Err(error) = self.report_vanished(&self.state()).await {
-                    tracing::debug!(%error, "cannot look for the files of standing copies");
+                    tracing::debug!(%error, "cannot look for the files of copies and backups");
                 }
             }
 
@@ -148,9 +148,12 @@ impl NodeTransfers {
                 continue;
             }
 
-            // An idle node sleeps until the state changes or a backup is due.
+            // An idle node sleeps until the state changes, a backup is due, or it must look for the
+            // backups that it stores.
+            let stores_backups = state.backup_statuses_on(&own.name).next().is_some();
             let limit = match upkeep.next_backup_at {
                 Some(at) => at.since(now).min(MAX_SLEEP_TIME),
+                None if stores_backups => MAX_SLEEP_TIME,
                 None => Duration::MAX,
             };
             if let Ok(Err(_closed)) = timeout(limit, states.changed()).await {

@@ -20,7 +20,7 @@ use super::{
     description::{read_description, write_description},
     error::TransferError,
     files::FileWorker,
-    store::{CACHE_SUFFIX, locate_data_in_copy, name_roots},
+    store::CACHE_SUFFIX,
 };
 use crate::{
     command::{Command, ReportStore},
@@ -229,38 +229,6 @@ fn list_directories(store: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 impl NodeTransfers {
-    /// Reports the standing copies whose files are gone. No container mounts the store, so
-    /// `docker volume prune` may delete it.
-    pub(super) async fn report_vanished(&self, state: &State) -> Result<(), TransferError> {
-        let node = self.api.node.clone();
-        let mut copies: Vec<_> = state.copies().filter(|copy| copy.node == node).collect();
-        copies.retain(|copy| {
-            copy.role == CopyRole::Standing
-                && copy.taken_at.is_some()
-                && !state.is_copy_in_use(copy)
-        });
-        if copies.is_empty() || !state.supports(Feature::Exposure) {
-            return Ok(());
-        }
-
-        // If the engine does not respond, this fails, and no copy counts as gone.
-        let store = self.open_store().await?;
-        let is_gone = |copy: &&VolumeCopy| {
-            let data = locate_data_in_copy(&store, &copy.id);
-            let roots = name_roots(&copy.volumes);
-            roots.iter().any(|root| data.join(root).try_exists().is_ok_and(|exists| !exists))
-        };
-        let vanished: Vec<_> =
-            copies.into_iter().filter(is_gone).map(|copy| copy.id.clone()).collect();
-        if vanished.is_empty() {
-            return Ok(());
-        }
-
-        tracing::warn!(copies = ?vanished, "the files of standing copies are gone");
-        let report = ReportStore { node, deleted: Vec::new(), found: Vec::new(), vanished };
-        self.submit(Command::ReportStore(report)).await
-    }
-
     /// Deletes the directories that have a tombstone, and reports those that the state does not
     /// know. Returns false if something is left to do.
     pub(super) async fn sweep(&self, now: Timestamp) -> Result<bool, TransferError> {
@@ -269,8 +237,7 @@ impl NodeTransfers {
         let tombstones: Vec<_> =
             self.state().tombstones_on(&node).map(|row| row.directory.clone()).collect();
 
-        let mut report =
-            ReportStore { node, deleted: tombstones, found: Vec::new(), vanished: Vec::new() };
+        let mut report = ReportStore { deleted: tombstones, ..ReportStore::new(node) };
         let mut is_done = true;
         if let Some(store) = self.find_store().await? {
             self.remove_abandoned_loaders().await?;

@@ -6,7 +6,7 @@ use jaco_model::model::{
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
-use crate::state::{BackupPlace, State, VolumeRecord};
+use crate::state::{BackupPlace, State, VolumeRecord, find_coverage};
 
 /// Plans the backup of a volume on its node. Unless it is a dump, it includes the volumes that must
 /// be of one instant with it.
@@ -95,7 +95,9 @@ fn find_next_time(
         return find_first_time(state, volume, own, now);
     };
 
-    if status.error.is_none() && has_better_place(state, record, status, own, now) {
+    // The newest backup has vanished or is damaged.
+    let is_gone = status.taken_at.is_some() && find_coverage(status).is_none();
+    if status.error.is_none() && (is_gone || has_better_place(state, record, status, own, now)) {
         return Some(now);
     }
 

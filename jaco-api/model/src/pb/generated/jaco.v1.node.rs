@@ -6798,6 +6798,9 @@ pub struct ReportStore {
     /// The ids of the standing copies whose files are gone.
     #[prost(string, repeated, tag = "4")]
     pub vanished: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The paths of the repositories on the node's own disk whose backups are gone.
+    #[prost(string, repeated, tag = "5")]
+    pub vanished_repositories: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Stops and removes a one-off task.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

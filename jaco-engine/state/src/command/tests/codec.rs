@@ -221,6 +221,7 @@ fn commands() -> Vec<Command> {
         }),
         Command::ReportStore(crate::command::ReportStore {
             vanished: vec!["c2".to_owned()],
+            vanished_repositories: vec!["/backups/shop".to_owned()],
             node: name("node-1"),
             deleted: vec!["c".into()],
             found: vec![jaco_model::model::VolumeCopy::new(

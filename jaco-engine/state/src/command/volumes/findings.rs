@@ -2,7 +2,7 @@
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{AuditType, Lineage, NodeId, NodeName, VolumeCopy, VolumeRef},
+    model::{AuditType, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy, VolumeRef},
     pb,
 };
 
@@ -48,6 +48,8 @@ pub struct ReportStore {
     pub found: Vec<VolumeCopy>,
     /// The ids of the standing copies whose files are gone.
     pub vanished: Vec<String>,
+    /// The paths of the repositories on its own disk whose backups are gone.
+    pub vanished_repositories: Vec<String>,
 }
 
 impl ExamineVolumes {
@@ -113,6 +115,18 @@ fn resume_if_returned(tx: &mut Transaction<'_>, record: VolumeRecord) {
 }
 
 impl ReportStore {
+    /// Creates a report of nothing.
+    #[must_use]
+    pub const fn new(node: NodeName) -> Self {
+        Self {
+            node,
+            deleted: Vec::new(),
+            found: Vec::new(),
+            vanished: Vec::new(),
+            vanished_repositories: Vec::new(),
+        }
+    }
+
     pub(in crate::command) fn apply(&self, tx: &mut Transaction<'_>) -> Result<Outcome, Rejection> {
         for directory in &self.deleted {
             tx.remove_tombstone(&self.node, directory);
@@ -141,7 +155,25 @@ impl ReportStore {
         for id in &self.vanished {
             self.forget_vanished(tx, id);
         }
+        self.discount_vanished_backups(tx);
         Ok(Outcome::Done)
+    }
+
+    /// Stops counting the vanished backups as protection. They stay on record, so that a restore
+    /// does not silently take an older one while their disk is only unmounted.
+    fn discount_vanished_backups(&self, tx: &mut Transaction<'_>) {
+        let state = tx.view().clone();
+        let vanished = state
+            .backup_statuses_on(&self.node)
+            .filter(|status| self.vanished_repositories.contains(&status.repository));
+
+        for VolumeBackupStatus { volume, repository, .. } in vanished {
+            tx.update_backup_status(volume, |status| {
+                status.coverage = None;
+                status.warning =
+                    Some(format!("its backups in {}:{repository} are gone", self.node));
+            });
+        }
     }
 
     /// Forgets a copy without a tombstone, so that whatever is left of it is found again.
@@ -198,6 +230,7 @@ impl Row for ReportStore {
             deleted: self.deleted.clone(),
             found: self.found.iter().map(Row::write).collect(),
             vanished: self.vanished.clone(),
+            vanished_repositories: self.vanished_repositories.clone(),
         }
     }
     fn read(m: pb::ReportStore) -> Result<Self, InvalidMessage> {
@@ -205,6 +238,7 @@ impl Row for ReportStore {
             node: parse("node", &m.node)?,
             deleted: m.deleted,
             vanished: m.vanished,
+            vanished_repositories: m.vanished_repositories,
             found: m.found.into_iter().map(Row::read).collect::<Result<_, _>>()?,
         })
     }

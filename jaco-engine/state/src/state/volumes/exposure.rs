@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::model::{
-    BackupCoverage, BackupTarget, CopyRole, ExpectedLoss, Lineage, ProtectionLimit, ProtectionStep,
-    RecoveryPoint, RecoverySource, VolumeBackupStatus, VolumeExposure, VolumeKind, VolumeRef,
+    BackupCoverage, BackupTarget, CopyRole, ExpectedLoss, Lineage, NodeName, ProtectionLimit,
+    ProtectionStep, RecoveryPoint, RecoverySource, VolumeBackupStatus, VolumeExposure, VolumeKind,
+    VolumeRef,
 };
 
 use super::{StorageCondition, VolumeRecord};
@@ -126,6 +127,17 @@ impl State {
             points.push(RecoveryPoint::new(source, coverage.taken_at, node));
         }
         points
+    }
+
+    /// Lists the volumes whose protection depends on a backup on a node's own disk.
+    pub fn backup_statuses_on<'a>(
+        &'a self,
+        node: &'a NodeName,
+    ) -> impl Iterator<Item = &'a VolumeBackupStatus> {
+        self.backup_statuses().filter(move |status| {
+            let is_located = !status.repository.is_empty();
+            is_located && status.coverage.is_some() && status.find_storing_node() == Some(node)
+        })
     }
 
     /// Returns the place of a volume's newest backup.

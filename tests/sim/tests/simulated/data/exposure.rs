@@ -208,6 +208,32 @@ async fn a_standing_copy_whose_files_are_deleted_is_taken_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn backups_that_are_deleted_on_their_node_do_not_count() {
+    let shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let backup = shop.back_up("shop/data").await;
+    fs::remove_dir_all(&backup.repository).unwrap();
+
+    let node = backup.node.unwrap();
+    shop.wait_until("the report", |state| state.backup_statuses_on(&node).count() == 0).await;
+    let loss = assess(&shop, "shop/data").await.if_node_lost;
+    assert_ne!(loss.recovery_point().map(|point| point.source), Some(RecoverySource::Backup));
+    let gaps = list_gaps(&shop).await;
+    assert!(gaps[0].ends_with(&format!("{} are gone", backup.repository)), "{gaps:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn scheduled_backups_that_are_deleted_on_their_node_are_taken_again() {
+    let shop = Shop::with(&database(&["data"]), &nightly()).await;
+    let first = shop.list_backups("shop/data").await.pop().unwrap();
+    fs::remove_dir_all(&first.repository).unwrap();
+
+    let is_repeated = |state: &State| state.backup_status("jaco_shop_data").unwrap().count > 1;
+    shop.wait_until("another backup", is_repeated).await;
+    assert_eq!(shop.list_backups("shop/data").await.len(), 1);
+    assert_eq!(list_gaps(&shop).await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_call_schedules_all_backups_unless_the_target_does_not_work() {
     let shop = Shop::with(&database(&["data"]), &json!({})).await;
     let directory = tempfile::tempdir().unwrap();
