@@ -15,6 +15,7 @@ use super::{
     images::NodeImageCleaner,
     ingress::served::NodeIngress,
     metrics::counters::NodeCounters,
+    mounts::MountReader,
     network::{dns_zone::Naming, doctor::ManagedNetwork, mesh::Mesh, mesh_api::MeshController},
     sockets::NodeSockets,
     status::readiness::Readiness,
@@ -23,7 +24,6 @@ use crate::{
     clock::Clock,
     contents::ContentStore,
     control::AcmeOptions,
-    mount_table::MountTable,
     raft::{GrpcTransport, PeerTransport, RaftTiming},
 };
 
@@ -37,9 +37,6 @@ pub struct IngressOptions {
     /// Limits for clients, and the proxies whose headers are trusted.
     pub limits: Limits,
 }
-
-/// Reads the current mounts of the host.
-pub(crate) type MountReader = Arc<dyn Fn() -> MountTable + Send + Sync>;
 
 /// The dependencies of a node. All of them can be replaced.
 pub(crate) struct NodeDependencies {

@@ -21,6 +21,7 @@ mod ingress;
 mod membership;
 mod metrics;
 mod monitoring;
+mod mounts;
 mod network;
 mod optional;
 mod parts;

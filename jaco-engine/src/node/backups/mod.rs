@@ -39,7 +39,7 @@ pub(super) use self::{
     target::{OpenTarget, StoreUser},
 };
 use self::{directory::DirectoryTarget, error::TargetError};
-use super::dependencies::MountReader;
+use super::mounts::MountReader;
 use crate::{
     backup::schedule::{file_name, outdated_files},
     control::TakeBackup,

@@ -21,7 +21,7 @@ use jaco_runtime::{
 use tokio::{sync::watch, time::Instant};
 
 use super::mesh::Mesh;
-use crate::{mount_table::PathRestriction, node::dependencies::MountReader, rpc::Doctor};
+use crate::{mount_table::PathRestriction, node::mounts::MountReader, rpc::Doctor};
 
 /// Maximum time for an answer of the container engine.
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,7 +9,7 @@
 //! | decide | [`operation`], [`step`], [`retry`] |
 //! | loop | [`driver`], [`schedule`], [`phase_log`] |
 //! | carry out a step | [`send`], [`recovery`], [`backups`], [`install`], [`retire`] |
-//! | compare the disk with the state | [`marks`], [`sweep`], [`trash`] |
+//! | compare the disk with the state | [`marks`], [`sweep`], [`trash`], [`vanished`] |
 //! | serve other nodes | [`calls`], [`checks`], [`receive`], [`dumps`], [`repositories`] |
 
 mod backups;
