@@ -96,6 +96,8 @@ features! {
         Exposure,
         /// Restores load dumps and combine several backups, and the leader runs drills.
         ApplicationRecovery,
+        /// Standing copies do not queue behind other transfers.
+        IndependentCopies,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

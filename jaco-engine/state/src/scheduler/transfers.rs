@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use jaco_model::model::{
     Availability, CopyRole, DeletionCause, Feature, Node, NodeId, NodeName, NodeStatus, Placement,
-    ServiceDefinition, Timestamp, TransferKind, Volume, VolumeCopy, VolumeRef, VolumeTransfer,
+    ServiceDefinition, Timestamp, TransferKind, TransferPhase, Volume, VolumeCopy, VolumeRef,
+    VolumeTransfer,
 };
 
 use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
@@ -187,37 +188,60 @@ fn list_copied_volumes<'a>(
     })
 }
 
-/// Returns whether the standing copy of a volume must be updated, and no transfer is in the way.
+/// Returns whether the standing copy of a volume must be updated.
 fn is_copy_due(state: &State, name: &str, interval: Duration, now: Timestamp) -> bool {
     let is_recent = |copy: &VolumeCopy| {
-        let delay = if copy.error.is_some() { MAX_RETRY_DELAY.min(interval) } else { interval };
+        let delay = if copy.error.is_some() {
+            MAX_RETRY_DELAY.min(interval)
+        } else if copy.taken_at.is_none() {
+            Duration::ZERO
+        } else if state.find_copy_reader(copy).is_some() {
+            // The update would have to send all the data again, which a short backup is not worth.
+            interval + interval / 2
+        } else {
+            interval
+        };
         now.since(copy.attempted_at) < delay
     };
-    let has_recent_copy = state
+
+    !state
         .copies()
         .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(name).is_some())
-        .any(is_recent);
+        .any(is_recent)
+}
 
-    let is_busy = state
-        .transfers()
-        .filter(|transfer| transfer.is_undecided())
-        .flat_map(VolumeTransfer::all_volumes)
-        .any(|volume| volume.name == name);
-    !has_recent_copy && !is_busy
+/// Returns whether another transfer is in the way of an update of a standing copy.
+pub(super) fn is_copy_blocked(state: &State, update: &VolumeTransfer) -> bool {
+    state.transfers().any(|other| {
+        // A move refuses what would queue behind it, and a backup is about to update the copy.
+        let counts_in_queue = other.kind == TransferKind::Move
+            || (other.phase == TransferPhase::Queued
+                && other.kind.is_backup()
+                && state.find_earlier_transfer(other).is_none());
+        if counts_in_queue || !state.supports(Feature::IndependentCopies) {
+            other.is_undecided() && other.overlaps(update)
+        } else {
+            state.blocks_standing_copy(other, update)
+        }
+    })
 }
 
 /// Returns the update of a standing copy that a node should start now.
 fn plan_standing_copy(state: &State, own: &Node, now: Timestamp) -> Option<VolumeTransfer> {
-    let (name, _) = list_copied_volumes(state, own)
-        .find(|(name, interval)| is_copy_due(state, name, *interval, now))?;
-    let group = state.owned_group(state.live_volume(name, &own.name)?);
-    let to = choose_copy_node(state, &group, own, now).name.clone();
+    let plan = |name: &str| {
+        let group = state.owned_group(state.live_volume(name, &own.name)?);
+        let to = choose_copy_node(state, &group, own, now).name.clone();
+        let seed = format!("{name} {}", state.index());
+        let mut transfer =
+            VolumeTransfer::new(&seed, TransferKind::Copy, group.volumes, own.name.clone(), to);
+        transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
+        Some(transfer)
+    };
 
-    let seed = format!("{name} {}", state.index());
-    let mut transfer =
-        VolumeTransfer::new(&seed, TransferKind::Copy, group.volumes, own.name.clone(), to);
-    transfer.consistency = state.copy_policy(&transfer.volumes).consistency;
-    Some(transfer)
+    list_copied_volumes(state, own)
+        .filter(|(name, interval)| is_copy_due(state, name, *interval, now))
+        .filter_map(|(name, _)| plan(name))
+        .find(|update| !is_copy_blocked(state, update))
 }
 
 /// Returns the reason to delete a copy now, if there is one.

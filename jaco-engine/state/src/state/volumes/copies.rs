@@ -1,7 +1,8 @@
 //! Reads the copies of volumes, and judges what their loss would cost.
 
 use jaco_model::model::{
-    CopyRole, DeletionCause, Feature, NodeId, NodeName, VolumeCopy, VolumeRef,
+    CopyRole, DeletionCause, Feature, NodeId, NodeName, TransferPhase, VolumeCopy, VolumeRef,
+    VolumeTransfer,
 };
 
 use super::VolumeRecord;
@@ -34,6 +35,15 @@ impl State {
         self.transfers().any(|transfer| {
             !transfer.has_ended()
                 && (transfer.copy == copy.id || transfer.source_copy.as_ref() == Some(&copy.id))
+        })
+    }
+
+    /// Returns the transfer that is reading a copy, which cannot be updated meanwhile.
+    pub fn find_copy_reader(&self, copy: &VolumeCopy) -> Option<&VolumeTransfer> {
+        self.transfers().find(|transfer| match transfer.phase {
+            TransferPhase::Archiving => transfer.copy == copy.id,
+            TransferPhase::Copying => transfer.source_copy.as_ref() == Some(&copy.id),
+            _ => false,
         })
     }
 

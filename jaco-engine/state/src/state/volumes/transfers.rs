@@ -5,8 +5,9 @@ use std::sync::Arc;
 use jaco_model::{
     error::{ApiError, ErrorCode},
     model::{
-        DeploymentName, DeploymentPhase, Feature, Intent, Mode, NodeId, NodeName, Replica,
-        ServiceDefinition, TransferKind, TransferPhase, VolumeKind, VolumeRef, VolumeTransfer,
+        CopyConsistency, CopyRole, DeploymentName, DeploymentPhase, Feature, Intent, Mode, NodeId,
+        NodeName, Replica, ServiceDefinition, TransferKind, TransferPhase, VolumeKind, VolumeRef,
+        VolumeTransfer,
     },
 };
 
@@ -274,24 +275,77 @@ impl State {
         )
     }
 
-    /// Returns a transfer for which a queued one must wait. A deployment has one transfer at a time, and a node one outgoing move.
+    /// Returns a transfer for which a queued one must wait.
     pub fn find_earlier_transfer(&self, transfer: &VolumeTransfer) -> Option<&VolumeTransfer> {
-        let conflicts = |other: &&VolumeTransfer| {
-            // A failover cannot wait for the backup of another volume.
-            if transfer.kind == TransferKind::Failover {
-                return transfer.overlaps(other);
-            }
-            let are_moves = [transfer, other].iter().all(|t| t.kind == TransferKind::Move);
-            (are_moves && other.from == transfer.from)
-                || other
-                    .all_volumes()
-                    .any(|a| transfer.all_volumes().any(|b| a.deployment == b.deployment))
-        };
-        let mut others = self.transfers().filter(|other| other.is_undecided()).filter(conflicts);
-        others.find(|other| {
+        let is_ahead = |other: &VolumeTransfer| {
             other.phase != TransferPhase::Queued
                 || (other.started_at, &other.id) < (transfer.started_at, &transfer.id)
+        };
+        self.transfers().find(|other| {
+            other.is_undecided() && is_ahead(other) && self.yields_to(transfer, other)
         })
+    }
+
+    /// Returns whether a transfer waits for another one that is ahead of it. Apart from the urgent
+    /// kinds, a deployment has one transfer at a time, and a node one outgoing move.
+    fn yields_to(&self, transfer: &VolumeTransfer, other: &VolumeTransfer) -> bool {
+        let is_independent = self.supports(Feature::IndependentCopies);
+        if is_independent && transfer.kind == TransferKind::Copy {
+            return self.blocks_standing_copy(other, transfer);
+        }
+
+        let overtakes = other.kind == TransferKind::Copy
+            || (transfer.kind == TransferKind::Restore && other.kind.is_backup());
+        if transfer.kind == TransferKind::Failover || (is_independent && overtakes) {
+            return transfer.overlaps(other);
+        }
+
+        let are_moves = [transfer, other].iter().all(|t| t.kind == TransferKind::Move);
+        (are_moves && other.from == transfer.from)
+            || other
+                .all_volumes()
+                .any(|a| transfer.all_volumes().any(|b| a.deployment == b.deployment))
+    }
+
+    /// Returns whether the update of a standing copy cannot run beside another transfer.
+    pub(crate) fn blocks_standing_copy(
+        &self,
+        other: &VolumeTransfer,
+        update: &VolumeTransfer,
+    ) -> bool {
+        if !other.is_undecided() || !other.overlaps(update) {
+            return false;
+        }
+        if other.kind == TransferKind::Copy {
+            return true;
+        }
+        if other.phase == TransferPhase::Queued {
+            return false;
+        }
+
+        // Stopping the services would end a dump, and spoil the pause of another transfer.
+        let stops_services = update.consistency == CopyConsistency::Stop;
+        let is_written = |volume: &VolumeRef| {
+            other.filled_volumes().iter().any(|filled| filled.name == volume.name)
+        };
+        match other.kind {
+            TransferKind::Dump => stops_services,
+            // A backup updates the standing copy itself, and then only reads it.
+            TransferKind::Backup if other.phase == TransferPhase::Archiving => false,
+            TransferKind::Backup => {
+                let copy = self.copy(&other.copy);
+                stops_services
+                    || other.consistency == CopyConsistency::Stop
+                    || copy.is_some_and(|copy| copy.role == CopyRole::Standing)
+            }
+            TransferKind::Export | TransferKind::Clone
+                if !update.volumes.iter().any(is_written) =>
+            {
+                other.source_copy.is_none()
+                    && (stops_services || other.consistency == CopyConsistency::Stop)
+            }
+            _ => true,
+        }
     }
 }
 

@@ -116,8 +116,16 @@ impl RemoveCopy {
 pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
     let updates_standing_copy =
         matches!(transfer.kind, TransferKind::Move | TransferKind::Copy | TransferKind::Backup);
-    let standing =
-        tx.view().standing_copies(&transfer.volumes).find(|copy| copy.node == transfer.to);
+    // A copy that is being read gets a successor instead of an update.
+    let is_free = |copy: &VolumeCopy| {
+        !tx.view().supports(Feature::IndependentCopies)
+            || tx.view().find_copy_reader(copy).is_none()
+    };
+    let standing = tx
+        .view()
+        .standing_copies(&transfer.volumes)
+        .filter(|copy| copy.node == transfer.to && is_free(copy))
+        .min_by_key(|copy| copy.id != transfer.copy);
     if updates_standing_copy && let Some(standing) = standing {
         transfer.copy = standing.id.clone();
         return;
@@ -155,6 +163,7 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
     own.attempted_at = now;
     own.consistency = transfer.consistency;
     own.error = None;
+    own.reason = None;
     own.fails_over = tx.view().failover_policy(&own).is_some();
     own.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
     let lifetime = if own.volumes.len() > 1 { GROUP_EXPORT_LIFETIME } else { EXPORT_LIFETIME };
@@ -181,7 +190,8 @@ fn supersede(tx: &mut Transaction<'_>, mut older: VolumeCopy, newer: &VolumeCopy
     }
 
     let is_covered = older.volumes.iter().all(|volume| newer.find_volume(&volume.name).is_some());
-    if is_covered || older.taken_at.is_none() {
+    let is_being_read = tx.view().find_copy_reader(&older).is_some();
+    if (is_covered && !is_being_read) || older.taken_at.is_none() {
         return tx.discard_copy(&older.id, DeletionCause::Superseded);
     }
 
@@ -189,7 +199,12 @@ fn supersede(tx: &mut Transaction<'_>, mut older: VolumeCopy, newer: &VolumeCopy
     older.role = CopyRole::Previous;
     older.expires_at = Some(tx.at());
     older.error = None;
-    older.reason = Some("the newer standing copy lacks one of its volumes".to_owned());
+    let reason = if is_covered {
+        "another transfer is still reading it"
+    } else {
+        "the newer standing copy lacks one of its volumes"
+    };
+    older.reason = Some(reason.to_owned());
     tx.put_copy(older);
 }
 
