@@ -14,6 +14,12 @@ use jaco_model::model::Timestamp;
 pub trait Clock: Send + Sync + 'static {
     /// Returns the present time.
     fn now(&self) -> Timestamp;
+    /// Returns a time that never jumps, and that all processes of the host share until it boots.
+    /// By default, this is [`now`](Self::now).
+    fn uptime(&self) -> Duration {
+        Duration::from_millis(self.now().0)
+    }
+
     /// Waits for this time.
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()>;
 }
@@ -23,6 +29,10 @@ pub trait Clock: Send + Sync + 'static {
 impl<C: Clock + ?Sized> Clock for Arc<C> {
     fn now(&self) -> Timestamp {
         (**self).now()
+    }
+
+    fn uptime(&self) -> Duration {
+        (**self).uptime()
     }
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
         (**self).sleep(span)
@@ -36,6 +46,13 @@ pub struct SystemClock;
 impl Clock for SystemClock {
     fn now(&self) -> Timestamp {
         Timestamp::from_system_time(SystemTime::now())
+    }
+
+    /// Includes the time for which the host was suspended.
+    #[cfg(target_os = "linux")]
+    fn uptime(&self) -> Duration {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+        time.try_into().unwrap_or_default()
     }
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(span))

@@ -88,18 +88,30 @@ impl Clock for ManualClock {
 pub struct SimulatedClock {
     start: (Timestamp, Instant),
     offset_ms: Arc<AtomicI64>,
+    drift_permille: Arc<AtomicI64>,
 }
 
 impl SimulatedClock {
     /// Creates a clock that shows `now` and has no offset.
     #[must_use]
     pub fn at(now: Timestamp) -> Self {
-        Self { start: (now, Instant::now()), offset_ms: Arc::default() }
+        Self {
+            start: (now, Instant::now()),
+            offset_ms: Arc::default(),
+            drift_permille: Arc::default(),
+        }
     }
     /// Sets how many milliseconds the clock is ahead. A negative value puts it behind.
     pub fn set_ahead(&self, milliseconds: i64) {
         self.offset_ms.store(milliseconds, Ordering::Relaxed);
     }
+    /// Lets the uptime run faster, or slower if the value is negative. It applies from the start of
+    /// the clock, so set it before the node runs.
+    #[doc(hidden)]
+    pub fn set_drift(&self, permille: i64) {
+        self.drift_permille.store(permille, Ordering::Relaxed);
+    }
+
     /// Returns the time without the offset.
     #[must_use]
     pub fn true_time(&self) -> Timestamp {
@@ -111,6 +123,11 @@ impl Clock for SimulatedClock {
     fn now(&self) -> Timestamp {
         let offset_ms = self.offset_ms.load(Ordering::Relaxed);
         Timestamp(self.true_time().0.saturating_add_signed(offset_ms))
+    }
+
+    fn uptime(&self) -> Duration {
+        let rate = 1_000 + self.drift_permille.load(Ordering::Relaxed);
+        self.start.1.elapsed() * u32::try_from(rate).unwrap_or_default() / 1_000
     }
     fn sleep(&self, span: Duration) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep(span))
