@@ -60,6 +60,7 @@ pub struct Host {
     disk: SimulatedDisk,
     clock: SimulatedClock,
     hangs: watch::Sender<bool>,
+    frozen: watch::Sender<bool>,
     peers: Arc<dyn Peers>,
     mounts: MountTable,
     process: Option<NodeProcess>,
@@ -168,6 +169,7 @@ impl Cluster {
             disk: SimulatedDisk::seeded(self.seed ^ (u64::from(number) << 32)),
             clock: SimulatedClock::at(EPOCH),
             hangs: watch::Sender::new(false),
+            frozen: watch::Sender::new(false),
             peers: Arc::new(NoStreams),
             mounts: MountTable::from_process(),
             process: None,
@@ -230,6 +232,7 @@ impl Cluster {
             engine: host.engine.clone(),
             node_ended: ended.clone(),
             hangs: host.hangs.subscribe(),
+            frozen: host.frozen.subscribe(),
             observer: Arc::clone(&self.observer),
         });
         let disk = host.disk.clone();
@@ -274,6 +277,19 @@ impl Cluster {
         self.network.sever(host.name.as_str());
         host.disk.crash();
         process.node.kill().await;
+    }
+
+    /// Freezes or thaws the node of a host, like `SIGSTOP` and `SIGCONT`. Its timers keep running,
+    /// but it reaches neither its engine, nor the processes of its containers, nor the network.
+    #[doc(hidden)]
+    pub fn set_frozen(&self, at: usize, is_frozen: bool) {
+        let host = &self.hosts[at];
+        host.frozen.send_replace(is_frozen);
+        if is_frozen {
+            self.network.isolate(host.name.as_str());
+        } else {
+            self.network.reconnect(host.name.as_str());
+        }
     }
 
     /// Deletes the data directory of a host. Its node must not run.

@@ -80,6 +80,8 @@ pub(super) struct EngineLink {
     pub(super) node_ended: CancellationToken,
     /// While true, the engine answers no request.
     pub(super) hangs: watch::Receiver<bool>,
+    /// While true, the node cannot do anything on its host.
+    pub(super) frozen: watch::Receiver<bool>,
     pub(super) observer: Arc<dyn EngineChangeObserver>,
 }
 
@@ -92,12 +94,17 @@ impl EngineLink {
         Err(RuntimeError::Unreachable { endpoint: self.host.clone(), source })
     }
 
-    /// Waits while the engine hangs.
+    /// Waits while the engine hangs or the node is frozen.
     async fn wait_until_available(&self) -> Result<(), RuntimeError> {
+        self.wait_while(&self.hangs).await?;
+        self.wait_while(&self.frozen).await
+    }
+
+    async fn wait_while(&self, fault: &watch::Receiver<bool>) -> Result<(), RuntimeError> {
         self.check_alive()?;
-        let mut hangs = self.hangs.clone();
-        let answers = hangs.wait_for(|hangs| !hangs);
-        let _ = self.node_ended.run_until_cancelled(answers).await;
+        let mut fault = fault.clone();
+        let end = fault.wait_for(|is_present| !is_present);
+        let _ = self.node_ended.run_until_cancelled(end).await;
         self.check_alive()
     }
 
@@ -244,6 +251,16 @@ impl ContainerRuntime for EngineLink {
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
         self.query(self.engine.set_paused(id, is_paused)).await
     }
+    async fn has_processes(&self, id: &str) -> Result<bool, RuntimeError> {
+        self.wait_while(&self.frozen).await?;
+        self.engine.has_processes(id).await
+    }
+
+    async fn kill_processes(&self, id: &str) -> Result<(), RuntimeError> {
+        self.wait_while(&self.frozen).await?;
+        self.engine.kill_processes(id).await
+    }
+
     async fn running_mounts(&self) -> Result<Vec<ContainerMounts>, RuntimeError> {
         self.query(self.engine.running_mounts()).await
     }
@@ -338,6 +355,7 @@ mod tests {
             engine,
             node_ended: CancellationToken::new(),
             hangs: watch::channel(false).1,
+            frozen: watch::channel(false).1,
             observer: Arc::new(NoObserver),
         };
         let report = conformance::run(&link, IMAGE).await;

@@ -75,6 +75,8 @@ macro_rules! for_all_methods {
             async create(request: &ContainerRequest) -> String;
             async start(id: &str) -> ();
             async set_paused(id: &str, is_paused: bool) -> ();
+            async has_processes(id: &str) -> bool;
+            async kill_processes(id: &str) -> ();
             async restore_files(id: &str, files: &[AssignedFile]) -> ();
             async stop(id: &str) -> ();
             async stop_within(id: &str, limit: Duration) -> ();

@@ -245,6 +245,16 @@ pub trait ContainerRuntime: Send + Sync + 'static {
     async fn set_paused(&self, _id: &str, _is_paused: bool) -> Result<(), RuntimeError> {
         Err(RuntimeError::Unsupported { operation: "pause containers" })
     }
+    /// Returns whether this process sees any process of a container. Works while the engine does not respond.
+    async fn has_processes(&self, _id: &str) -> Result<bool, RuntimeError> {
+        Err(RuntimeError::Unsupported { operation: "find the processes of containers" })
+    }
+
+    /// Kills the processes that [`has_processes`](Self::has_processes) sees. Works while the engine does not respond.
+    async fn kill_processes(&self, _id: &str) -> Result<(), RuntimeError> {
+        Err(RuntimeError::Unsupported { operation: "kill the processes of containers" })
+    }
+
     /// Restores the files of a stopped container that were lost from memory, as in a reboot.
     async fn restore_files(&self, id: &str, files: &[AssignedFile]) -> Result<(), RuntimeError> {
         let _ = id;

@@ -8,12 +8,10 @@ use std::{fs, path::Path, pin::pin, time::Duration};
 
 use tokio::{task::spawn_blocking, time::timeout};
 
-use super::{DockerRuntime, counters::find_group, error::EngineResult as _};
+use super::{DockerRuntime, counters::find_group, error::EngineResult as _, processes::ID_LENGTH};
 use crate::container::{ContainerStatus, RuntimeError};
 
 const UNPAUSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A shorter id, or a name, could also occur in another control group.
-const ID_LENGTH: usize = 64;
 
 /// The file that freezes a control group.
 struct FreezerFile {

@@ -23,6 +23,7 @@ mod memory;
 mod mock;
 mod needs;
 mod networks;
+mod processes;
 mod request;
 mod volumes;
 
@@ -371,6 +372,14 @@ impl ContainerRuntime for DockerRuntime {
     async fn create(&self, request: &ContainerRequest) -> Result<String, RuntimeError> {
         self.make_container(request).await
     }
+    async fn has_processes(&self, id: &str) -> Result<bool, RuntimeError> {
+        Ok(!processes::list(id).await?.is_empty())
+    }
+
+    async fn kill_processes(&self, id: &str) -> Result<(), RuntimeError> {
+        processes::kill(id).await
+    }
+
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
         if is_paused {
             self.client().await?.pause_container(id).await.engine(self, "pause")

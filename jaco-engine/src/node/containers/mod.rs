@@ -9,6 +9,7 @@ pub(super) mod contents;
 pub(super) mod dependency_status;
 pub(super) mod documents;
 pub(super) mod draining;
+pub(super) mod engine_memory;
 mod exec;
 pub(super) mod fencing;
 pub(super) mod leftovers;

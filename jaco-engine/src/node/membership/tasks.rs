@@ -29,6 +29,7 @@ use crate::{
             contents::sync_contents,
             dependency_status::sync_dependency_status,
             draining::DrainProbe,
+            engine_memory::RememberingEngine,
             fencing::Fencing,
             leftovers::LeftoverRemoval,
             reports::submit_reports,
@@ -97,11 +98,14 @@ impl MemberTasks {
         let (accepted, accepted_addresses) = watch::channel(None);
         let (ended, end) = watch::channel(None);
         let (reports, reported) = mpsc::channel(REPORT_BUFFER_SIZE);
-        let runtime = Arc::clone(&node.dependencies.runtime);
+        let engine = Arc::new(RememberingEngine::new(
+            Arc::clone(&node.dependencies.runtime),
+            node.data_dir.agent().join("sees-processes"),
+        ));
         let state = membership.state.clone();
         let keyring = membership.keyring.clone();
         let logins = Arc::new(ClusterLogins::new(state, keyring));
-        let mut options = AgentOptions::new(runtime, assigned, reports)
+        let mut options = AgentOptions::new(engine.clone(), assigned, reports)
             .with_credentials(logins.clone())
             .at(node.dependencies.clock.now())
             .keeping(node.data_dir.agent());

@@ -292,6 +292,15 @@ impl ContainerRuntime for FakeRuntime {
         Ok(id)
     }
 
+    async fn has_processes(&self, id: &str) -> Result<bool, RuntimeError> {
+        Ok(self.lock().find_mut(id).is_some_and(|fake| fake.seen.status.is_alive()))
+    }
+
+    async fn kill_processes(&self, id: &str) -> Result<(), RuntimeError> {
+        self.exit(id, 137);
+        Ok(())
+    }
+
     async fn set_paused(&self, id: &str, is_paused: bool) -> Result<(), RuntimeError> {
         let mut world = self.lock();
         world.check_reachable()?;
