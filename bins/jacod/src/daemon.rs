@@ -170,7 +170,8 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         }
     }
     systemd::stopping();
-    let job = successor::find_job().await;
+    let (job, is_host_stopping) =
+        tokio::join!(successor::find_job(), successor::is_host_stopping());
     if job == Some(Job::Restart) {
         tracing::info!("systemd restarts this daemon, so the other nodes will wait for it");
     }
@@ -180,6 +181,10 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         store.close().await;
     }
     match job {
+        _ if is_host_stopping => {
+            tracing::info!("the host shuts down, so the standing copies get the last writes");
+            node.shutdown_with_host().await?;
+        }
         Some(Job::Restart) => node.shutdown_for_restart().await?,
         Some(Job::Stop) | None => node.shutdown().await?,
     }

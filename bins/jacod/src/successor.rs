@@ -27,6 +27,12 @@ pub(crate) async fn find_job() -> Option<Job> {
     job(&listed, unit)
 }
 
+/// Returns whether systemd is shutting the host down or rebooting it.
+pub(crate) async fn is_host_stopping() -> bool {
+    let state = output("systemctl".as_ref(), &["is-system-running"]).await;
+    state.is_some_and(|state| state.trim() == "stopping")
+}
+
 /// Returns the service that a process belongs to, from the list of its control groups.
 fn unit(cgroups: &str) -> Option<&str> {
     let mut last_parts = cgroups.lines().filter_map(|path| path.rsplit('/').next());

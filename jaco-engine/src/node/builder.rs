@@ -13,6 +13,7 @@ use jaco_runtime::ContainerRuntime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use super::watchdog::Watchdog;
 use super::{
     Node,
     config::{NodeConfig, host_name},
@@ -24,6 +25,7 @@ use super::{
     ingress::served::NodeIngress,
     membership::{
         MembershipController,
+        departure::DepartureNotice,
         restart::RestartAnnouncement,
         tls_ports::{HeldPorts, PortReservation},
     },
@@ -434,6 +436,8 @@ impl Builder {
             consensus: None,
             listeners: TaskTracker::new(),
             restart: RestartAnnouncement::default(),
+            departure: DepartureNotice::default(),
+            watchdog: Watchdog::default(),
             stop,
         };
         let supervisor =

@@ -36,6 +36,7 @@ mod tasks;
 pub mod testing;
 mod transfers;
 mod upgrades;
+mod watchdog;
 mod web;
 
 use std::{
@@ -51,6 +52,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 pub use builder::Builder;
 pub use config::{NodeConfig, host_name};
+#[doc(hidden)]
+pub use containers::fence_record::fence_after_failure;
 pub use data_check::check_data;
 pub(crate) use data_dir::DataDirectory;
 pub use dependencies::IngressOptions;
@@ -60,14 +63,18 @@ pub use network::{dns_zone::Naming, mesh::Mesh};
 pub use restore::RestoreError;
 pub use sockets::SocketStore;
 pub use status::readiness::Readiness;
+#[doc(hidden)]
+pub use watchdog::Watchdog;
 pub use web::WebAccess;
 
 use self::{
-    ingress::served::NodeIngress, membership::restart::RestartAnnouncement, metrics::NodeObserver,
+    ingress::served::NodeIngress,
+    membership::{departure::DepartureNotice, restart::RestartAnnouncement},
+    metrics::NodeObserver,
     sockets::NodeSockets,
 };
 pub use crate::mount_table::{MountTable, PathRestriction};
-use crate::rpc::Membership;
+use crate::{rpc::Membership, scheduler::standby::Departure};
 // A builder takes these.
 pub use crate::{control::AcmeOptions, rpc::Peers};
 
@@ -90,6 +97,8 @@ pub struct Node {
     ingress: NodeIngress,
     sockets: NodeSockets,
     restart: RestartAnnouncement,
+    departure: DepartureNotice,
+    watchdog: Watchdog,
     #[cfg(any(test, feature = "testing"))]
     pub(crate) containers: std::sync::Weak<dyn crate::rpc::Containers>,
     _stop_when_dropped: DropGuard,
@@ -218,15 +227,21 @@ impl Node {
         let _ = (&mut self.supervisor).await;
     }
 
+    /// Returns the means to check that the node's main loops run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watchdog(&self) -> Watchdog {
+        self.watchdog.clone()
+    }
+
     /// Finishes the requests of clients, which takes up to 16 seconds, and then stops all parts in reverse order. Containers
-    /// keep running. If this node leads the cluster, another one does so from then on.
+    /// keep running, and their volumes do not fail over meanwhile. Only if the cluster cannot be told that, the writers of
+    /// such volumes stop. If this node leads the cluster, another one does so from then on.
     ///
     /// # Errors
     /// [`StopTimeout`] if a part does not stop in time. It is aborted then.
     pub async fn shutdown(self) -> Result<(), StopTimeout> {
-        self.ingress.shut_down(&self.sockets).await;
-        hand_over(self.membership()).await;
-        self.stop_parts().await
+        self.depart(Departure::Stop).await
     }
 
     /// Works like [`Self::shutdown`], for a node that is started again at once. The other nodes wait for it for a minute,
@@ -235,9 +250,25 @@ impl Node {
     /// # Errors
     /// As [`Self::shutdown`].
     pub async fn shutdown_for_restart(self) -> Result<(), StopTimeout> {
+        self.depart(Departure::Restart).await
+    }
+
+    /// Works like [`Self::shutdown`], for a host that is about to shut down or reboot. It stops the writers of volumes with
+    /// a standing copy, and waits up to a minute until the copies have all their writes.
+    ///
+    /// # Errors
+    /// As [`Self::shutdown`].
+    pub async fn shutdown_with_host(self) -> Result<(), StopTimeout> {
+        self.depart(Departure::Shutdown).await
+    }
+
+    async fn depart(self, departure: Departure) -> Result<(), StopTimeout> {
         self.ingress.shut_down(&self.sockets).await;
+        self.departure.give(departure).await;
         hand_over(self.membership()).await;
-        self.restart.make().await;
+        if departure == Departure::Restart {
+            self.restart.make().await;
+        }
         self.stop_parts().await
     }
 

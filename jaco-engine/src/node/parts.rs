@@ -14,6 +14,7 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tonic::transport::server::Connected;
 
+use super::watchdog::Watchdog;
 use super::{
     config::NodeConfig,
     consensus::Consensus,
@@ -21,6 +22,7 @@ use super::{
     dependencies::NodeDependencies,
     error::NodeError,
     membership::{
+        departure::DepartureNotice,
         restart::RestartAnnouncement,
         tls_ports::{HeldPorts, PortReservation},
     },
@@ -69,6 +71,8 @@ pub(crate) struct NodeParts {
     pub(crate) consensus: Option<Consensus>,
     pub(crate) listeners: TaskTracker,
     pub(crate) restart: RestartAnnouncement,
+    pub(crate) departure: DepartureNotice,
+    pub(crate) watchdog: Watchdog,
     pub(crate) stop: CancellationToken,
 }
 

@@ -86,6 +86,8 @@ impl AssembledNode {
         let ingress = dependencies.node_ingress.clone();
         let sockets = dependencies.sockets.clone();
         let restart = parts.restart.clone();
+        let departure = parts.departure.clone();
+        let watchdog = parts.watchdog.clone();
         let supervisor = tokio::spawn(supervisor.run(requests));
         tracing::info!(node = %name, "node started");
         let guard = stop.clone().drop_guard();
@@ -103,6 +105,8 @@ impl AssembledNode {
             ingress,
             sockets,
             restart,
+            departure,
+            watchdog,
             #[cfg(any(test, feature = "testing"))]
             containers,
             _stop_when_dropped: guard,

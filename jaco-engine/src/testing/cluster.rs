@@ -268,6 +268,18 @@ impl Cluster {
         self.network.sever(self.hosts[at].name.as_str());
     }
 
+    /// Shuts a host down in good order: first its node, and then its containers.
+    #[doc(hidden)]
+    pub async fn shut_down_host(&mut self, at: usize) {
+        let host = &mut self.hosts[at];
+        if let Some(process) = host.process.take() {
+            let _ = process.node.shutdown_with_host().await;
+            process.ended.cancel();
+        }
+        self.network.sever(host.name.as_str());
+        host.engine.stop_engine().reconnect();
+    }
+
     /// Kills the node of a host. Its containers keep running. Writes that its disk has not acknowledged may be
     /// lost.
     pub async fn crash(&mut self, at: usize) {

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, num::NonZeroU32};
 
 use super::{InvalidMessage, millis, parse};
 use crate::{
-    model::{Lineage, Lineages, Span, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer},
+    model::{
+        Lineage, Lineages, Span, StandbyStatus, Timestamp, VolumeCopy, VolumeRef, VolumeTransfer,
+        WriterStatus,
+    },
     pb,
 };
 
@@ -91,6 +94,7 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             further_backups: v.further_backups.into_iter().map(Into::into).collect(),
             emptied: v.emptied.into_iter().map(Into::into).collect(),
             holds_clients: v.holds_clients,
+            is_final: v.is_final,
             warnings: v.warnings,
         }
     }
@@ -138,8 +142,44 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
                 .collect::<Result<_, _>>()?,
             emptied: m.emptied.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             holds_clients: m.holds_clients,
+            is_final: m.is_final,
             warnings: m.warnings,
         })
+    }
+}
+
+impl From<StandbyStatus> for pb::StandbyStatus {
+    fn from(v: StandbyStatus) -> Self {
+        let stopped_at = match v.writers {
+            WriterStatus::Stopped { at, .. } => Some(at.0),
+            _ => None,
+        };
+
+        Self {
+            is_unattended: v.writers == WriterStatus::Unattended,
+            stop_cause: v.writers.stop_cause().map(|cause| cause.to_string()),
+            stopped_at,
+            is_copied: v.writers.is_copied(),
+            fence_delay_ms: v.fence_delay.map(|delay| delay.0),
+            is_suspended: v.is_suspended,
+        }
+    }
+}
+
+impl TryFrom<pb::StandbyStatus> for StandbyStatus {
+    type Error = InvalidMessage;
+    fn try_from(m: pb::StandbyStatus) -> Result<Self, InvalidMessage> {
+        let cause = m.stop_cause.map(|cause| parse("stop_cause", &cause)).transpose()?;
+        let writers = match (cause, m.stopped_at) {
+            (Some(cause), Some(at)) => {
+                WriterStatus::Stopped { cause, at: Timestamp(at), is_copied: m.is_copied }
+            }
+            (Some(cause), None) => WriterStatus::Stopping(cause),
+            (None, _) if m.is_unattended => WriterStatus::Unattended,
+            (None, _) => WriterStatus::Running,
+        };
+
+        Ok(Self { writers, fence_delay: m.fence_delay_ms.map(Span), is_suspended: m.is_suspended })
     }
 }
 
@@ -156,6 +196,7 @@ impl From<VolumeCopy> for pb::VolumeCopy {
             expires_at: millis(v.expires_at),
             error: v.error,
             fails_over: v.fails_over,
+            standby: (v.standby != StandbyStatus::default()).then(|| v.standby.into()),
             deleted_by: v.deleted_by.map(|identity| identity.to_string()),
             reason: v.reason,
             lineages: write_lineages(v.lineages),
@@ -177,6 +218,7 @@ impl TryFrom<pb::VolumeCopy> for VolumeCopy {
             expires_at: m.expires_at.map(Timestamp),
             error: m.error,
             fails_over: m.fails_over,
+            standby: m.standby.unwrap_or_default().try_into()?,
             deleted_by: m.deleted_by.map(|identity| parse("deleted_by", &identity)).transpose()?,
             reason: m.reason,
             lineages: read_lineages(m.lineages)?,

@@ -98,6 +98,8 @@ features! {
         ApplicationRecovery,
         /// Standing copies do not queue behind other transfers.
         IndependentCopies,
+        /// Nodes report when the writers of a standing copy stop, and how late they fence them.
+        StandbyStatus,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

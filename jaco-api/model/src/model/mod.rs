@@ -198,6 +198,7 @@ pub use volumes::path::{
     unnamed_file_path,
 };
 pub use volumes::retention::BackupRetention;
+pub use volumes::standby::{StandbyStatus, StopCause, WriterStatus};
 pub use volumes::transfer::{
     COPIES_VOLUME_PREFIX, CopyRole, DeletionCause, PATH_VOLUME_PREFIX, TransferKind, TransferPhase,
     VolumeCopy, VolumeRef, VolumeTransfer, transferred_volume_name,

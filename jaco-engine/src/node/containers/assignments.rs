@@ -7,11 +7,16 @@ use tokio::{sync::watch, task::JoinSet};
 
 use super::{
     documents::OpenedDocuments, draining::DrainProbe, fencing::Fencing, leftovers::LeftoverStatus,
+    writer_fence::WriterPermission,
 };
 use crate::{
-    assignment::{DrainRequest, DrainingReplicas, fence, fence_jobs, has_clients, project},
+    assignment::{
+        DrainRequest, DrainingReplicas, fence, fence_jobs, has_clients, hold_writers, project,
+    },
     contents::ContentStore,
+    node::watchdog::LoopProbe,
     rpc::Membership,
+    scheduler::standby::Departure,
     state::State,
 };
 
@@ -38,6 +43,12 @@ pub(crate) struct AgentPermission {
     pub(crate) caught_up: watch::Receiver<bool>,
     /// The progress of removing everything that another incarnation of the cluster has left on this host.
     pub(crate) leftovers: watch::Receiver<LeftoverStatus>,
+    /// The limits on the replicas that fail over.
+    pub(crate) writers: watch::Receiver<WriterPermission>,
+    /// Present once the daemon is ending.
+    pub(crate) departure: watch::Receiver<Option<Departure>>,
+    /// Shows the watchdog that assignments are still made.
+    pub(crate) probe: LoopProbe,
 }
 
 impl AgentPermission {
@@ -48,11 +59,16 @@ impl AgentPermission {
 
     /// Waits for another value.
     async fn changed(&mut self) {
-        tokio::select! {
-            Ok(()) = self.caught_up.changed() => {}
-            Ok(()) = self.leftovers.changed() => {}
-            else => std::future::pending().await,
-        }
+        let change = async {
+            tokio::select! {
+                Ok(()) = self.caught_up.changed() => {}
+                Ok(()) = self.leftovers.changed() => {}
+                Ok(()) = self.writers.changed() => {}
+                Ok(()) = self.departure.changed() => {}
+                else => std::future::pending().await,
+            }
+        };
+        self.probe.respond_during(change).await;
     }
 }
 
@@ -80,7 +96,10 @@ pub(crate) async fn sync_assignment(
     loop {
         let newest = state.newest();
         let (caught_up, leftovers) = permission.update();
-        let ready = caught_up && leftovers == LeftoverStatus::Removed;
+        // The agent must not take the writers that a departing daemon stops for failed or completed.
+        let departure = *permission.departure.borrow_and_update();
+        let is_leaving = matches!(departure, Some(Departure::Stop | Departure::Shutdown));
+        let ready = caught_up && leftovers == LeftoverStatus::Removed && !is_leaving;
         fencing.update(&newest, membership.id);
         let mut next =
             documents.project_with(&newest, |d| project(&newest, membership.id, d, ready));
@@ -91,7 +110,10 @@ pub(crate) async fn sync_assignment(
         {
             next = None;
         }
+        let writers = permission.writers.borrow_and_update().clone();
         if let Some(assignment) = next.as_mut() {
+            writers.apply(&newest, membership.id, assignment);
+            hold_writers(&newest, membership.id, !fencing.is_fenced(), assignment);
             if fencing.is_fenced() {
                 delayed.stop_waiting();
                 fence(&newest, assignment);

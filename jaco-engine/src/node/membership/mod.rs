@@ -7,6 +7,7 @@
 
 mod caught_up;
 mod data_keys;
+pub(super) mod departure;
 mod identity;
 mod init;
 mod join;

@@ -18,6 +18,7 @@ use tokio::{
 };
 
 use super::restart::RestartAnnouncement;
+use crate::node::watchdog::LoopProbe;
 use crate::{
     control::{HEARTBEAT, Lease},
     raft::{Member, Peer, PeerAnswer, PeerQuery},
@@ -73,6 +74,7 @@ impl HeartbeatSender {
         mut self,
         load: watch::Receiver<pb::NodeLoad>,
         add_confirmations: impl Fn(pb::NodeLoad) -> pb::NodeLoad,
+        mut probe: LoopProbe,
     ) {
         let _announcing = self.restart.sender_token();
         let mut interval = tokio::time::interval(HEARTBEAT);
@@ -81,7 +83,7 @@ impl HeartbeatSender {
         loop {
             // The leader learns of another address at once.
             tokio::select! {
-                _ = interval.tick() => {}
+                _ = probe.respond_during(interval.tick()) => {}
                 Ok(()) = self.addresses.changed() => {}
                 () = self.restart.planned() => {
                     let load = add_confirmations(load.borrow().clone());

@@ -30,10 +30,12 @@ use crate::{
             dependency_status::sync_dependency_status,
             draining::DrainProbe,
             engine_memory::RememberingEngine,
+            fence_record::FenceRecordFile,
             fencing::Fencing,
             leftovers::LeftoverRemoval,
             reports::submit_reports,
             volumes::{inventory::NodeVolumes, report_volumes},
+            writer_fence::WriterFence,
         },
         dependencies::NodeDependencies,
         error::NodeError,
@@ -156,10 +158,14 @@ impl MemberTasks {
         background.spawn(image_cleaner.run());
         let transfers = Arc::new(NodeTransfers::new(
             open_targets(node, &m()),
+            Arc::clone(&engine),
             agent.volume_files(),
             assignments.subscribe(),
         ));
         background.spawn(Arc::clone(&transfers).run(catching_up.clone()));
+        background.spawn(
+            Arc::clone(&transfers).keep_standby(catching_up.clone(), node.departure.clone()),
+        );
         let volumes = Arc::new(NodeVolumes {
             transfers,
             membership: m(),
@@ -211,7 +217,7 @@ impl MemberTasks {
             end: ended,
             restart: node.restart.clone(),
         };
-        background.spawn(heartbeats.run(load, add_confirmations));
+        background.spawn(heartbeats.run(load, add_confirmations, node.watchdog.register()));
         let sender = Arc::clone(&assignments);
         let contents = Arc::clone(&node.dependencies.contents);
         let serving = Arc::new(node.dependencies.node_ingress.clone());
@@ -219,7 +225,17 @@ impl MemberTasks {
         let runtime = Arc::clone(&node.dependencies.runtime);
         let mark = node.data_dir.return_mark();
         let removal = LeftoverRemoval::new(m(), runtime, catching_up.clone(), mark);
-        let permission = AgentPermission { caught_up: catching_up, leftovers: removal.status() };
+        let record = FenceRecordFile::in_data_dir(node.data_dir.path());
+        let writer_fence =
+            WriterFence::new(m(), Arc::clone(&node.dependencies.clock), engine, record);
+        let permission = AgentPermission {
+            caught_up: catching_up,
+            leftovers: removal.status(),
+            writers: writer_fence.permission(),
+            departure: node.departure.subscribe(),
+            probe: node.watchdog.register(),
+        };
+        background.spawn(writer_fence.run(node.watchdog.register()));
         background.spawn(removal.run());
         background.spawn(sync_assignment(
             m(),

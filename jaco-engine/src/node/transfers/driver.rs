@@ -22,6 +22,7 @@ use crate::{command::TransferEvent, retry::Backoff, state::State, watch::StateWa
 
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(200);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(5);
+const OBSTACLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open transfer in which this node has a part.
 struct OwnTransfer {
@@ -123,7 +124,9 @@ impl TransferDriver {
         let facts = TransferFacts {
             is_receiving: self.node.progress.has_session(&self.id),
             time_in_phase: self.phase_timer.observe(transfer.step, self.started.elapsed()),
-            ..TransferFacts::from_state(&state, transfer, role)
+            ..TransferFacts::from_state(&state, transfer, role, &|outage| {
+                self.node.outages.measure(outage)
+            })
         };
         Some((transfer.clone(), step::next(transfer, role, &facts)))
     }
@@ -141,8 +144,13 @@ impl TransferDriver {
         node.progress.show_obstacle(&self.id, obstacle);
 
         let event = match step {
-            TransferStep::Wait(None) | TransferStep::WaitFor(_) => {
+            TransferStep::Wait(None) => {
                 self.wait_for_change().await;
+                return Ok(());
+            }
+            TransferStep::WaitFor(_) => {
+                // A fence closes without a change of the state.
+                let _ = timeout(OBSTACLE_CHECK_INTERVAL, self.wait_for_change()).await;
                 return Ok(());
             }
             TransferStep::Wait(Some(limit)) => {
@@ -156,6 +164,7 @@ impl TransferDriver {
                 TransferEvent::Begin
             }
             TransferStep::Send(plan) => node.send(transfer, &plan).await?,
+            TransferStep::SendFinal => node.send_final(transfer).await?,
             TransferStep::Extract(plan) => node.extract(transfer, &plan).await?,
             TransferStep::Archive(content) => node.archive(transfer, content).await?,
             TransferStep::AwaitStop => {

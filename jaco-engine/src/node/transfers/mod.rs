@@ -7,7 +7,7 @@
 //! | task | modules |
 //! |---|---|
 //! | decide | [`operation`], [`step`], [`retry`] |
-//! | loop | [`driver`], [`schedule`], [`phase_log`] |
+//! | loop | [`driver`], [`schedule`], [`standby`], [`phase_log`] |
 //! | carry out a step | [`send`], [`recovery`], [`backups`], [`install`], [`retire`] |
 //! | compare the disk with the state | [`marks`], [`sweep`], [`trash`], [`vanished`] |
 //! | serve other nodes | [`calls`], [`checks`], [`receive`], [`dumps`], [`repositories`] |
@@ -23,6 +23,7 @@ mod files;
 mod install;
 mod marks;
 mod operation;
+mod outages;
 mod phase_log;
 mod progress;
 mod receive;
@@ -33,6 +34,7 @@ mod retire;
 mod retry;
 mod schedule;
 mod send;
+mod standby;
 mod step;
 mod store;
 mod streams;
@@ -52,7 +54,7 @@ use jaco_api::model::{Actor, Assignment, DeploymentName, VolumeTransfer};
 use jaco_runtime::{ContainerRuntime, reconcile::VolumeFiles};
 use tokio::sync::watch;
 
-use super::backups::BackupTargets;
+use super::{backups::BackupTargets, containers::engine_memory::RememberingEngine};
 use crate::{
     command::{AdvanceTransfer, Command, Outcome, TransferEvent},
     rpc::{Api, Membership},
@@ -61,6 +63,7 @@ use crate::{
 pub(super) use backups::admit_recipients;
 use error::TransferError;
 pub(super) use files::BlockingStream;
+use outages::OutageTimers;
 use progress::ProgressTable;
 
 /// The transfers and copies of a member.
@@ -68,6 +71,9 @@ pub(crate) struct NodeTransfers {
     api: Arc<Api>,
     membership: Arc<Membership>,
     runtime: Arc<dyn ContainerRuntime>,
+    /// The same engine, with what it last responded.
+    engine: Arc<RememberingEngine>,
+    outages: OutageTimers,
     files: Arc<VolumeFiles>,
     assignments: watch::Receiver<Option<Arc<Assignment>>>,
     targets: BackupTargets,
@@ -82,13 +88,16 @@ pub(crate) struct NodeTransfers {
 impl NodeTransfers {
     pub(crate) fn new(
         targets: BackupTargets,
+        engine: Arc<RememberingEngine>,
         files: Arc<VolumeFiles>,
         assignments: watch::Receiver<Option<Arc<Assignment>>>,
     ) -> Self {
         Self {
             api: Arc::clone(&targets.api),
             membership: Arc::clone(&targets.membership),
-            runtime: Arc::clone(&targets.runtime),
+            runtime: engine.clone(),
+            engine,
+            outages: OutageTimers::new(Arc::clone(&targets.api.clock)),
             files,
             assignments,
             targets,

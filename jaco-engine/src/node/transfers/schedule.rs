@@ -1,13 +1,9 @@
-//! Starts the standing copies, backups and failovers that are due, and deletes the copies that are
-//! no longer wanted.
+//! Starts the standing copies and backups that are due, and deletes the copies that are no longer
+//! wanted.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use jaco_api::model::{Feature, Node, NodeId, Timestamp, VolumeCopy};
+use jaco_api::model::{Feature, Node, Timestamp, VolumeCopy};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::NodeTransfers;
@@ -23,27 +19,6 @@ const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const COPY_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// The longest wait for a scheduled backup, so that a change of the clock is noticed.
 const MAX_SLEEP_TIME: Duration = Duration::from_secs(30);
-
-/// Measures for how long this node has seen others down. The clocks of other nodes must not shorten
-/// the wait for a failover.
-#[derive(Default)]
-struct OutageTimers {
-    /// The first sight of each outage, by its node and its start in the state.
-    first_seen: BTreeMap<(NodeId, Timestamp), Instant>,
-}
-
-impl OutageTimers {
-    fn measure(&mut self, node: &Node) -> Duration {
-        let outage = (node.id, node.condition_since);
-        self.first_seen.entry(outage).or_insert_with(Instant::now).elapsed()
-    }
-
-    fn forget_ended(&mut self, state: &State) {
-        self.first_seen.retain(|(id, since), _| {
-            state.node(*id).is_some_and(|node| node.condition_since == *since)
-        });
-    }
-}
 
 /// The parts of a state whose change calls for another sweep of the store.
 #[derive(PartialEq)]
@@ -105,7 +80,6 @@ impl NodeTransfers {
     /// Runs until the state machine stops, or this node is no longer a member.
     pub(super) async fn keep_copies(self: Arc<Self>) {
         let mut states = self.membership.state.subscribe();
-        let mut outages = OutageTimers::default();
         let mut swept = None;
         let mut trash = TrashUpkeep::default();
         let mut examined = ExaminedVolumes::new();
@@ -120,12 +94,11 @@ impl NodeTransfers {
             let now = self.api.clock.now();
             let Some(own) = state.node(self.membership.id) else { return };
 
-            outages.forget_ended(&state);
-            let upkeep = plan_upkeep(&state, own, now, |node| outages.measure(node));
+            let upkeep = plan_upkeep(&state, own, now);
             if let Some(removal) = upkeep.removal {
                 self.remove_copy(&state, removal).await;
             }
-            for transfer in upkeep.due_transfers {
+            if let Some(transfer) = upkeep.due_transfer {
                 self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;
             }
 
@@ -213,7 +186,7 @@ impl NodeTransfers {
     }
 
     /// Submits a command. The next check repeats it if it is still due.
-    async fn propose(&self, command: Command) {
+    pub(super) async fn propose(&self, command: Command) {
         if let Err(error) = self.submit(command).await {
             tracing::debug!(%error, "cannot start a transfer or remove a copy");
         }

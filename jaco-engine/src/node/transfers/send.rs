@@ -1,7 +1,7 @@
 //! Sends the volumes of a transfer: in advance while their services run, and then the rest of one
 //! instant.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -18,6 +18,7 @@ use super::{
     NodeTransfers,
     error::TransferError,
     files::FileWorker,
+    operation::CopyOrigin,
     progress::ProgressTable,
     step::{LastPass, SendPlan},
     store::name_cache,
@@ -158,7 +159,8 @@ impl NodeTransfers {
         self.check_writers(&transfer.volumes, &plan.origin).await?;
 
         let origin = self.open_origin(&transfer.volumes, &plan.origin).await?;
-        let session = &mut self.open_session(transfer, origin.roots.clone()).await?;
+        let store = self.open_store().await?;
+        let session = &mut self.open_session(transfer, origin.roots.clone(), &store).await?;
         for _ in 0..MAX_PRELIMINARY_PASSES {
             if session.send_pass(PassKind::Preliminary).await? < SMALL_PASS_BYTES {
                 break;
@@ -182,12 +184,50 @@ impl NodeTransfers {
         })
     }
 
+    /// Updates a standing copy whose writers have stopped, even without the engine.
+    pub(super) async fn send_final(
+        &self,
+        transfer: &VolumeTransfer,
+    ) -> Result<TransferEvent, TransferError> {
+        let (roots, store) = if self.is_engine_down(&self.state()) {
+            self.recall_directories(&transfer.volumes)?
+        } else {
+            let origin = CopyOrigin::Volumes(transfer.consistency);
+            (self.open_origin(&transfer.volumes, &origin).await?.roots, self.open_store().await?)
+        };
+        let session = &mut self.open_session(transfer, roots, &store).await?;
+        session.source.is_urgent = true;
+
+        session.send_pass(PassKind::Preliminary).await?;
+        let instant = Instant::now();
+        session.capture(MAX_STOP_TIME).await?;
+
+        // A writer that was released meanwhile may have changed what was captured.
+        let state = self.state();
+        let copy = state.copy(&transfer.copy).filter(|_| state.transfer(&transfer.id).is_some());
+        let is_still = match copy {
+            Some(copy) => self.have_writers_stopped(&state, copy).await?,
+            None => false,
+        };
+        if !is_still {
+            return Err(TransferError::fail("a container has begun to write to the data"));
+        }
+
+        session.send_captured().await?;
+        Ok(TransferEvent::Copied {
+            age: instant.elapsed().into(),
+            pause: Duration::ZERO.into(),
+            bytes: self.progress.sent_bytes(&transfer.id),
+        })
+    }
+
     async fn open_session(
         &self,
         transfer: &VolumeTransfer,
         roots: Roots,
+        store: &Path,
     ) -> Result<CopySession, TransferError> {
-        let cache = self.open_store().await?.join(name_cache(&transfer.copy));
+        let cache = store.join(name_cache(&transfer.copy));
         let source = FileWorker::open(&self.api.node, move |cancellation| {
             Ok(CopySource::open(roots.clone(), &cache)?.with_cancellation(cancellation))
         })

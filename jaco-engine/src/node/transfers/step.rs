@@ -10,15 +10,19 @@ mod tests;
 use std::time::Duration;
 
 use jaco_api::model::{
-    CopyConsistency, FILE_VOLUME_PREFIX, NodeName, TransferPhase, VolumeRef, VolumeTransfer,
-    transferred_volume_name,
+    CopyConsistency, CopyRole, FILE_VOLUME_PREFIX, NodeName, TransferKind, TransferPhase,
+    VolumeCopy, VolumeRef, VolumeTransfer, transferred_volume_name,
 };
 
 use super::{
     error::TransferError,
     operation::{CopyOrigin, RestorePlan, TransferOperation},
 };
-use crate::{command::TransferEvent, state::State};
+use crate::{
+    command::TransferEvent,
+    scheduler::failover::{MeasureOutage, find_takeover_obstacle},
+    state::State,
+};
 
 /// The time for which stopped services wait for the target of a move to install their data.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,15 +78,34 @@ pub(super) struct TransferFacts {
 
 impl TransferFacts {
     /// Returns the facts that follow from the state. The others have their defaults.
-    pub(super) fn from_state(state: &State, transfer: &VolumeTransfer, role: TransferRole) -> Self {
+    pub(super) fn from_state(
+        state: &State,
+        transfer: &VolumeTransfer,
+        role: TransferRole,
+        measure: MeasureOutage<'_>,
+    ) -> Self {
+        let is_peer_down = state.is_down(role.peer(transfer));
+        let await_old_writers = || {
+            let shares_volume = |copy: &&VolumeCopy| {
+                transfer.volumes.iter().any(|volume| copy.find_volume(&volume.name).is_some())
+            };
+            // An incomplete successor of a copy knows nothing about the writers.
+            let copies = state.copies().filter(|copy| copy.role == CopyRole::Standing);
+            let newest = copies.filter(shares_volume).max_by_key(|copy| copy.taken_at)?;
+            find_takeover_obstacle(state, newest, measure)
+        };
+
         let obstacle = match transfer.phase {
-            TransferPhase::Queued => state
-                .find_earlier_transfer(transfer)
-                .map(|earlier| format!("waiting for {} {}", earlier.kind, earlier.id)),
+            TransferPhase::Queued => match state.find_earlier_transfer(transfer) {
+                Some(earlier) => Some(format!("waiting for {} {}", earlier.kind, earlier.id)),
+                None if transfer.kind == TransferKind::Failover => await_old_writers(),
+                None => None,
+            },
             TransferPhase::Ready => state.find_stop_obstacle(transfer),
+            TransferPhase::Stopped if is_peer_down => await_old_writers(),
             _ => None,
         };
-        Self { obstacle, is_peer_down: state.is_down(role.peer(transfer)), ..Self::default() }
+        Self { obstacle, is_peer_down, ..Self::default() }
     }
 }
 
@@ -91,7 +114,7 @@ impl TransferFacts {
 pub(super) enum TransferStep {
     /// Wait for a change of the state, at most for this time.
     Wait(Option<Duration>),
-    /// Wait for a change of the state, and show clients this reason.
+    /// Wait for a change of the state or for a moment, and show clients this reason.
     WaitFor(String),
     /// Report an event that needs no work.
     Report(TransferEvent),
@@ -99,6 +122,8 @@ pub(super) enum TransferStep {
     CheckCopy,
     /// Fill the copy on the target, and report `Copied`.
     Send(SendPlan),
+    /// Fill a standing copy whose writers have stopped, and report `Copied`.
+    SendFinal,
     /// Fill the copy from backups, and report `Extracted`.
     Extract(RestorePlan),
     /// Write a backup, and report `Archived`.
@@ -226,6 +251,9 @@ fn fill_copy(
     operation: &TransferOperation,
     facts: &TransferFacts,
 ) -> Result<TransferStep, TransferError> {
+    if transfer.is_final {
+        return Ok(TransferStep::SendFinal);
+    }
     if let Some(origin) = operation.origin() {
         // Each interruption takes two steps: to `stopped`, and back to `copying`.
         if transfer.step > 2 * MAX_STOPS {
@@ -278,8 +306,10 @@ fn finish_stop(
 ) -> TransferStep {
     match (operation.is_recovery(), role.is_source()) {
         (true, true) => TransferStep::AwaitStop,
-        // A source that is down cannot report, and a recovery does not wait for it.
-        (true, false) if facts.is_peer_down => TransferStep::Report(TransferEvent::Halted),
+        // A source that is down cannot report, and a recovery waits only for its fence.
+        (true, false) if facts.is_peer_down => {
+            wait_for_obstacle(facts, TransferStep::Report(TransferEvent::Halted))
+        }
         // `Send` passes through this phase without returning. The driver therefore sees it only
         // if the last pass has failed or the daemon has restarted.
         (false, true) => TransferStep::Report(TransferEvent::Resume),

@@ -47,6 +47,49 @@ impl NodeTransfers {
         Ok(volumes.into_iter().find(|volume| volume.name == name))
     }
 
+    /// Returns the directories of volumes and of the store, where the engine had them before it
+    /// stopped responding.
+    pub(super) fn recall_directories(
+        &self,
+        volumes: &[VolumeRef],
+    ) -> Result<(Roots, PathBuf), TransferError> {
+        let state = self.state();
+        let known = self.engine.recall_volumes();
+        let find = |location: &str| known.iter().find(|volume| volume.name == location);
+        let locate = |location: &str| {
+            let of_engine =
+                |volume: &EngineVolume| volume.path.clone().or(volume.find_bound_directory());
+            let directory = if location.starts_with('/') {
+                Some(PathBuf::from(location))
+            } else {
+                find(location).and_then(of_engine)
+            };
+            directory.filter(|directory| directory.is_dir()).ok_or_else(|| {
+                TransferError::fail(format!(
+                    "{} cannot find {location} without its engine",
+                    self.api.node
+                ))
+            })
+        };
+
+        let mut roots = Roots::new();
+        for volume in volumes {
+            let location = self.find_location(volume);
+            // A disk that is no longer mounted must not empty the copy.
+            let record = state.volume_record(&volume.name, self.membership.id);
+            if let Some((record, found)) = record.filter(|own| own.is_marked).zip(find(&location))
+                && found.lacks_lineage(&record.data_lineage().id).unwrap_or(true)
+            {
+                return Err(TransferError::fail(format!(
+                    "{} is missing on {}",
+                    volume.id, self.api.node
+                )));
+            }
+            roots.insert(transferred_volume_name(&volume.name), locate(&location)?);
+        }
+        Ok((roots, locate(&self.name_store())?))
+    }
+
     /// Returns the directory of an engine volume or of a host path.
     pub(super) async fn locate(&self, location: &str) -> Result<PathBuf, TransferError> {
         if location.starts_with('/') {

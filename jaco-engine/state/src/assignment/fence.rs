@@ -1,17 +1,35 @@
 //! Marks what a node must stop because other nodes may have declared it lost.
 
-use jaco_model::model::{Assignment, Mode, RestartCondition};
+use jaco_model::model::{Assignment, Intent, Mode, NodeId, RestartCondition};
 
 use crate::state::State;
 
-/// Marks the singletons of an assignment, and the replicas that fail over, to be killed: another node may be about to start them. All other replicas
-/// keep running.
+/// Marks the singletons of an assignment to be killed: another node may be about to start them. All other replicas keep
+/// running.
 pub fn fence(state: &State, assignment: &mut Assignment) {
     for (id, assigned) in &mut assignment.replicas {
-        assigned.fenced = state.replica(id).is_some_and(|replica| {
-            state.service_of_replica(replica).is_some_and(|s| s.schedule.singleton)
-                || state.may_fail_over(replica)
-        });
+        let service = state.replica(id).and_then(|replica| state.service_of_replica(replica));
+        assigned.fenced |= service.is_some_and(|service| service.schedule.singleton);
+    }
+}
+
+/// Keeps the writers of a node from starting while it has promised that their standing copy stays complete. Without a
+/// lease, the node cannot take that back, so it holds only those that fail over.
+pub fn hold_writers(state: &State, node: NodeId, has_lease: bool, assignment: &mut Assignment) {
+    for copy in state.standing_copies_from(node) {
+        let standby = copy.standby;
+        if standby.writers.stop_cause().is_none() || (!has_lease && standby.fence_delay.is_none()) {
+            continue;
+        }
+
+        let writers =
+            state.replicas_on(node).filter(|replica| state.writes_to(replica, &copy.volumes));
+        for replica in writers {
+            let assigned = assignment.replicas.get_mut(&replica.id);
+            if let Some(assigned) = assigned.filter(|own| own.intent == Intent::Run) {
+                assigned.waiting_on.push(format!("the release of its copy on {}", copy.node));
+            }
+        }
     }
 }
 

@@ -38,7 +38,7 @@ pub use certificates::{ServedCertificates, served_certificates};
 pub use compat::*;
 pub use content::Content;
 pub use draining::{DrainRequest, DrainingReplicas, has_clients, is_published};
-pub use fence::{fence, fence_jobs};
+pub use fence::{fence, fence_jobs, hold_writers};
 pub use frontends::{
     FrontendExtras, NodeFrontends, RouteFrontend, ServedFrontends, served_frontends,
 };

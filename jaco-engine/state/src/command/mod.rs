@@ -83,6 +83,7 @@ pub use volumes::removal::VolumeRemoval;
 pub use volumes::transfers::{
     AdvanceTransfer, StartTransfer, TransferEvent,
     copies::{RemoveCopy, role_of_replaced},
+    standby::{ReportStandby, StandbyReport},
 };
 pub use volumes::trash::{PurgeVolumes, RecordTrash};
 
@@ -237,6 +238,8 @@ commands! {
     PurgeVolumes(PurgeVolumes),
     /// Records that an operator has kept, released or deleted a backup.
     RecordBackupChange(RecordBackupChange),
+    /// Changes the standby status of a standing copy.
+    ReportStandby(ReportStandby),
 }
 
 /// The result of applying a command.

@@ -1,31 +1,111 @@
 //! Decides whether services can start on a standing copy, and whether they do so by themselves.
+//!
+//! `docs/design/failover.md` explains why the old and the new writer never overlap.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
-    CopyConsistency, FailoverPolicy, Node, Span, Timestamp, TransferKind, TransferPhase,
-    VolumeCopy, VolumeRef, VolumeTransfer,
+    CopyConsistency, DeploymentPhase, FailoverPolicy, Node, NodeCondition, NodeId, Span, StopCause,
+    Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
-use crate::state::State;
+use crate::state::{DataGroup, State, StorageCondition};
 
 /// The time after which an automatic failover is tried again.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// The time that a node gets to kill a container once its fence has closed.
+const KILL_TIME: Duration = Duration::from_secs(2);
+/// The time for which the last update of a copy must keep failing before older data is used.
+const FINAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns the node that has the volumes of a copy.
-pub fn find_source<'a>(state: &'a State, copy: &VolumeCopy) -> Option<&'a Node> {
-    let volume = state.volume(&copy.volumes.first()?.name)?;
-    state.node(volume.node).map(|node| &**node)
+/// A reason why services cannot use their data. Each node measures its length with its own clock.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outage {
+    /// A node is down, or its engine is, since this time.
+    Node(NodeId, Timestamp),
+    /// The volume with this name has vanished.
+    Volume(String),
 }
 
-/// Returns the longest period of writes that a copy lacks, once its `source` is down and has
-/// stopped its containers.
-pub(crate) fn measure_loss(copy: &VolumeCopy, source: &Node) -> Span {
-    let stopped_at = source.condition_since.after(FENCE_MARGIN);
-    let loss = stopped_at.since(copy.taken_at.unwrap_or_default());
+/// Returns for how long this node has known of an outage.
+pub type MeasureOutage<'a> = &'a dyn Fn(&Outage) -> Duration;
+
+/// Lists all outages.
+#[must_use]
+pub fn list_outages(state: &State) -> BTreeSet<Outage> {
+    let nodes = state.nodes().filter_map(|node| find_outage(state, &[], node));
+    let missing = state
+        .volume_records()
+        .filter(|record| !record.spare && record.condition == StorageCondition::Missing)
+        .map(|record| Outage::Volume(record.volume.name.clone()));
+
+    nodes.chain(missing).collect()
+}
+
+/// Returns the outage that keeps services from volumes of a node.
+#[must_use]
+pub fn find_outage(state: &State, volumes: &[VolumeRef], node: &Node) -> Option<Outage> {
+    if !node.condition.holds_replicas() {
+        return Some(Outage::Node(node.id, node.condition_since));
+    }
+    find_missing(state, volumes).map(|volume| Outage::Volume(volume.name.clone()))
+}
+
+pub(super) fn find_missing<'a>(state: &State, volumes: &'a [VolumeRef]) -> Option<&'a VolumeRef> {
+    volumes.iter().find(|volume| {
+        state
+            .used_volume(&volume.name)
+            .is_some_and(|own| own.condition == StorageCondition::Missing)
+    })
+}
+
+/// Returns the longest period of writes that a copy lacks once its services have stopped.
+pub(crate) fn measure_loss(
+    state: &State,
+    copy: &VolumeCopy,
+    source: &Node,
+    now: Timestamp,
+) -> Span {
+    let stopped_at = match state.writer_status(copy) {
+        WriterStatus::Stopped { is_copied: true, .. } => return Span(0),
+        WriterStatus::Stopped { at, .. } => at,
+        _ if source.condition != NodeCondition::Down => now,
+        _ => {
+            let delay = copy.standby.fence_delay;
+            let fence_time = delay.map_or(FENCE_MARGIN, |delay| allow_for_drift(delay) + KILL_TIME);
+            source.condition_since.after(fence_time)
+        }
+    };
+
     // The result is an upper bound, so it is rounded up.
+    let loss = stopped_at.since(copy.taken_at.unwrap_or_default());
     Span::secs(loss.as_secs() + 1)
+}
+
+/// Returns the longest time that another node's clock may take for a fence delay.
+fn allow_for_drift(delay: Span) -> Duration {
+    delay.to_std() * 10 / 9
+}
+
+/// Describes what a failover to a copy loses.
+fn describe_loss(state: &State, copy: &VolumeCopy, source: &Node, now: Timestamp) -> String {
+    let taken_at = copy.taken_at.unwrap_or_default();
+    let loss = measure_loss(state, copy, source, now);
+    let node = &source.name;
+
+    match state.writer_status(copy) {
+        WriterStatus::Stopped { is_copied: true, .. } => {
+            format!(
+                "its data is from {taken_at}, when it had stopped on {node}: no writes are lost"
+            )
+        }
+        WriterStatus::Unattended => format!(
+            "its data is from {taken_at}: all later writes on {node} are lost, and it may still \
+             run there"
+        ),
+        _ => format!("its data is from {taken_at}: up to {loss} of writes on {node} are lost"),
+    }
 }
 
 /// Plans the failover to a standing copy. The node of its volumes need not be down.
@@ -36,11 +116,14 @@ pub fn plan_failover(
     state: &State,
     copy: &VolumeCopy,
     seed: &str,
+    now: Timestamp,
 ) -> Result<VolumeTransfer, String> {
-    let nodes = find_source(state, copy).zip(state.node_named(&copy.node));
+    let nodes = state.find_copy_source(copy).zip(state.node_named(&copy.node));
     let (from, to) =
         nodes.filter(|(from, to)| from.id != to.id).ok_or("no other node has a copy")?;
-    let taken_at = copy.taken_at.ok_or("its copy is incomplete")?;
+    if copy.taken_at.is_none() {
+        return Err("its copy is incomplete".to_owned());
+    }
     if copy.consistency == CopyConsistency::Live {
         return Err("its copy is not of one instant".to_owned());
     }
@@ -54,13 +137,26 @@ pub fn plan_failover(
         _ => return Err("its services also use volumes that are not in its copy".to_owned()),
     };
 
+    let mut transfer = plan_takeover(state, &group, (from, to), seed)?;
+    transfer.copy = copy.id.clone();
+    transfer.reason = Some(describe_loss(state, copy, from, now));
+    Ok(transfer)
+}
+
+/// Plans to start the services of a group on another node.
+pub(super) fn plan_takeover(
+    state: &State,
+    group: &DataGroup<'_>,
+    (from, to): (&Node, &Node),
+    seed: &str,
+) -> Result<VolumeTransfer, String> {
     for (.., service) in &group.services {
         let written = service.schedule.written_data();
         if let Some(path) = written.iter().find(|data| data.starts_with('/')) {
             return Err(format!("its services also write to {path}"));
         }
     }
-    if let Some(reason) = refuse_new_target(state, &group, to) {
+    if let Some(reason) = refuse_new_target(state, group, to) {
         return Err(reason);
     }
 
@@ -71,56 +167,154 @@ pub fn plan_failover(
         from.name.clone(),
         to.name.clone(),
     );
-    transfer.copy = copy.id.clone();
     transfer.services = group.service_ids();
-    transfer.reason = Some(format!(
-        "its data is from {taken_at}: up to {} of writes on {} are lost",
-        measure_loss(copy, from),
-        from.name
-    ));
     Ok(transfer)
 }
 
-/// Returns the policy under which the services of a lost node start on a copy without an operator.
-pub fn find_automatic_policy(
+/// Returns whether any service that uses one of these volumes is meant to run.
+pub(super) fn is_needed(state: &State, volumes: &[VolumeRef]) -> bool {
+    let records = volumes.iter().filter_map(|volume| state.used_volume(&volume.name));
+
+    records.flat_map(|record| state.volume_users(record)).any(|(deployment, _, service)| {
+        let phase = state.deployment(deployment).map(|row| &row.phase);
+        phase == Some(&DeploymentPhase::Running) && service.schedule.replicas > 0
+    })
+}
+
+/// Returns the policy under which a copy may be promoted without an operator, if it has all writes.
+pub(super) fn find_active_policy(
     state: &State,
     copy: &VolumeCopy,
     source: &Node,
 ) -> Option<FailoverPolicy> {
     // A node that has not joined a restored cluster may still serve the original one.
-    let is_fenced =
-        copy.fails_over && state.is_down(&source.name) && !state.is_former_member(source.id);
-    if !is_fenced {
-        return None;
-    }
+    let is_fenced = (copy.fails_over || copy.standby.fence_delay.is_some())
+        && !state.is_former_member(source.id);
 
-    let policy = state.failover_policy(copy)?;
-    if measure_loss(copy, source) > policy.max_loss {
-        return None;
-    }
-    Some(policy)
+    state.failover_policy(copy).filter(|_| is_fenced && is_needed(state, &copy.volumes))
 }
 
-/// Returns the failover that the node of a copy must start now. `measure_outage` returns for how
-/// long it has seen a node down.
+/// Returns the reason why a failover under a policy must not use the data that a copy has now.
+pub(crate) fn refuse_older_data(
+    state: &State,
+    copy: &VolumeCopy,
+    source: &Node,
+    now: Timestamp,
+) -> Option<String> {
+    let policy = state.failover_policy(copy)?;
+    let writers = state.writer_status(copy);
+    let node = &source.name;
+
+    if writers.is_copied() {
+        None
+    } else if source.is_being_emptied() {
+        Some(format!("{node} was drained"))
+    } else if writers == WriterStatus::Unattended {
+        Some(format!("the daemon of {node} was stopped"))
+    } else if writers.stop_cause() == Some(StopCause::Shutdown) {
+        Some(format!("{node} was shut down before its copy was complete"))
+    } else if copy.standby.is_suspended {
+        Some(format!("{} was shut down too", copy.node))
+    } else if measure_loss(state, copy, source, now) > policy.max_loss {
+        Some(format!("its copy is older than its `max_loss` of {}", policy.max_loss))
+    } else {
+        None
+    }
+}
+
+/// Returns the policy under which services that have lost their data start on a copy without an
+/// operator.
+pub fn find_automatic_policy(
+    state: &State,
+    copy: &VolumeCopy,
+    source: &Node,
+    now: Timestamp,
+) -> Option<FailoverPolicy> {
+    find_outage(state, &copy.volumes, source)?;
+    let policy = find_active_policy(state, copy, source)?;
+
+    // A living node can still send all writes.
+    let may_be_updated = expects_final_update(state, copy, source);
+    (may_be_updated || refuse_older_data(state, copy, source, now).is_none()).then_some(policy)
+}
+
+/// Returns whether a node whose engine is down is about to bring a copy up to date.
+fn expects_final_update(state: &State, copy: &VolumeCopy, source: &Node) -> bool {
+    let is_over = match state.writer_status(copy) {
+        WriterStatus::Stopped { is_copied: true, .. } => true,
+        WriterStatus::Stopped { at, .. } => {
+            copy.error.is_some() && copy.attempted_at.since(at) >= FINAL_UPDATE_TIMEOUT
+        }
+        _ => false,
+    };
+
+    source.condition == NodeCondition::Degraded
+        && !is_over
+        && find_missing(state, &copy.volumes).is_none()
+}
+
+/// Returns what a recovery must wait for before it starts the services of a copy on another node.
+pub fn find_takeover_obstacle(
+    state: &State,
+    copy: &VolumeCopy,
+    measure: MeasureOutage<'_>,
+) -> Option<String> {
+    let source = state.find_copy_source(copy)?;
+    let outage = find_outage(state, &copy.volumes, source)?;
+    let node = &source.name;
+
+    let has_stopped = match (state.writer_status(copy), copy.standby.fence_delay) {
+        (WriterStatus::Stopped { .. }, _) => true,
+        _ if source.condition != NodeCondition::Down => false,
+        // Nothing fences these, so waiting does not help.
+        (WriterStatus::Unattended, _) | (_, None) => true,
+        (_, Some(delay)) => measure(&outage) >= allow_for_drift(delay) + KILL_TIME,
+    };
+
+    if !has_stopped {
+        Some(format!("waiting for {node} to stop its containers"))
+    } else if expects_final_update(state, copy, source) {
+        Some(format!("waiting for {node} to send its last writes"))
+    } else {
+        None
+    }
+}
+
+/// Returns the failover that the node of a copy must start now.
 pub fn plan_automatic_failover(
     state: &State,
     copy: &VolumeCopy,
     now: Timestamp,
-    measure_outage: impl FnOnce(&Node) -> Duration,
+    measure: MeasureOutage<'_>,
 ) -> Option<VolumeTransfer> {
-    let source = find_source(state, copy)?;
-    let policy = find_automatic_policy(state, copy, source)?;
-    let transfer = plan_failover(state, copy, &format!("{} {}", copy.id, state.index())).ok()?;
+    let source = state.find_copy_source(copy)?;
+    let outage = find_outage(state, &copy.volumes, source)?;
+    let policy = find_automatic_policy(state, copy, source, now)?;
+    if measure(&outage) < policy.after.to_std()
+        || find_takeover_obstacle(state, copy, measure).is_some()
+    {
+        return None;
+    }
 
-    let is_recent = |t: &VolumeTransfer| {
-        t.is_undecided()
-            || (t.phase == TransferPhase::Failed && now.since(t.changed_at) < RETRY_DELAY)
+    let seed = format!("{} {}", copy.id, state.index());
+    let transfer = plan_failover(state, copy, &seed, now).ok()?;
+    (!is_being_recovered(state, &transfer, now)).then_some(transfer)
+}
+
+/// Returns whether another recovery of the same volumes is under way, or has just failed.
+pub(super) fn is_being_recovered(state: &State, planned: &VolumeTransfer, now: Timestamp) -> bool {
+    let is_recent = |other: &VolumeTransfer| {
+        other.is_undecided()
+            || (other.phase == TransferPhase::Failed && now.since(other.changed_at) < RETRY_DELAY)
     };
-    let is_tried = state.transfers().any(|t| {
-        t.kind.is_recovery() && t.to != source.name && t.overlaps(&transfer) && is_recent(t)
-    });
 
-    let is_due = measure_outage(source) >= policy.after.to_std();
-    if is_due && !is_tried { Some(transfer) } else { None }
+    // A restore on the source itself waits for a node that is down.
+    let can_proceed =
+        |other: &VolumeTransfer| other.to != planned.from || !state.is_down(&other.to);
+    state.transfers().any(|other| {
+        other.kind.is_recovery()
+            && can_proceed(other)
+            && other.overlaps(planned)
+            && is_recent(other)
+    })
 }

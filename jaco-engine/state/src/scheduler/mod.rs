@@ -59,6 +59,7 @@ mod rollout;
 mod runs;
 mod scale_down;
 mod sidecar;
+pub mod standby;
 mod successors;
 mod tasks;
 pub mod transfers;

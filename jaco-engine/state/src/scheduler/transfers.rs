@@ -3,16 +3,13 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Availability, CopyRole, DeletionCause, Feature, Node, NodeId, NodeName, NodeStatus, Placement,
-    ServiceDefinition, Timestamp, TransferKind, TransferPhase, Volume, VolumeCopy, VolumeRef,
-    VolumeTransfer,
+    Availability, CopyRole, DeletionCause, Feature, Node, NodeCondition, NodeId, NodeName,
+    NodeStatus, Placement, ServiceDefinition, Timestamp, TransferKind, TransferPhase, Volume,
+    VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
+use super::backups::{find_next_backup, plan_backup};
 use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
-use super::{
-    backups::{find_next_backup, plan_backup},
-    failover::plan_automatic_failover,
-};
 use crate::{
     command::RemoveCopy,
     state::{DataGroup, State, unbind_from_paths},
@@ -285,23 +282,17 @@ pub fn find_oldest_trash<'a>(state: &'a State, node: &NodeName) -> Option<&'a Vo
 pub struct CopyUpkeep {
     /// The removal of a copy. The node must first examine the copy's volumes.
     pub removal: Option<RemoveCopy>,
-    /// The transfers to start, the most urgent first.
-    pub due_transfers: Vec<VolumeTransfer>,
+    /// The backup or the update of a standing copy to start.
+    pub due_transfer: Option<VolumeTransfer>,
     /// The time of the node's next scheduled backup.
     pub next_backup_at: Option<Timestamp>,
     /// True if other work can become due without a change of the state.
     pub has_timers: bool,
 }
 
-/// Returns what a node must start or remove now. `measure_outage` returns for how long the node has
-/// seen another one down.
-pub fn plan_upkeep(
-    state: &State,
-    own: &Node,
-    now: Timestamp,
-    mut measure_outage: impl FnMut(&Node) -> Duration,
-) -> CopyUpkeep {
-    let held: Vec<_> = state.copies().filter(|copy| copy.node == own.name).collect();
+/// Returns what a node must start or remove now.
+pub fn plan_upkeep(state: &State, own: &Node, now: Timestamp) -> CopyUpkeep {
+    let stores_copies = state.copies().any(|copy| copy.node == own.name);
     let witnessed: Vec<_> = state.copies().filter(|copy| is_witness(state, copy, own)).collect();
     let removal = witnessed.iter().find_map(|copy| {
         let cause = find_deletion_cause(state, copy, now)?;
@@ -309,26 +300,23 @@ pub fn plan_upkeep(
         Some(RemoveCopy { id: copy.id.clone(), cause, witness })
     });
 
-    let mut due_transfers: Vec<_> = held
-        .iter()
-        .filter_map(|copy| plan_automatic_failover(state, copy, now, &mut measure_outage))
-        .collect();
-
     // A backup goes first, because it also updates the standing copy of its volumes.
     let next_backup = find_next_backup(state, own, now);
-    match next_backup {
+    let due_transfer = match next_backup {
         Some((at, record)) if at <= now => {
             let seed = format!("backup {} {}", record.volume.name, state.index());
-            due_transfers.push(plan_backup(state, record, own, &seed, now));
+            Some(plan_backup(state, record, own, &seed, now))
         }
-        _ => due_transfers.extend(plan_standing_copy(state, own, now)),
-    }
+        // Without its engine, a node can only send the last writes of services that have stopped.
+        _ if own.condition == NodeCondition::Degraded => None,
+        _ => plan_standing_copy(state, own, now),
+    };
 
     CopyUpkeep {
         removal,
-        due_transfers,
+        due_transfer,
         next_backup_at: next_backup.map(|(at, _)| at),
-        has_timers: !held.is_empty()
+        has_timers: stores_copies
             || !witnessed.is_empty()
             || list_copied_volumes(state, own).next().is_some(),
     }

@@ -1,12 +1,13 @@
 //! Describes how well volumes are protected against the loss of their nodes.
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, ProtectionGap, ProtectionLimit, Replica,
-    VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
+    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, ProtectionGap,
+    ProtectionLimit, Replica, Timestamp, VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
+    WriterStatus,
 };
 
 use crate::{
-    scheduler::failover::{find_automatic_policy, measure_loss, plan_failover},
+    scheduler::failover::{find_automatic_policy, measure_loss, plan_failover, refuse_older_data},
     state::State,
 };
 
@@ -104,29 +105,27 @@ fn find_failover_obstacle(
     }
 
     match copy {
-        Some(copy) => plan_failover(state, copy, "").err(),
+        Some(copy) => plan_failover(state, copy, "", Timestamp(0)).err(),
         None => Some("it has no copy yet".to_owned()),
     }
 }
 
 /// Explains how a replica can get its data without its node, if that node is down.
 pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) -> Option<String> {
-    if !state.is_down(&node.name) {
+    let is_down = node.condition == NodeCondition::Down;
+    if !is_down && !state.supports(Feature::StandbyStatus) {
         return None;
     }
 
     // A standing copy is usually newer than a backup.
     let mut copies = state.standing_copies_of(replica);
-    if let Some(copy) = copies.find(|copy| plan_failover(state, copy, "").is_ok()) {
-        let id = &copy.volumes[0].id;
-        let to = &copy.node;
-        let loss = measure_loss(copy, node);
-        return Some(match find_automatic_policy(state, copy, node) {
-            Some(FailoverPolicy { after, .. }) => format!("it fails over to {to} after {after}"),
-            None => format!(
-                "`jaco volume promote {id}` starts it on {to}, and loses up to {loss} of writes"
-            ),
-        });
+    if let Some(copy) =
+        copies.find(|copy| plan_failover(state, copy, "", node.condition_since).is_ok())
+    {
+        return Some(suggest_failover(state, copy, node));
+    }
+    if !is_down {
+        return None;
     }
 
     let mut backed_up = state
@@ -147,4 +146,31 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
         return Some(format!("`jaco volume export {id} --dump` returns its last dump"));
     }
     Some(format!("`jaco volume restore {id}` starts it on its last backup"))
+}
+
+/// Says when the services of a lost node start on a copy, or how an operator makes them.
+fn suggest_failover(state: &State, copy: &VolumeCopy, source: &Node) -> String {
+    let id = &copy.volumes[0].id;
+    let to = &copy.node;
+    let now = source.condition_since;
+    if let Some(FailoverPolicy { after, .. }) = find_automatic_policy(state, copy, source, now) {
+        return format!("it fails over to {to} after {after}");
+    }
+
+    let writers = state.writer_status(copy);
+    let effect = if writers.is_copied() {
+        "and loses no writes".to_owned()
+    } else if writers == WriterStatus::Unattended {
+        format!("but make sure first that it no longer runs on {}", source.name)
+    } else if source.condition == NodeCondition::Down {
+        format!("and loses up to {} of writes", measure_loss(state, copy, source, now))
+    } else {
+        "with all writes that its node can still send".to_owned()
+    };
+    let remedy = format!("`jaco volume promote {id}` starts it on {to}, {effect}");
+
+    match refuse_older_data(state, copy, source, now) {
+        Some(reason) => format!("it does not fail over, because {reason}; {remedy}"),
+        None => remedy,
+    }
 }

@@ -263,6 +263,10 @@ impl SharedEngine {
         Ok(length)
     }
 
+    pub(super) fn is_writer_starting(&self, locations: &[String]) -> bool {
+        self.starting.lock_anyway().values().any(|container| writes_to(container, locations))
+    }
+
     pub(super) async fn list_writers(
         &self,
         locations: &[String],
@@ -300,8 +304,7 @@ impl SharedEngine {
         if freezes {
             self.pauses.locations.lock_anyway().extend(locations.iter().cloned());
         }
-        while self.starting.lock_anyway().values().any(|container| writes_to(container, locations))
-        {
+        while self.is_writer_starting(locations) {
             sleep(POLL_INTERVAL).await;
         }
 

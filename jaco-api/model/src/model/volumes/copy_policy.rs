@@ -71,6 +71,9 @@ pub struct FailoverPolicy {
 impl FailoverPolicy {
     /// A smaller cluster cannot tell which side of a partition may continue.
     pub const MIN_NODES: usize = 3;
+    /// The shortest time for which a node that is cut off lets the writers run.
+    #[doc(hidden)]
+    pub const MIN_FENCE_DELAY: Span = Span::secs(3);
 }
 
 impl Default for FailoverPolicy {
@@ -82,6 +85,21 @@ impl Default for FailoverPolicy {
 impl CopyPolicy {
     /// The default of `max_pause`.
     pub const DEFAULT_MAX_PAUSE: Span = Span::secs(5);
+
+    /// Returns the time for which a node that is cut off lets the writers run, if they fail over.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fence_delay(&self) -> Option<Span> {
+        let FailoverPolicy { after, max_loss } = self.failover?;
+
+        // The last tenth is the margin for clocks that run at different rates.
+        let before_takeover = Span(after.0 / 10 * 9);
+        // What is written meanwhile is lost too, and must fit into `max_loss` beside the copy's age.
+        let spare_loss = max_loss.0.saturating_sub(self.interval.unwrap_or_default().0);
+        let within_loss = Span(spare_loss / 2).max(FailoverPolicy::MIN_FENCE_DELAY);
+
+        Some(before_takeover.min(within_loss))
+    }
 
     /// Returns the stricter value of each option. The rules for backups belong to single volumes, and are left out.
     #[must_use]
@@ -107,5 +125,30 @@ named_enum! {
         Before = "before",
         /// After the last pass, even if the copy has failed.
         After = "after",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fence_closes_before_a_takeover_and_within_the_allowed_loss() {
+        for (after, max_loss, interval, expected_ms) in [
+            (120, 900, 300, 108_000),
+            (5, 60, 10, 4_500),
+            (120, 60, 20, 20_000),
+            (120, 11, 10, 3_000),
+        ] {
+            let failover =
+                FailoverPolicy { after: Span::secs(after), max_loss: Span::secs(max_loss) };
+            let policy = CopyPolicy {
+                interval: Some(Span::secs(interval)),
+                failover: Some(failover),
+                ..CopyPolicy::default()
+            };
+            assert_eq!(policy.fence_delay(), Some(Span(expected_ms)), "{policy:?}");
+        }
+        assert_eq!(CopyPolicy::default().fence_delay(), None);
     }
 }

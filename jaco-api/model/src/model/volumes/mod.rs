@@ -17,6 +17,7 @@ pub(super) mod exposure;
 pub(super) mod ids;
 pub(super) mod lineage;
 pub(super) mod retention;
+pub(super) mod standby;
 pub(super) mod transfer;
 
 named_enum! {

@@ -4,6 +4,7 @@ use std::{fmt, num::NonZeroU32};
 
 use serde::{Deserialize, Serialize};
 
+use super::standby::StandbyStatus;
 use super::{
     backup::{BackedUpVolume, VolumeBackup},
     copy_policy::CopyConsistency,
@@ -240,6 +241,10 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub holds_clients: bool,
+    /// True if it updates a standing copy whose writers have stopped.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_final: bool,
 }
 
 impl VolumeTransfer {
@@ -286,6 +291,7 @@ impl VolumeTransfer {
             further_backups: Vec::new(),
             emptied: Vec::new(),
             holds_clients: false,
+            is_final: false,
         }
     }
 
@@ -388,6 +394,10 @@ pub struct VolumeCopy {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Lineages::is_empty")]
     pub lineages: Lineages,
+    /// The facts that decide whether services may start on a standing copy.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub standby: StandbyStatus,
 }
 
 impl VolumeCopy {
@@ -407,6 +417,7 @@ impl VolumeCopy {
             fails_over: false,
             reason: None,
             deleted_by: None,
+            standby: StandbyStatus::default(),
             lineages: Lineages::default(),
         }
     }

@@ -6365,7 +6365,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6475,6 +6475,8 @@ pub mod log_entry {
         PurgeVolumes(super::PurgeVolumes),
         #[prost(message, tag = "65")]
         RecordBackupChange(super::RecordBackupChange),
+        #[prost(message, tag = "66")]
+        ReportStandby(super::ReportStandby),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7200,6 +7202,41 @@ pub struct RecordBackupChange {
     /// The newest backup that is left of each of its volumes.
     #[prost(message, repeated, tag = "3")]
     pub newest: ::prost::alloc::vec::Vec<VolumeBackup>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportStandby {
+    #[prost(string, tag = "1")]
+    pub copy: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(oneof = "report_standby::Report", tags = "3, 4, 5, 6, 7, 8")]
+    pub report: ::core::option::Option<report_standby::Report>,
+}
+/// Nested message and enum types in `ReportStandby`.
+pub mod report_standby {
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct FenceDelay {
+        #[prost(uint64, optional, tag = "1")]
+        pub ms: ::core::option::Option<u64>,
+    }
+    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Empty {}
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Report {
+        #[prost(message, tag = "3")]
+        Released(Empty),
+        #[prost(message, tag = "4")]
+        Unattended(Empty),
+        /// The cause.
+        #[prost(string, tag = "5")]
+        Stopping(::prost::alloc::string::String),
+        #[prost(message, tag = "6")]
+        Stopped(Empty),
+        #[prost(message, tag = "7")]
+        FenceDelay(FenceDelay),
+        #[prost(bool, tag = "8")]
+        Suspended(bool),
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -10879,6 +10879,9 @@ pub struct VolumeTransfer {
     /// The routes of its deployment show the maintenance page until it has switched.
     #[prost(bool, tag = "31")]
     pub holds_clients: bool,
+    /// It updates a standing copy whose writers have stopped.
+    #[prost(bool, tag = "32")]
+    pub is_final: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {
@@ -10916,6 +10919,28 @@ pub struct VolumeCopy {
     >,
     #[prost(string, optional, tag = "13")]
     pub deleted_by: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "14")]
+    pub standby: ::core::option::Option<StandbyStatus>,
+}
+/// The facts that decide whether services may start on a standing copy. Only nodes should read them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StandbyStatus {
+    /// The writers may run, but their daemon was stopped.
+    #[prost(bool, tag = "1")]
+    pub is_unattended: bool,
+    /// Present while no writer may start.
+    #[prost(string, optional, tag = "2")]
+    pub stop_cause: ::core::option::Option<::prost::alloc::string::String>,
+    /// Present once no writer runs.
+    #[prost(uint64, optional, tag = "3")]
+    pub stopped_at: ::core::option::Option<u64>,
+    /// The copy has all writes.
+    #[prost(bool, tag = "4")]
+    pub is_copied: bool,
+    #[prost(uint64, optional, tag = "5")]
+    pub fence_delay_ms: ::core::option::Option<u64>,
+    #[prost(bool, tag = "6")]
+    pub is_suspended: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListVolumeBackupsRequest {

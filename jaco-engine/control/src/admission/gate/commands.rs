@@ -64,6 +64,7 @@ pub(crate) fn permit_command(
         | Command::PurgeVolumes(_)
         | Command::RecordTrash(_)
         | Command::ReportStore(_)
+        | Command::ReportStandby(_)
         | Command::ExamineVolumes(_)
         | Command::UpdateMonitoring(_)
         | Command::UpdateMode(_)

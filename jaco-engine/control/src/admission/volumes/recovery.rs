@@ -2,7 +2,7 @@
 
 use jaco_api::{
     error::{ApiError, ErrorSubcode},
-    model::{CopyRole, Feature, Timestamp, VolumeCopy, VolumeTransfer},
+    model::{CopyRole, Feature, NodeCondition, Timestamp, VolumeCopy, VolumeTransfer},
 };
 
 use super::transfers::{NodeOption, TransferPlanner, permit_volumes, refuse};
@@ -38,7 +38,11 @@ impl<'a> TransferPlanner<'a> {
         Ok(transfer)
     }
 
-    pub(crate) fn plan_promotion(&self, id: &str) -> Result<VolumeTransfer, ApiError> {
+    pub(crate) fn plan_promotion(
+        &self,
+        id: &str,
+        now: Timestamp,
+    ) -> Result<VolumeTransfer, ApiError> {
         let state = self.state;
         if let Some(copy) = self.find_copy_of_lost(id) {
             let mut transfer = self.plan_reinstatement(id, &copy.id)?;
@@ -57,7 +61,11 @@ impl<'a> TransferPlanner<'a> {
                 format!("`jaco volume restore {id}` starts it on a backup"),
             ));
         }
-        if !state.is_down(&from) {
+        let has_lost_engine = state.supports(Feature::StandbyStatus)
+            && state
+                .node_named(&from)
+                .is_some_and(|node| node.condition == NodeCondition::Degraded);
+        if !state.is_down(&from) && !has_lost_engine {
             return Err(refuse(
                 ErrorSubcode::SourceNotDown,
                 format!("{id} is on {from}, which is not down"),
@@ -72,7 +80,7 @@ impl<'a> TransferPlanner<'a> {
             copy.role == CopyRole::Standing && copy.find_volume(&record.volume.name).is_some()
         });
         let planned = match copies.max_by_key(|copy| copy.taken_at) {
-            Some(newest) => plan_failover(state, newest, self.seed),
+            Some(newest) => plan_failover(state, newest, self.seed, now),
             None => Err("it has no standing copy".to_owned()),
         };
         let transfer = planned.map_err(|reason| {

@@ -56,7 +56,7 @@ impl TransferService {
                 None => return Ok(vec![self.plan_restore(planner, id, request).await?]),
             },
             TransferKind::Backup => planner.plan_backup(id, self.0.clock.now())?,
-            TransferKind::Failover => planner.plan_promotion(id)?,
+            TransferKind::Failover => planner.plan_promotion(id, self.0.clock.now())?,
             TransferKind::Export => {
                 let mut export = planner.plan_export(id, None)?;
                 if request.group {

@@ -246,6 +246,11 @@ fn commands() -> Vec<Command> {
             change: jaco_model::model::BackupChange::Remove,
             newest: vec![Default::default()],
         }),
+        Command::ReportStandby(crate::command::ReportStandby {
+            copy: "5f2c01d9a7e3".to_owned(),
+            node: name("b"),
+            report: crate::command::StandbyReport::Stopping(jaco_model::model::StopCause::Shutdown),
+        }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -422,10 +427,11 @@ fn commands() -> Vec<Command> {
             Command::RecordTrash(_) => 63,
             Command::PurgeVolumes(_) => 64,
             Command::RecordBackupChange(_) => 65,
+            Command::ReportStandby(_) => 66,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 49, "one of each command");
+    assert_eq!(kinds.len(), 50, "one of each command");
     all
 }
 

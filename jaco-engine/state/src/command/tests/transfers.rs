@@ -3,7 +3,7 @@
 use jaco_model::{
     error::ErrorCode,
     model::{
-        CopyRole, NodeCondition, Span,
+        CopyConsistency, CopyRole, NodeCondition, Span, StopCause,
         TransferKind::{self, *},
         TransferPhase::{self, *},
         VolumeCopy, VolumeRef, VolumeTransfer,
@@ -12,7 +12,10 @@ use jaco_model::{
 
 use super::refused;
 use crate::{
-    command::{AdvanceTransfer, Command, Outcome, RecordVolumes, StartTransfer, TransferEvent},
+    command::{
+        AdvanceTransfer, Command, Outcome, RecordVolumes, ReportStandby, StandbyReport,
+        StartTransfer, TransferEvent,
+    },
     testing::world::{World, name, stateful},
 };
 
@@ -107,6 +110,7 @@ impl TransferFixture {
         let mut transfer =
             VolumeTransfer::new(seed, kind, vec![volume.clone()], name("a"), name(to));
 
+        transfer.consistency = CopyConsistency::Pause;
         match kind {
             Import => transfer.destination = Some(volume),
             Clone => {
@@ -279,4 +283,59 @@ fn a_failover_is_given_up_if_its_source_has_returned() {
     fixture.world.node_condition("a", NodeCondition::Ready);
 
     assert_eq!(refused(&fixture.report(event("begin"))), ErrorCode::TransferFailed);
+}
+
+#[test]
+fn a_standing_copy_is_updated_beside_a_dump_and_an_export_but_not_a_restore() {
+    for (kind, may_begin) in [(Dump, true), (Export, true), (Clone, true), (Restore, false)] {
+        let mut fixture = TransferFixture::new(kind);
+        fixture.pass(&["begin"]);
+
+        assert_eq!(fixture.start(Copy, "update"), Outcome::Done);
+        assert_eq!(fixture.report(event("begin")) == Outcome::Done, may_begin, "{kind}");
+    }
+}
+
+#[test]
+fn a_copy_that_a_backup_reads_gets_a_successor_and_stays_until_the_backup_has_ended() {
+    let mut fixture = TransferFixture::new(Copy);
+    fixture.pass(&["begin", "copied"]);
+    let read = fixture.list_copies()[0].id.clone();
+    assert_eq!(fixture.start(Backup, "backup"), Outcome::Done);
+    fixture.pass(&["begin", "copied"]);
+
+    assert_eq!(fixture.start(Copy, "update"), Outcome::Done);
+    fixture.pass(&["begin", "copied"]);
+
+    let state = fixture.world.state();
+    let (old, new): (Vec<_>, Vec<_>) = state.copies().partition(|copy| copy.id == read);
+    assert_eq!((old[0].role, new[0].role), (CopyRole::Previous, CopyRole::Standing));
+    assert!(old[0].expires_at.is_some() && state.is_copy_in_use(old[0]));
+}
+
+#[test]
+fn only_an_update_that_began_after_the_stop_of_the_writers_completes_a_copy() {
+    let mut fixture = TransferFixture::new(Copy);
+    let report = |fixture: &mut TransferFixture, report| {
+        let copy = fixture.list_copies()[0].id.clone();
+        let command = Command::ReportStandby(ReportStandby { copy, node: name("a"), report });
+        assert_eq!(fixture.world.command(command), Outcome::Done);
+    };
+    let is_complete =
+        |fixture: &TransferFixture| fixture.list_copies()[0].standby.writers.is_copied();
+
+    fixture.pass(&["begin"]);
+    report(&mut fixture, StandbyReport::Stopping(StopCause::Idle));
+    report(&mut fixture, StandbyReport::Stopped);
+    fixture.pass(&["copied"]);
+    assert!(!is_complete(&fixture));
+
+    fixture.start(Copy, "final");
+    fixture.pass(&["begin", "copied"]);
+    assert!(is_complete(&fixture));
+
+    fixture.start(Copy, "abandoned");
+    fixture.pass(&["begin"]);
+    report(&mut fixture, StandbyReport::Released);
+    assert_eq!((is_complete(&fixture), fixture.phase()), (false, None));
 }

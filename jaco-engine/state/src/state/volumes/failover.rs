@@ -1,6 +1,11 @@
 //! Defines which replicas fail over. The node that fences them and the node that takes over must agree.
 
-use jaco_model::model::{CopyRole, FailoverPolicy, Replica, TransferKind, VolumeCopy};
+use std::{collections::BTreeMap, sync::Arc};
+
+use jaco_model::model::{
+    CopyRole, FailoverPolicy, Feature, Node, NodeId, Replica, ReplicaId, Span, TransferKind,
+    VolumeCopy, VolumeRef, WriterStatus,
+};
 
 use crate::state::State;
 
@@ -10,6 +15,78 @@ impl State {
         let is_possible =
             copy.role == CopyRole::Standing && self.nodes().count() >= FailoverPolicy::MIN_NODES;
         is_possible.then(|| self.copy_policy(&copy.volumes).failover)?
+    }
+
+    /// Returns the node that has the volumes of a standing copy.
+    pub fn find_copy_source(&self, copy: &VolumeCopy) -> Option<&Node> {
+        let first = copy.volumes.first().filter(|_| copy.role == CopyRole::Standing)?;
+        self.node(self.volume(&first.name)?.node).map(|node| &**node)
+    }
+
+    /// Lists the standing copies of the volumes of a node.
+    pub fn standing_copies_from(&self, node: NodeId) -> impl Iterator<Item = &VolumeCopy> {
+        self.copies()
+            .filter(move |copy| self.find_copy_source(copy).is_some_and(|own| own.id == node))
+    }
+
+    /// Returns the state of the writers of a standing copy.
+    pub fn writer_status(&self, copy: &VolumeCopy) -> WriterStatus {
+        let Some(source) = self.find_copy_source(copy) else { return WriterStatus::Running };
+
+        // A node that has not joined a restored cluster has run on since the backup, and one that
+        // is cut off starts the writers that do not fail over.
+        let may_have_resumed = self.is_former_member(source.id)
+            || (copy.standby.fence_delay.is_none() && self.is_down(&source.name));
+        if may_have_resumed { WriterStatus::Running } else { copy.standby.writers }
+    }
+
+    /// Returns the fence delay that the rules of a standing copy's volumes ask for.
+    pub fn wanted_fence_delay(&self, copy: &VolumeCopy) -> Option<Span> {
+        self.failover_policy(copy)?;
+
+        // A node of an earlier version lets an operator promote a copy after five seconds.
+        if !self.supports(Feature::StandbyStatus) {
+            return Some(FailoverPolicy::MIN_FENCE_DELAY);
+        }
+        self.copy_policy(&copy.volumes).fence_delay()
+    }
+
+    /// Lists the replicas that a node must fence, each with the time for which it may be cut off.
+    pub fn list_fence_delays(&self, node: NodeId) -> BTreeMap<ReplicaId, Span> {
+        let mut delays = BTreeMap::new();
+        for copy in self.standing_copies_from(node) {
+            // A promise holds until the node has taken it back, whatever the rules say by now.
+            let candidates = [self.wanted_fence_delay(copy), copy.standby.fence_delay];
+            let Some(delay) = candidates.into_iter().flatten().min() else { continue };
+
+            for replica in self.replicas_tied_to(node, &copy.volumes) {
+                let shortest = delays.entry(replica.id.clone()).or_insert(delay);
+                *shortest = delay.min(*shortest);
+            }
+        }
+        delays
+    }
+
+    /// Lists the replicas of a node that would leave it with these volumes.
+    pub fn replicas_tied_to<'a>(
+        &'a self,
+        node: NodeId,
+        volumes: &'a [VolumeRef],
+    ) -> impl Iterator<Item = &'a Arc<Replica>> {
+        self.replicas_on(node).filter(|replica| self.is_tied_to(replica, volumes))
+    }
+
+    /// Returns whether a replica may change one of these volumes.
+    pub fn writes_to(&self, replica: &Replica, volumes: &[VolumeRef]) -> bool {
+        let is_listed = |name: &str| volumes.iter().any(|volume| volume.name == name);
+
+        // A revision from before 0.1.2 does not say which of its mounts are writable.
+        match self.service_of_replica(replica) {
+            Some(service) if !service.schedule.describes_storage() => {
+                self.is_tied_to(replica, volumes)
+            }
+            _ => self.data_written_by(replica).any(is_listed),
+        }
     }
 
     /// Lists the standing copies of a replica's data.
@@ -22,12 +99,8 @@ impl State {
         })
     }
 
-    /// Returns whether another node may start a replica while its own node is cut off.
-    pub(crate) fn may_fail_over(&self, replica: &Replica) -> bool {
-        self.standing_copies_of(replica).any(|copy| self.failover_policy(copy).is_some())
-    }
-
     /// Describes the age of the data, if a failover has started the current generation of a replica.
+    /// That ends when an operator removes the data that it has left behind.
     pub(crate) fn describe_failover(&self, replica: &Replica) -> Option<String> {
         let failovers =
             self.transfers().filter(|t| t.kind == TransferKind::Failover && t.has_succeeded());
@@ -35,6 +108,9 @@ impl State {
             (t.started_at..=t.changed_at).contains(&replica.created_at)
                 && self.is_tied_to(replica, &t.volumes)
         });
-        own.max_by_key(|transfer| transfer.started_at)?.reason.clone()
+
+        let last = own.max_by_key(|transfer| transfer.started_at)?;
+        let is_open = !last.has_ended() || self.copy(&last.id).is_some();
+        last.reason.clone().filter(|_| is_open)
     }
 }

@@ -202,7 +202,12 @@ impl State {
     /// Returns whether a replica has completed or failed for good, so that a transfer does not run it again.
     pub fn stays_ended(&self, replica: &Replica, transfer: &VolumeTransfer) -> bool {
         // A service may have failed because of the very data that is being replaced.
+        let is_missing = |volume: &VolumeRef| {
+            self.used_volume(&volume.name)
+                .is_some_and(|own| own.condition == StorageCondition::Missing)
+        };
         let replaces_data = transfer.kind == TransferKind::Restore
+            || (transfer.kind == TransferKind::Failover && transfer.volumes.iter().any(is_missing))
             || (transfer.destination.is_some()
                 && matches!(transfer.phase, TransferPhase::Ready | TransferPhase::Installing));
         let includes_services = !replaces_data && self.supports(Feature::DataLineage);

@@ -130,6 +130,13 @@ impl VolumeFiles {
         self.engine.list_writers(locations).await
     }
 
+    /// Returns whether the agent is starting a container that writes to these volumes or host paths.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_writer_starting(&self, locations: &[String]) -> bool {
+        self.engine.is_writer_starting(locations)
+    }
+
     /// Fetches the images of a container whose volumes are about to arrive.
     ///
     /// # Errors

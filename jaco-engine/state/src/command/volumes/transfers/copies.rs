@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::model::{
     AuditType, CopyRole, DeletionCause, Feature, Lineages, NodeId, NodeName, Span, Timestamp,
-    TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
+    TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
 };
 
 use crate::{
@@ -128,6 +128,8 @@ pub(super) fn provide(tx: &mut Transaction<'_>, transfer: &mut VolumeTransfer) {
         .min_by_key(|copy| copy.id != transfer.copy);
     if updates_standing_copy && let Some(standing) = standing {
         transfer.copy = standing.id.clone();
+        transfer.is_final =
+            transfer.kind == TransferKind::Copy && standing.standby.writers.is_stopped();
         return;
     }
 
@@ -164,6 +166,9 @@ pub(super) fn complete(tx: &mut Transaction<'_>, transfer: &VolumeTransfer, age:
     own.consistency = transfer.consistency;
     own.error = None;
     own.reason = None;
+    if let WriterStatus::Stopped { is_copied, .. } = &mut own.standby.writers {
+        *is_copied |= transfer.is_final;
+    }
     own.fails_over = tx.view().failover_policy(&own).is_some();
     own.taken_at = Some(Timestamp(now.0.saturating_sub(age.0)));
     let lifetime = if own.volumes.len() > 1 { GROUP_EXPORT_LIFETIME } else { EXPORT_LIFETIME };

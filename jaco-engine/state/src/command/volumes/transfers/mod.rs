@@ -6,6 +6,7 @@ pub(in crate::command) mod copies;
 mod lineages;
 mod phases;
 mod recovery;
+pub(in crate::command) mod standby;
 mod switch;
 
 use jaco_model::{

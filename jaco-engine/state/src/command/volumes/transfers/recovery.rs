@@ -1,6 +1,8 @@
 //! Switches services to a backup or a standing copy, whether or not their node responds.
 
-use jaco_model::model::{Feature, NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer};
+use jaco_model::model::{
+    Feature, Node, NodeId, ReplicaId, TransferPhase, VolumeRef, VolumeTransfer,
+};
 
 use super::{fail, reject, switch};
 use crate::{
@@ -9,7 +11,10 @@ use crate::{
         rejection::Rejection,
         volumes::{leftovers, records::remove_users},
     },
-    scheduler::{failover::plan_failover, lost::FENCE_MARGIN},
+    scheduler::{
+        failover::{find_outage, plan_failover},
+        lost::FENCE_MARGIN,
+    },
     state::{ReplicaVolume, Transaction},
 };
 
@@ -60,18 +65,26 @@ pub(super) fn begin_failover(
 ) -> Result<(), Rejection> {
     let state = tx.view();
     let from = &transfer.from;
+    let copy = state.copy(&transfer.copy);
+    let has_stopped = copy.is_some_and(|copy| state.writer_status(copy).is_stopped());
+    let is_lost =
+        |source: &Node| match copy.and_then(|copy| find_outage(state, &copy.volumes, source)) {
+            Some(_) if state.supports(Feature::StandbyStatus) => true,
+            _ => state.is_down(from),
+        };
     let source = state
         .node_named(from)
-        .filter(|_| state.is_down(from))
+        .filter(|source| is_lost(source))
         .ok_or_else(|| reject(format!("{from} is back")))?;
-    if tx.at().since(source.condition_since) < FENCE_MARGIN {
+
+    let is_fenced = state.is_down(from) && tx.at().since(source.condition_since) >= FENCE_MARGIN;
+    if !has_stopped && !is_fenced {
         return Err(Rejection::conflict(format!("waiting for {from} to stop its containers")));
     }
 
-    let copy =
-        state.copy(&transfer.copy).ok_or_else(|| reject("its copy was removed".to_owned()))?;
     // Planning again checks the copy and the target, and describes the loss as it is now.
-    transfer.reason = plan_failover(state, copy, "").map_err(reject)?.reason;
+    let copy = copy.ok_or_else(|| reject("its copy was removed".to_owned()))?;
+    transfer.reason = plan_failover(state, copy, "", tx.at()).map_err(reject)?.reason;
     stop_replicas(tx, transfer)
 }
 
