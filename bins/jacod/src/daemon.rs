@@ -145,6 +145,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
                 .serve(incoming),
         );
     }
+    let feeding = tokio::spawn(crate::watchdog::feed(node.watchdog()));
     let mut readiness = node.readiness();
     let mut address_checks = tokio::time::interval(ADDRESS_CHECK_INTERVAL);
     address_checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -169,6 +170,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
             () = node.stopped() => return Err(DaemonError::Ended),
         }
     }
+    feeding.abort();
     systemd::stopping();
     let (job, is_host_stopping) =
         tokio::join!(successor::find_job(), successor::is_host_stopping());

@@ -11,6 +11,7 @@ mod sandbox;
 mod socket_store;
 mod successor;
 mod systemd;
+mod watchdog;
 
 use std::{
     path::{Path, PathBuf},
@@ -35,6 +36,9 @@ struct Arguments {
     /// Validate the configuration file and exit
     #[arg(long)]
     check_config: bool,
+    /// Kill the containers that may fail over before the daemon is back (run by the service manager after a failure)
+    #[arg(long, conflicts_with_all = ["check_config", "check_data", "export_backup"])]
+    fence: bool,
     /// Check that this version can read the running daemon's data (used by `jaco self-upgrade`)
     #[arg(long, hide = true, conflicts_with = "check_config")]
     check_data: bool,
@@ -54,6 +58,9 @@ fn main() -> ExitCode {
     };
     if arguments.export_backup {
         return export::run(arguments.recipient, &path, is_explicit);
+    }
+    if arguments.fence {
+        return watchdog::fence(&path, is_explicit);
     }
     if arguments.check_data {
         return check_data(&path, is_explicit);

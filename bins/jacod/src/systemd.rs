@@ -29,6 +29,12 @@ pub(crate) fn stopping() {
     ]);
 }
 
+/// Reports that the daemon runs, and asks to be killed unless it does so again within a time.
+pub(crate) fn keep_alive(timeout: Duration) {
+    let timeout = u32::try_from(timeout.as_micros()).unwrap_or(u32::MAX);
+    notify(&[NotifyState::WatchdogUsec(timeout), NotifyState::Watchdog]);
+}
+
 /// Reports that the daemon reloads its configuration. [`ready`] ends the reload.
 pub(crate) fn reloading() {
     match NotifyState::monotonic_usec_now() {
