@@ -1,5 +1,7 @@
 //! Describes how well volumes are protected against the loss of their nodes.
 
+use std::time::Duration;
+
 use jaco_model::model::{
     CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, ProtectionGap,
     ProtectionLimit, Replica, Timestamp, VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
@@ -14,17 +16,17 @@ use crate::{
 /// Lists the volumes of services that are less protected than their owner may expect, have failing
 /// backups, or have a failover that would not work.
 #[must_use]
-pub fn protection_gaps(state: &State) -> Vec<ProtectionGap> {
+pub fn protection_gaps(state: &State, now: Timestamp) -> Vec<ProtectionGap> {
     let mut gaps = Vec::new();
     for exposure in state.assess_volumes().iter().filter(|own| !own.services.is_empty()) {
-        gaps.extend(find_gaps(state, exposure));
+        gaps.extend(find_gaps(state, exposure, now));
     }
     // A global service has its volume on each node.
     gaps.dedup();
     gaps
 }
 
-fn find_gaps(state: &State, exposure: &VolumeExposure) -> Vec<ProtectionGap> {
+fn find_gaps(state: &State, exposure: &VolumeExposure, now: Timestamp) -> Vec<ProtectionGap> {
     let volume = &exposure.volume;
     let gap = |problem| ProtectionGap { volume: volume.clone(), problem };
     let left_out = |reason| format!("copies and backups leave it out, because {reason}");
@@ -52,7 +54,7 @@ fn find_gaps(state: &State, exposure: &VolumeExposure) -> Vec<ProtectionGap> {
     if wants_backups && let Some(problem) = status.and_then(describe_backup_problem) {
         gaps.push(gap(Some(problem)));
     }
-    if let Some(reason) = find_failover_obstacle(state, volume, copy) {
+    if let Some(reason) = find_failover_obstacle(state, volume, copy, now) {
         gaps.push(gap(Some(format!("it cannot fail over: {reason}"))));
     }
     if !wants_backups {
@@ -74,7 +76,7 @@ fn find_gaps(state: &State, exposure: &VolumeExposure) -> Vec<ProtectionGap> {
 }
 
 /// Returns the newest complete standing copy of a volume.
-fn find_newest_copy<'a>(state: &'a State, volume: &VolumeRef) -> Option<&'a VolumeCopy> {
+pub(super) fn find_newest_copy<'a>(state: &'a State, volume: &VolumeRef) -> Option<&'a VolumeCopy> {
     state
         .copies()
         .filter(|copy| copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some())
@@ -90,24 +92,33 @@ fn describe_backup_problem(status: &VolumeBackupStatus) -> Option<String> {
 }
 
 /// Returns the reason why a volume that is meant to fail over could not do so now.
-fn find_failover_obstacle(
+pub(super) fn find_failover_obstacle(
     state: &State,
     volume: &VolumeRef,
     copy: Option<&VolumeCopy>,
+    now: Timestamp,
 ) -> Option<String> {
-    let wants_failover = state.copy_policy(std::slice::from_ref(volume)).failover.is_some();
-    if !wants_failover {
-        return None;
-    }
-
+    let FailoverPolicy { max_loss, .. } =
+        state.copy_policy(std::slice::from_ref(volume)).failover?;
     if state.nodes().count() < FailoverPolicy::MIN_NODES {
         return Some("the cluster has fewer than three nodes".to_owned());
     }
+    let Some(copy) = copy else { return Some("it has no copy yet".to_owned()) };
 
-    match copy {
-        Some(copy) => plan_failover(state, copy, "", Timestamp(0)).err(),
-        None => Some("it has no copy yet".to_owned()),
-    }
+    let too_old = measure_lag(state, copy, now).filter(|lag| *lag > max_loss.to_std()).map(|_| {
+        let taken_at = copy.taken_at.unwrap_or_default();
+        format!("its copy is from {taken_at}, which is older than its `max_loss` of {max_loss}")
+    });
+    plan_failover(state, copy, "", now).err().or(too_old)
+}
+
+/// Returns the period of writes that a standing copy may lack, while its services can still write.
+pub(super) fn measure_lag(state: &State, copy: &VolumeCopy, now: Timestamp) -> Option<Duration> {
+    let source = state.find_copy_source(copy)?;
+    let is_falling_behind =
+        source.condition.holds_replicas() && !state.writer_status(copy).is_copied();
+
+    copy.taken_at.filter(|_| is_falling_behind).map(|taken_at| now.since(taken_at))
 }
 
 /// Explains how a replica can get its data without its node, if that node is down.

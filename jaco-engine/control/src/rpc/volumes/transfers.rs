@@ -125,7 +125,7 @@ impl VolumeTransfers for TransferService {
                 transfers.iter_mut().map(|transfer| add_progress(&self.0, transfer)).collect();
             join_all(updates).await;
         } else {
-            gaps = summary::protection_gaps(&state);
+            gaps = summary::protection_gaps(&state, self.0.clock.now());
             gaps.retain(|gap| visible.includes(&gap.volume.deployment));
         }
 

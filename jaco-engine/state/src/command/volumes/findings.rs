@@ -2,7 +2,9 @@
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{AuditType, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy, VolumeRef},
+    model::{
+        AuditType, Digest, Lineage, NodeId, NodeName, VolumeBackupStatus, VolumeCopy, VolumeRef,
+    },
     pb,
 };
 
@@ -194,6 +196,14 @@ impl ReportStore {
             tx.audit(AuditType::VolumeCopyRemove, facts);
         }
         tx.forget_copies(|other| other.id == id);
+
+        // An empty successor shows the loss until the next update has filled it.
+        let successor = Digest::of(format!("successor {id}").as_bytes()).short();
+        let mut successor = VolumeCopy::new(&successor, copy.role, &copy.node, &copy.volumes);
+        successor.lineages = copy.lineages.clone();
+        successor.attempted_at = tx.at();
+        successor.reason = Some(format!("its files on {} are gone", copy.node));
+        tx.put_copy(successor);
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn explain_volume(
         Some(at) => format!("it is backed up at {at}"),
         None => "no backup is scheduled".to_owned(),
     });
-    for gap in summary::protection_gaps(state) {
+    for gap in summary::protection_gaps(state, now) {
         if gap.volume == *volume {
             explanation.next.extend(gap.problem);
         }

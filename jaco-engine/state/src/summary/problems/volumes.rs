@@ -11,12 +11,15 @@ use super::{Symptom, cluster::identify_outage};
 use crate::{
     scheduler::backups::has_better_place,
     state::{State, VolumeRecord},
+    summary::protection::{find_failover_obstacle, find_newest_copy, measure_lag},
 };
 
 /// The time after its schedule at which a backup that has not begun is overdue.
 const BACKUP_START_GRACE: Duration = Duration::from_hours(1);
 /// The time after its schedule at which a running backup is overdue.
 const BACKUP_RUN_GRACE: Duration = Duration::from_hours(24);
+/// The shortest time after its interval at which a standing copy is overdue.
+const COPY_GRACE: Duration = Duration::from_mins(15);
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
@@ -29,6 +32,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
 
         let symptom = check_backup(state, &volume, now)
             .or_else(|| check_copy(&volume, copy?))
+            .or_else(|| check_standby(state, &volume, now))
             .or_else(|| check_place(state, record, now));
         let Some(symptom) = symptom else { continue };
 
@@ -137,11 +141,35 @@ fn quote(id: &str) -> String {
 }
 
 fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
-    let error = copy.error.as_ref()?;
-
-    let title = format!("The copy of {} has failed", volume.id);
+    let (verdict, cause) = match (&copy.error, &copy.reason) {
+        (_, Some(loss)) if copy.taken_at.is_none() => ("has vanished", loss),
+        (Some(error), _) => ("has failed", error),
+        _ => return None,
+    };
+    let title = format!("The copy of {} {verdict}", volume.id);
     let since = copy.taken_at.unwrap_or(copy.attempted_at);
-    Some(describe_volume(volume, title, since).with_advice(error, "jaco volume copies"))
+
+    Some(describe_volume(volume, title, since).with_advice(cause, "jaco volume copies"))
+}
+
+/// Reports a standing copy that protects less than its owner has asked for, although no update has
+/// failed.
+fn check_standby(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+    let copy = find_newest_copy(state, volume)?;
+    let taken_at = copy.taken_at?;
+    let command = "jaco volume transfers";
+    if let Some(obstacle) = find_failover_obstacle(state, volume, Some(copy), now) {
+        let title = format!("{} cannot fail over", volume.id);
+        return Some(describe_volume(volume, title, taken_at).with_advice(obstacle, command));
+    }
+
+    let interval = state.own_policy(&volume.deployment, &volume.name).interval?.to_std();
+    if measure_lag(state, copy, now)? <= interval + interval.max(COPY_GRACE) {
+        return None;
+    }
+    let title = format!("The copy of {} is overdue", volume.id);
+    let symptom = describe_volume(volume, title, taken_at.after(interval));
+    Some(symptom.with_advice(format!("it is from {taken_at}"), command))
 }
 
 /// Reports each failover until an operator has removed the data that it left behind.
