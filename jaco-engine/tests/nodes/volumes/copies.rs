@@ -216,6 +216,8 @@ async fn an_empty_successor_does_not_overwrite_the_copy_of_lost_data() {
         .await;
     let copy = wait_for_copy(&site, |copy| copy.taken_at.is_some()).await;
     site.local().remove_node(&node("c"), true).await.unwrap();
+    site.reason("jaco volume promote shop/data").await;
+    site.laptop.volume("shop/data").forget(&ForgetVolumeOptions::new()).await.unwrap();
     wait_for_copy(&site, |new| new.id != copy.id && new.taken_at.is_some()).await;
     site.finish(
         site.laptop.volume("shop/data").start_clone_from("shop/data", &from_copy(&copy.id)).await,

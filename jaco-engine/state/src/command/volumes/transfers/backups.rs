@@ -156,6 +156,15 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
             return true;
         }
 
+        // Its owner would rather promote a copy than have the services start empty.
+        let own_node = state.node_name(record.volume.node);
+        let has_copy = state.copies().any(|copy| {
+            let is_complete = copy.role == CopyRole::Standing && copy.taken_at.is_some();
+            is_complete && copy.node != own_node && copy.find_volume(&volume.name).is_some()
+        });
+        if has_copy && state.copy_policy(std::slice::from_ref(&volume)).interval.is_some() {
+            return true;
+        }
         // Many images declare volumes that they never write to.
         if state.is_anonymous(&volume) && status.is_some_and(|status| status.bytes == 0) {
             return false;
