@@ -110,7 +110,11 @@ fn choose_among(
             [message].into_iter().chain(problems.clone()).chain(outages).collect();
 
         let mut hint = format!("`jaco volume backups {id}` lists the times that `--at` takes");
-        if let (ErrorSubcode::BackupUnavailable, Some(node)) = (subcode, unread.first()) {
+        // Giving up any other node would cost its data, and change nothing here.
+        let statuses = state.backup_statuses().filter(|status| status.volume.id == id);
+        let keeper =
+            statuses.filter_map(|status| status.node.as_ref()).find(|node| state.is_down(node));
+        if let (ErrorSubcode::BackupUnavailable, Some(node)) = (subcode, keeper) {
             hint = format!(
                 "{hint}; if {node} will not return, `jaco node remove {node} --force` gives up \
                  its backups"
