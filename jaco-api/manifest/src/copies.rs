@@ -1,11 +1,12 @@
 //! Decodes `volumes` of `jaco.yaml`, and attaches its options to the services that mount the
 //! volumes.
 
+mod application;
 mod protection;
 
 use jaco_model::model::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, DeploymentDefinition, Hook, Mode,
-    MountSource, Span, network_address,
+    MountSource, ServiceName, Span, network_address,
 };
 
 use super::{
@@ -15,6 +16,8 @@ use super::{
     suggest, values,
     yaml::{Value, YamlNode},
 };
+
+pub(super) use application::{decode_default, spread_failover};
 
 const MIN_INTERVAL: Span = Span::secs(1);
 const MAX_PAUSE: Span = Span::secs(3600);
@@ -32,6 +35,9 @@ pub(super) struct CopyDraft {
     mark: Mark,
     policy: CopyPolicy,
     hooks: Vec<CopyHookDraft>,
+    /// True if the entry says whether the volume fails over, so that the deployment's `failover`
+    /// does not apply.
+    decides_failover: bool,
 }
 
 /// The purpose of a command in a volume's writer.
@@ -117,6 +123,12 @@ static VOLUME: Schema<CopyDraft> = Schema {
              `{after, max_loss}`, `on` or `off` (default).",
             protection::decode_failover,
         ),
+        accepted(
+            "disposable",
+            "`true` marks a cache. It is neither copied nor backed up, and its services start \
+             empty on another node when theirs is lost or drained.",
+            |d, n, r| d.policy.is_disposable = values::boolean(n, r) == Some(true),
+        ),
     ],
 };
 
@@ -155,7 +167,10 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
             CopyDraft { key: entry.key.clone(), mark: entry.mark, ..CopyDraft::default() };
         report.within(&entry.key, |report| {
             VOLUME.decode(&entry.value, &mut draft, report);
-            protection::check_failover(&mut draft, VOLUME.lacks(&entry.value, "copy"), report);
+            let lacks_copy = VOLUME.lacks(&entry.value, "copy");
+            draft.decides_failover |= !lacks_copy && draft.policy.interval.is_none();
+            protection::check_failover(&mut draft, lacks_copy, report);
+            protection::check_disposable(&mut draft, report);
         });
         draft
     });
@@ -185,16 +200,34 @@ fn decode_command(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String> 
 }
 
 impl CopyDraft {
-    /// Attaches the options to a document. Relative paths have a volume only once the daemon
-    /// `knows_storage`.
+    /// Attaches the options to a document, and returns the services that get them. Relative paths
+    /// have a volume only once the daemon `knows_storage`.
     pub(super) fn attach(
         &self,
         document: &mut DeploymentDefinition,
         knows_storage: bool,
         report: &mut ProblemList<'_>,
-    ) {
-        let Some(name) = self.find_volume(document, knows_storage, report) else { return };
+    ) -> Vec<ServiceName> {
+        if let Some((service, path)) = self.split_anonymous_key() {
+            return Vec::from_iter(self.attach_to_anonymous(document, (service, path), report));
+        }
+        let Some(name) = self.find_volume(document, knows_storage, report) else {
+            return Vec::new();
+        };
 
+        self.attach_to_named(document, &name, knows_storage, report);
+        let users = document.services.iter().filter(|(_, (own, _))| own.volumes.contains(&name));
+        users.map(|(service, _)| service.clone()).collect()
+    }
+
+    fn attach_to_named(
+        &self,
+        document: &mut DeploymentDefinition,
+        name: &str,
+        knows_storage: bool,
+        report: &mut ProblemList<'_>,
+    ) {
+        let name = name.to_owned();
         let has_backup = self.policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
         let is_copied = has_backup || self.policy.interval.is_some();
         let is_remote = document
@@ -292,8 +325,8 @@ impl CopyDraft {
 
         let hint = match suggest::nearest(key, known.iter().map(|(_, key)| *key)) {
             Some(near) => format!("did you mean `{near}`?"),
-            None => "use a key of `volumes` in the compose file, \
-                     or a relative directory such as `./data`"
+            None => "use a key of `volumes` in the compose file, a relative directory such as \
+                     `./data`, or a service and a path such as `redis:/data`"
                 .to_owned(),
         };
         report.error_hint(self.mark, format!("no service mounts the volume `{}`", cut(key)), hint);

@@ -25,6 +25,8 @@ pub(super) struct JacoDraft {
     pub(super) services: Vec<OverrideDraft>,
     pub(super) routes: Vec<RouteDraft>,
     pub(super) volumes: Vec<CopyDraft>,
+    /// The rules of the volumes that do not say whether they fail over.
+    pub(super) failover: Option<CopyDraft>,
     pub(super) acme_off: bool,
     /// Email address of the ACME account for certificates.
     pub(super) acme_email: Option<String>,
@@ -139,10 +141,17 @@ static JACO: Schema<JacoDraft> = Schema {
         }),
         accepted(
             "volumes",
-            "Copy options, by volume of the compose file or by relative directory.",
+            "Copy options, by volume of the compose file, by relative directory, or by service \
+             and path for an anonymous volume.",
             |j, n, r| {
                 j.volumes = copies::decode(n, r).unwrap_or_default();
             },
+        ),
+        accepted(
+            "failover",
+            "`failover` for all volumes that do not set their own, including anonymous ones: \
+             `{after, max_loss}`, `on` or `off` (default).",
+            |j, n, r| j.failover = copies::decode_default(n, r),
         ),
         accepted(
             "acme",

@@ -98,6 +98,11 @@ static JACO: MappingSchema = MappingSchema {
         SchemaKey("previews", "Options for `jaco apply --preview`.", Mapping(&PREVIEWS)),
         SchemaKey("volumes", "Copy options, by volume or relative directory.", Named(&VOLUME)),
         SchemaKey(
+            "failover",
+            "`failover` for all volumes that do not set their own.",
+            Either(&Switch, &FAILOVER),
+        ),
+        SchemaKey(
             "acme",
             "`on` obtains certificates. With `off`, routes without `tls` use plain HTTP.",
             Switch,
@@ -133,6 +138,7 @@ static VOLUME: MappingSchema = MappingSchema {
             "Starts the services on the standing copy when their node is lost.",
             Either(&Switch, &FAILOVER),
         ),
+        SchemaKey("disposable", "Marks a cache, which starts empty on another node.", Truth),
     ],
 };
 
@@ -539,6 +545,10 @@ fn written(shape: &Shape) -> Map<String, Value> {
             more.remove("type");
             if let Some(Value::Array(types)) = either.get_mut("type") {
                 types.push(json!("object"));
+            }
+            // A list of values would exclude all mappings.
+            if let Some(values) = either.remove("enum") {
+                either.insert("anyOf".to_owned(), json!([{"enum": values}, {"type": "object"}]));
             }
             either.extend(more);
             Value::Object(either)

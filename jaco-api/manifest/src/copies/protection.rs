@@ -76,7 +76,7 @@ static KEEP: Schema<BackupRetention> = Schema {
 
 static FAILOVER: Schema<FailoverPolicy> = Schema {
     what: "the failover of a volume",
-    at: &["volumes.*.failover"],
+    at: &["volumes.*.failover", "failover"],
     extensions: false,
     attributes: &[
         accepted(
@@ -155,6 +155,7 @@ pub(super) fn decode_failover(
     node: &YamlNode,
     report: &mut ProblemList<'_>,
 ) {
+    draft.decides_failover = true;
     if let Value::Map(_) = node.value {
         FAILOVER.decode(node, draft.policy.failover.insert(FailoverPolicy::default()), report);
     } else if values::boolean(node, report) == Some(true) {
@@ -184,4 +185,22 @@ pub(super) fn check_failover(
             "`failover` needs a copy of one instant, so `consistency` cannot be `live`",
         );
     }
+}
+
+/// Checks that a disposable volume asks for no protection, and turns its backups off.
+pub(super) fn check_disposable(draft: &mut CopyDraft, report: &mut ProblemList<'_>) {
+    let policy = &draft.policy;
+    if !policy.is_disposable {
+        return;
+    }
+
+    let has_backup = policy.backup.as_ref().is_some_and(|backup| !backup.is_off);
+    if has_backup || policy.interval.is_some() || !draft.hooks.is_empty() {
+        report.error_hint(
+            draft.mark,
+            "a `disposable` volume has no `copy`, `backup`, `failover` or hooks",
+            "remove these, or `disposable` if the data matters",
+        );
+    }
+    draft.backup().is_off = true;
 }

@@ -179,10 +179,8 @@ impl<'a> Merge<'a, '_, '_> {
         self.link_aliases(&mut document.services);
         self.attach_sidecars(&mut document.services);
         self.stay_on_nodes(&nodes, &mut document.services);
-        for volume in self.jaco.volumes.iter().filter(|_| !self.report.failed()) {
-            self.jaco_report.within("volumes", |report| {
-                volume.attach(&mut document, compose.describes_storage, report)
-            });
+        if !self.report.failed() {
+            self.attach_policies(&mut document);
         }
         self.check_dependencies();
         self.check_published();
@@ -198,6 +196,23 @@ impl<'a> Merge<'a, '_, '_> {
             None => self.note_rights(&document),
         }
         document
+    }
+
+    /// Gives the volumes the rules of jaco.yaml.
+    fn attach_policies(&mut self, document: &mut DeploymentDefinition) {
+        let knows_storage = self.compose.describes_storage;
+        let mut attached = Vec::new();
+        for volume in &self.jaco.volumes {
+            self.jaco_report.within("volumes", |report| {
+                attached.push((volume, volume.attach(document, knows_storage, report)));
+            });
+        }
+
+        if let Some(default) = &self.jaco.failover {
+            self.jaco_report.within("failover", |report| {
+                crate::copies::spread_failover(default, &attached, document, report);
+            });
+        }
     }
 
     /// Binds services to the nodes whose directories they mount. For a sidecar, this binds its main service.

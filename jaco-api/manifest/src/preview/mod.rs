@@ -121,6 +121,7 @@ pub(super) fn isolate_storage(
 
     // A preview has no standing copies, backups or failover.
     jaco.volumes.clear();
+    jaco.failover = None;
 
     let mut replaced = Vec::new();
     for (key, volume) in &mut compose.volumes {

@@ -100,6 +100,8 @@ features! {
         IndependentCopies,
         /// Nodes report when the writers of a standing copy stop, and how late they fence them.
         StandbyStatus,
+        /// Anonymous volumes have rules of their own, and volumes can be disposable.
+        WholeApplicationFailover,
         /// Each call between nodes about the data of volumes has a method of its own.
         TypedVolumeCalls,
     }

@@ -182,7 +182,7 @@ pub use volumes::backup::{
     VolumeBackupStatus,
 };
 pub use volumes::copy_policy::{
-    BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
+    AnonymousPolicies, BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, FailoverPolicy,
 };
 pub use volumes::drill::{Drill, DrillResult, DrillStage};
 pub use volumes::dump::DumpPreset;

@@ -313,6 +313,7 @@ fn reduce(schedule: &mut ServiceDefinition, container: &mut ContainerSpec) {
     schedule.bound_ports.clear();
     schedule.pages.clear();
     schedule.copy_policies.clear();
+    schedule.anonymous_policies = Default::default();
     // The drill itself decides when it has failed.
     schedule.update.failure_action = FailureAction::Continue;
 

@@ -106,7 +106,10 @@ fn refuse_obstacles(state: &State, node: &Node) -> Result<(), ApiError> {
 fn refuse_data_loss(state: &State, node: &Node) -> Result<(), ApiError> {
     let there =
         state.volume_records().filter(|record| record.volume.node == node.id && record.confirmed);
-    let needed = there.filter(|record| state.dependants_of_volume(record).next().is_some());
+    let needed = there.filter(|record| {
+        state.dependants_of_volume(record).next().is_some()
+            && !state.is_disposable(&state.volume_ref(record))
+    });
     let ids: Vec<String> = needed.map(|record| state.volume_id(record)).collect();
     if !ids.is_empty() {
         let message = format!("{} has data that services need: {}", node.name, ids.join(", "));

@@ -3,7 +3,10 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
-    model::{DeploymentDefinition, FailoverPolicy, Feature, NetworkName, PasswordScheme},
+    model::{
+        AnonymousPolicies, DeploymentDefinition, FailoverPolicy, Feature, NetworkName,
+        PasswordScheme, ServiceDefinition,
+    },
 };
 
 use super::OUTDATED_NODES_HINT;
@@ -58,16 +61,19 @@ pub(super) fn refuse_unknown_to_members(
     let has_contents = document.services.values().any(|(s, _)| s.contents().next().is_some());
     let has_copies =
         document.services.values().any(|(schedule, _)| !schedule.copy_policies.is_empty());
-    let mut policies = document.services.values().flat_map(|(schedule, _)| &schedule.copy_policies);
+    let schedules = || document.services.values().map(|(schedule, _)| schedule);
+    let policies = || schedules().flat_map(ServiceDefinition::list_policies);
+    let has_new_rules = policies().any(|policy| policy.is_disposable)
+        || schedules().any(|schedule| schedule.anonymous_policies != AnonymousPolicies::default());
     let mut active = state
         .active_revision(&document.deployment)
         .into_iter()
         .flat_map(|r| r.services.values())
-        .flat_map(|s| &s.schedule.copy_policies);
+        .flat_map(|s| s.schedule.list_policies());
     // A cluster that has lost a node must still take updates.
     if state.nodes().count() < FailoverPolicy::MIN_NODES
-        && policies.any(|(_, p)| p.failover.is_some())
-        && active.all(|(_, p)| p.failover.is_none())
+        && policies().any(|p| p.failover.is_some())
+        && active.all(|p| p.failover.is_none())
     {
         let message =
             "`failover` needs three nodes or more, so that a majority outlives the volume's node";
@@ -89,6 +95,11 @@ pub(super) fn refuse_unknown_to_members(
         (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
         (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),
         (has_copies, Feature::VolumeTransfers, "copies of volumes"),
+        (
+            has_new_rules,
+            Feature::WholeApplicationFailover,
+            "`disposable`, rules for anonymous volumes or `failover` for a deployment",
+        ),
     ];
     needs
         .iter()

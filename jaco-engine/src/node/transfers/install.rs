@@ -109,6 +109,16 @@ impl NodeTransfers {
         plan: &InstallPlan,
         store: &Path,
     ) -> Result<(), TransferError> {
+        for volume in &plan.created {
+            self.provide_volume(volume).await?;
+            if let Some(lineage) = transfer.lineages.0.get(&volume.name) {
+                self.mark_installed(volume, lineage).await?;
+            }
+        }
+        if plan.volumes.is_empty() {
+            return Ok(());
+        }
+
         let mut mirror = self.open_mirror(&transfer.copy).await?;
         mirror.is_urgent = true;
 

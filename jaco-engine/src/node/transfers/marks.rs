@@ -175,7 +175,13 @@ impl NodeTransfers {
             mark: None,
             condition: StorageCondition::Present,
         };
-        match judge(record, storage, is_restored) {
+        let verdict = match storage {
+            // The agent has created the cache again, or is about to.
+            Storage::Unmarked if state.is_disposable(&state.volume_ref(record)) => Verdict::Mark,
+            Storage::Absent if state.is_disposable(&state.volume_ref(record)) => return Ok(None),
+            _ => judge(record, storage, is_restored),
+        };
+        match verdict {
             Verdict::Mark => {
                 if let Some(file) = volume.and_then(|volume| volume.lineage_file.as_ref()) {
                     write_mark(file, &recorded)?;

@@ -99,7 +99,11 @@ impl NodeTransfers {
     pub(super) async fn check_copy(&self, transfer: &VolumeTransfer) -> Result<(), TransferError> {
         self.check_as_target(transfer).await?;
 
-        let roots = name_roots(&transfer.volumes);
+        if transfer.is_disposal() {
+            return Ok(());
+        }
+        let roots =
+            name_roots(&transfer.volumes[..transfer.volumes.len() - transfer.emptied.len()]);
         let mirror = self.open_mirror(&transfer.copy).await?;
         mirror
             .run(move |mirror| {

@@ -18,6 +18,7 @@ use crate::{
     },
     node::membership::departure::DepartureNotice,
     scheduler::{
+        disposable::plan_disposals,
         failover::plan_automatic_failover,
         standby::{Departure, StandbyFacts, StandbyStep, plan_standby},
     },
@@ -110,8 +111,11 @@ impl NodeTransfers {
         let now = self.api.clock.now();
         let measure = |outage: &_| self.outages.measure(outage);
         let held = state.copies().filter(|copy| copy.node == self.api.node);
-        let due: Vec<_> =
+        let mut due: Vec<_> =
             held.filter_map(|copy| plan_automatic_failover(state, copy, now, &measure)).collect();
+        if let Some(own) = state.node(self.membership.id) {
+            due.extend(plan_disposals(state, own, now, &measure));
+        }
 
         for transfer in due {
             self.propose(Command::StartTransfer(Box::new(StartTransfer(transfer)))).await;

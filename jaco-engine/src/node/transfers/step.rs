@@ -173,6 +173,8 @@ pub(super) enum BackupContent {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct InstallPlan {
     pub(super) volumes: Vec<InstalledVolume>,
+    /// The disposable volumes, which are only created.
+    pub(super) created: Vec<VolumeRef>,
     /// True if containers on the target may still use the data that is replaced.
     pub(super) awaits_stop: bool,
 }
@@ -336,7 +338,14 @@ fn plan_install(transfer: &VolumeTransfer, operation: &TransferOperation) -> Ins
         volume: volume.clone(),
         keeps_previous: replaces_data || volume.name.starts_with(FILE_VOLUME_PREFIX),
     });
-    InstallPlan { volumes: volumes.collect(), awaits_stop: replaces_data }
+    // A restore has the volumes that start empty in its copy, because they replace data.
+    let created = if *operation == TransferOperation::Failover {
+        transfer.emptied.clone()
+    } else {
+        Vec::new()
+    };
+    let volumes = volumes.filter(|installed| !created.contains(&installed.volume)).collect();
+    InstallPlan { volumes, created, awaits_stop: replaces_data }
 }
 
 /// Waits for the target to install the data. Only a move can be taken back meanwhile, because its

@@ -12,6 +12,7 @@ use jaco_model::model::{
 
 use super::{
     Readings,
+    disposable::leaves_without_data,
     input::ServiceInput,
     lost,
     pass::Pass,
@@ -40,6 +41,9 @@ pub fn obstacles(state: &State, node: NodeId) -> Vec<(ReplicaId, String)> {
     for (deployment, service) in services {
         found.extend(obstacles_of_service(&mut pass, row, deployment, service));
     }
+    found.retain(|(id, _)| {
+        !state.replica(id).is_some_and(|own| leaves_without_data(state, own, row))
+    });
     found
 }
 

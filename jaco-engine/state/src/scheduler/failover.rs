@@ -128,17 +128,20 @@ pub fn plan_failover(
         return Err("its copy is not of one instant".to_owned());
     }
 
-    let record = state.live_volume(&copy.volumes[0].name, &from.name);
-    let is_copied = |volumes: &[VolumeRef]| {
-        volumes.iter().map(|volume| &volume.name).eq(copy.volumes.iter().map(|volume| &volume.name))
-    };
-    let group = match record.map(|record| state.data_group(record)) {
-        Some(group) if is_copied(&group.volumes) => group,
-        _ => return Err("its services also use volumes that are not in its copy".to_owned()),
-    };
+    let incomplete = || "its services also use volumes that are not in its copy".to_owned();
+    let record = state.live_volume(&copy.volumes[0].name, &from.name).ok_or_else(incomplete)?;
+    let mut group = state.data_group(record);
+    let is_left_out =
+        |own: &mut VolumeRef| copy.find_volume(&own.name).is_none() && state.is_disposable(own);
+    let emptied: Vec<_> = group.volumes.extract_if(.., is_left_out).collect();
+    if !group.volumes.iter().map(|own| &own.name).eq(copy.volumes.iter().map(|own| &own.name)) {
+        return Err(incomplete());
+    }
+    group.volumes.extend(emptied.iter().cloned());
 
     let mut transfer = plan_takeover(state, &group, (from, to), seed)?;
     transfer.copy = copy.id.clone();
+    transfer.emptied = emptied;
     transfer.reason = Some(describe_loss(state, copy, from, now));
     Ok(transfer)
 }

@@ -41,6 +41,7 @@ mod clients;
 mod compat;
 pub mod constraint;
 pub mod cron;
+pub mod disposable;
 pub mod drain;
 pub mod drills;
 mod eviction;

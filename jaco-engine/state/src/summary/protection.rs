@@ -9,6 +9,7 @@ use jaco_model::model::{
 };
 
 use crate::{
+    scheduler::disposable::leaves_without_data,
     scheduler::failover::{find_automatic_policy, measure_loss, plan_failover, refuse_older_data},
     state::State,
 };
@@ -126,6 +127,10 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
     let is_down = node.condition == NodeCondition::Down;
     if !is_down && !state.supports(Feature::StandbyStatus) {
         return None;
+    }
+
+    if leaves_without_data(state, replica, node) {
+        return Some("it is disposable, so it is about to start empty on another node".to_owned());
     }
 
     // A standing copy is usually newer than a backup.

@@ -285,6 +285,16 @@ fn wrong_options_name_their_cause() {
         ("{data: {failover: {after: 1s}}}", "at least 5s"),
         ("{data: {failover: on, copy: 1h}}", "below its `max_loss`"),
         ("{data: {failover: on, consistency: live}}", "one instant"),
+        ("{data: {disposable: true, copy: 5m}}", "has no `copy`"),
+        ("{data: {disposable: true, backup: daily}}", "has no `copy`"),
+        ("{data: {disposable: perhaps}}", "perhaps"),
+        ("{'dv:/cache': {disposable: true}}", "did you mean `db`"),
+        ("{'db:cache': {disposable: true}}", "must be absolute"),
+        ("{'db:/db/': {copy: 5m}}", "name that volume instead"),
+        ("{'db:/cache': {copy: 5m, before: sync}}", "cannot have hooks"),
+        ("{data: {copy: 1h}}\nfailover: on", "cannot fail over"),
+        ("{data: {consistency: live}}\nfailover: on", "cannot fail over"),
+        ("{}\nfailover: {after: 1s}", "at least 5s"),
     ] {
         let project = Project::new("shop", &database(""));
         project.write("jaco.yaml", &format!("deployment: shop\nvolumes: {volumes}"));

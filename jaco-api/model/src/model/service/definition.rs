@@ -9,8 +9,8 @@ use super::{
     RestartPolicy, UpdateConfig, UpdateOrder, compat::UnreadableSettings, storage::ServiceStorage,
 };
 use crate::model::{
-    CopyPolicy, CronSchedule, Digest, FileId, NetworkName, NodeName, Replica, RevisionOrigin,
-    ServiceName, Span, container::is_default, runs_on,
+    AnonymousPolicies, CopyPolicy, CronSchedule, Digest, FileId, NetworkName, NodeName, Replica,
+    RevisionOrigin, ServiceName, Span, container::is_default, runs_on,
 };
 
 /// Number of starts of a scheduled run whose restart policy has no limit.
@@ -103,6 +103,10 @@ pub struct ServiceDefinition {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed_dumps: Option<String>,
+    /// The rules for copies, backups and failover of its anonymous volumes.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub anonymous_policies: AnonymousPolicies,
 
     // Earlier releases read the following fields from reserved labels, so `compat.rs` stores them there. A new field goes above.
     /// The facts about its mounts that the state machine and the scheduler need.
@@ -166,6 +170,7 @@ impl ServiceDefinition {
             cron: None,
             beside: None,
             sealed_dumps: None,
+            anonymous_policies: AnonymousPolicies::default(),
             storage: ServiceStorage::default(),
             copy_policies: BTreeMap::new(),
             bound_ports: Vec::new(),
@@ -181,6 +186,13 @@ impl ServiceDefinition {
     /// Lists the digests of all content that its containers need: mounted content and initial content of volumes.
     pub fn contents(&self) -> impl Iterator<Item = Digest> {
         self.mounted_contents.iter().chain(self.initial_contents.values()).copied()
+    }
+
+    /// Lists the rules of all its volumes that have any.
+    #[doc(hidden)]
+    pub fn list_policies(&self) -> impl Iterator<Item = &CopyPolicy> {
+        let AnonymousPolicies { by_path, default } = &self.anonymous_policies;
+        self.copy_policies.values().chain(by_path.values()).chain(default)
     }
 
     /// Returns whether its image may run on a platform.

@@ -7,6 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{BackupRetention, Span};
+use std::collections::BTreeMap;
 
 named_enum! {
     /// The treatment of a volume's writers during the last pass of a copy, from the weakest to the strongest.
@@ -40,6 +41,30 @@ pub struct CopyPolicy {
     /// Present if its services start on the standing copy when their node is lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverPolicy>,
+    /// True if the volume is a cache, whose services start empty on another node when theirs is lost.
+    #[serde(rename = "disposable", default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_disposable: bool,
+}
+
+/// The rules for the anonymous volumes of a service. They have no names until a container exists.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AnonymousPolicies {
+    /// The rules by path in the container.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub by_path: BTreeMap<String, CopyPolicy>,
+    /// The rules for all other paths.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default: Option<CopyPolicy>,
+}
+
+impl AnonymousPolicies {
+    /// Returns the rules for the volume at a path.
+    #[must_use]
+    pub fn find(&self, path: &str) -> Option<&CopyPolicy> {
+        self.by_path.get(path.trim_end_matches('/')).or(self.default.as_ref())
+    }
 }
 
 /// The rules for backups of a volume.
@@ -110,6 +135,7 @@ impl CopyPolicy {
             consistency: self.consistency.max(other.consistency),
             max_pause: shorter(self.max_pause, other.max_pause),
             backup: None,
+            is_disposable: false,
             failover: self.failover.into_iter().chain(other.failover).reduce(|a, b| {
                 FailoverPolicy { after: a.after.max(b.after), max_loss: a.max_loss.min(b.max_loss) }
             }),

@@ -233,7 +233,7 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further_backups: Vec<VolumeBackup>,
-    /// The last volumes of a restore, which start empty because their data is lost and has no backup.
+    /// The last volumes of a recovery, which start empty because they are disposable, or lost without a backup.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub emptied: Vec<VolumeRef>,
@@ -309,6 +309,13 @@ impl VolumeTransfer {
             .list_backups()
             .flat_map(|backup| backup.volumes.iter().map(move |stored| (backup, stored)));
         stored.nth(position)
+    }
+
+    /// Returns whether it is a failover of volumes that are all disposable, which needs no copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_disposal(&self) -> bool {
+        self.kind == TransferKind::Failover && self.emptied == self.volumes
     }
 
     /// Returns whether it has succeeded or failed.

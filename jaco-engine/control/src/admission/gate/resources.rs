@@ -169,6 +169,7 @@ fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resour
         labels: _,
         copy_policies: _,
         sealed_dumps: _,
+        anonymous_policies: _,
         pages: _,
         image_platforms: _,
         nodes_with_path: _,

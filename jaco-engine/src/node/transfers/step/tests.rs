@@ -225,7 +225,11 @@ fn an_installation_keeps_the_data_that_it_replaces() {
             volume: volume(key),
             keeps_previous: replaces_data,
         };
-        let plan = InstallPlan { volumes: vec![installed], awaits_stop: replaces_data };
+        let plan = InstallPlan {
+            created: Vec::new(),
+            volumes: vec![installed],
+            awaits_stop: replaces_data,
+        };
         assert_eq!(decide(&row_in(kind, Installing), Target), TransferStep::Install(plan));
     }
 }

@@ -9,7 +9,7 @@ use jaco_model::model::{
     file_volume_name, path_below, unnamed_file_path, volume_location,
 };
 
-use crate::state::{State, host_path_name, is_host_path};
+use crate::state::{State, VolumeRecord, host_path_name, is_host_path};
 use writers::{list_local_predecessors, may_hold_data};
 
 /// Mounts the volumes that have replaced relative directories of a host. Revisions keep the paths, so a move changes none.
@@ -81,7 +81,12 @@ pub(super) fn assign_volumes(
         }
     }
     let records = names.iter().filter_map(|name| state.volume_record(name, replica.node));
-    for record in records.filter(|record| record.confirmed) {
+    // A cache that has vanished is simply created again.
+    let is_required = |record: &&Arc<VolumeRecord>| {
+        record.confirmed
+            && !state.own_policy(&record.volume.deployment, &record.volume.name).is_disposable
+    };
+    for record in records.filter(is_required) {
         assigned.recorded.insert(record.location(), state.volume_id(record));
         if record.is_marked {
             assigned.lineages.insert(record.location(), record.data_lineage().id);

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use jaco_model::model::{DeploymentName, Feature};
 
 use super::Transaction;
-use crate::state::VolumeProtection;
+use crate::state::{VolumeProtection, volumes::protection::ANONYMOUS_PREFIX};
 
 impl Transaction<'_> {
     /// Gives the volumes of a deployment the rules of its active revision. Only an apply does this.
@@ -15,7 +15,25 @@ impl Transaction<'_> {
             row.alias = old.and_then(|old| old.alias.clone());
             self.put_protection(row);
         }
+        self.set_anonymous_protection(deployment);
         self.tidy_protection(deployment);
+    }
+
+    fn set_anonymous_protection(&mut self, deployment: &DeploymentName) {
+        let active = self.state.active_revision(deployment);
+        let rows = active.map(|active| VolumeProtection::list_anonymous(deployment, active));
+        let rows = rows.unwrap_or_default();
+
+        for (key, old) in self.state.protections.clone().iter() {
+            let is_anonymous =
+                old.deployment == *deployment && old.name.starts_with(ANONYMOUS_PREFIX);
+            if is_anonymous && rows.iter().all(|row| row.name != old.name) {
+                self.state.protections.remove(key);
+            }
+        }
+        for row in rows {
+            self.put_protection(row);
+        }
     }
 
     /// Records that a volume of the active revision stands for a `name` in the compose file.
@@ -38,9 +56,12 @@ impl Transaction<'_> {
     /// their backups is pruned.
     pub(crate) fn tidy_protection(&mut self, deployment: &DeploymentName) {
         let mounted = self.list_mounted(deployment);
+        let may_have_anonymous = self.state.deployment(deployment).is_some()
+            || self.state.anonymous_volumes_of(deployment).next().is_some();
         for (key, row) in self.state.protections.clone().iter() {
             let is_needed = row.deployment != *deployment
                 || mounted.contains(&row.name)
+                || (may_have_anonymous && row.name.starts_with(ANONYMOUS_PREFIX))
                 || self.state.volume_records_named(&row.name).next().is_some();
             if !is_needed {
                 self.state.protections.remove(key);

@@ -102,8 +102,9 @@ impl State {
     /// Describes the age of the data, if a failover has started the current generation of a replica.
     /// That ends when an operator removes the data that it has left behind.
     pub(crate) fn describe_failover(&self, replica: &Replica) -> Option<String> {
-        let failovers =
-            self.transfers().filter(|t| t.kind == TransferKind::Failover && t.has_succeeded());
+        let failovers = self
+            .transfers()
+            .filter(|t| t.kind == TransferKind::Failover && t.has_succeeded() && !t.is_disposal());
         let own = failovers.filter(|t| {
             (t.started_at..=t.changed_at).contains(&replica.created_at)
                 && self.is_tied_to(replica, &t.volumes)

@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage, ServiceName, VolumeRef,
+    AnonymousPolicies, BackupPolicy, BackupRetention, CopyPolicy, DeploymentName, Lineage,
+    ServiceName, VolumeRef,
 };
 
 use crate::state::{State, StoredRevision};
@@ -51,6 +52,37 @@ impl VolumeProtection {
             alias: None,
         })
     }
+
+    /// Lists the rules that a revision has for anonymous volumes.
+    pub(crate) fn list_anonymous(
+        deployment: &DeploymentName,
+        revision: &StoredRevision,
+    ) -> Vec<Self> {
+        let mut rows = Vec::new();
+        for (service, planned) in &revision.services {
+            let AnonymousPolicies { by_path, default } = &planned.schedule.anonymous_policies;
+            let of_paths = by_path.iter().map(|(path, policy)| (Some(path.as_str()), policy));
+
+            for (path, policy) in of_paths.chain(default.iter().map(|policy| (None, policy))) {
+                rows.push(Self {
+                    deployment: deployment.clone(),
+                    name: name_anonymous_rule(service, path),
+                    policy: policy.clone(),
+                    writers: BTreeSet::from([service.clone()]),
+                    alias: None,
+                });
+            }
+        }
+        rows
+    }
+}
+
+/// The start of the names of the rows for anonymous volumes. No volume has such a name.
+pub(crate) const ANONYMOUS_PREFIX: &str = "anonymous/";
+
+/// Returns the name of the row for a service's anonymous volumes at one path, or at all others.
+fn name_anonymous_rule(service: &ServiceName, path: Option<&str>) -> String {
+    format!("{ANONYMOUS_PREFIX}{service}/{}", path.unwrap_or_default().trim_end_matches('/'))
 }
 
 fn find_policy<'a>(revision: &'a StoredRevision, name: &str) -> Option<&'a CopyPolicy> {
@@ -82,7 +114,8 @@ impl State {
     pub fn own_policy(&self, owner: &DeploymentName, name: &str) -> CopyPolicy {
         let of_revision = self.active_revision(owner).and_then(|active| find_policy(active, name));
         let Some(row) = self.protection(owner, name) else {
-            return of_revision.cloned().unwrap_or_default();
+            let policy = of_revision.or_else(|| self.find_anonymous_policy(owner, name));
+            return policy.cloned().unwrap_or_default();
         };
 
         // The command of a dump is part of a revision. Without it, the files are backed up.
@@ -93,6 +126,25 @@ impl State {
             backup.is_dump &= has_command;
         }
         policy
+    }
+
+    /// Returns the rules for a volume, if it is an anonymous one and has any.
+    fn find_anonymous_policy(&self, owner: &DeploymentName, name: &str) -> Option<&CopyPolicy> {
+        // Most deployments have no such rules, and some have thousands of anonymous volumes.
+        let first = (owner.clone(), ANONYMOUS_PREFIX.to_owned());
+        let (_, rule) = self.protections.range(first..).next()?;
+        if rule.deployment != *owner || !rule.name.starts_with(ANONYMOUS_PREFIX) {
+            return None;
+        }
+
+        let row = self.anonymous_volumes_of(owner).find(|row| row.name == name)?;
+        let find = |path| self.protection(owner, &name_anonymous_rule(&row.replica.service, path));
+        find(Some(&row.path)).or_else(|| find(None)).map(|rule| &rule.policy)
+    }
+
+    /// Returns whether a volume is a cache, which is never copied.
+    pub fn is_disposable(&self, volume: &VolumeRef) -> bool {
+        self.own_policy(&volume.deployment, &volume.name).is_disposable
     }
 
     /// Lists the volumes of a revision that have other rules than it asks for.
@@ -111,10 +163,14 @@ impl State {
 
     /// Returns the strictest policy of these volumes.
     pub fn copy_policy(&self, volumes: &[VolumeRef]) -> CopyPolicy {
-        // An anonymous volume cannot have options, so it follows the others.
+        // An anonymous volume without options follows the others.
+        let has_rules = |volume: &&VolumeRef| {
+            !self.is_anonymous(volume)
+                || self.find_anonymous_policy(&volume.deployment, &volume.name).is_some()
+        };
         volumes
             .iter()
-            .filter(|volume| !self.is_anonymous(volume))
+            .filter(has_rules)
             .map(|volume| self.own_policy(&volume.deployment, &volume.name))
             .reduce(CopyPolicy::combine)
             .unwrap_or_default()

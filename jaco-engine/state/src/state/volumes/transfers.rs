@@ -164,7 +164,8 @@ impl State {
         let mut group = self.data_group(seed);
         group.volumes.retain(|volume| {
             // The copy of a volume that cannot be copied fails, and says why.
-            let is_copied = volume.name == seed.volume.name || !self.is_uncopyable(volume);
+            let is_copied = volume.name == seed.volume.name
+                || !(self.is_uncopyable(volume) || self.is_disposable(volume));
             volume.deployment == seed.volume.deployment && is_copied
         });
         group

@@ -179,7 +179,7 @@ fn check_failovers(state: &State) -> Vec<Symptom> {
     // The transfer stays open until the lost node returns.
     for transfer in state.transfers() {
         let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
-        if transfer.kind == TransferKind::Failover && awaits_node {
+        if transfer.kind == TransferKind::Failover && awaits_node && !transfer.is_disposal() {
             let since = transfer.changed_at;
             let volumes = &transfer.volumes;
             found.extend(describe_failover(state, &transfer.id, volumes, &transfer.from, since));

@@ -150,6 +150,9 @@ fn may_have_backup(state: &State, record: &VolumeRecord) -> bool {
     let volume = state.volume_ref(record);
     let status = state.backup_status(&volume.name).filter(|status| status.count > 0);
 
+    if state.is_disposable(&volume) {
+        return false;
+    }
     if state.supports(Feature::DataLineage) {
         let mut restores = state.transfers().filter(|t| t.kind.is_recovery() && t.is_undecided());
         if restores.any(|restore| restore.volumes.iter().any(|own| own.name == volume.name)) {

@@ -237,7 +237,8 @@ pub(super) fn abandon(tx: &mut Transaction<'_>, transfer: &VolumeTransfer) {
 /// Returns the role of the copy that gets the data which a transfer replaces.
 #[must_use]
 pub fn role_of_replaced(transfer: &VolumeTransfer) -> CopyRole {
-    if transfer.kind == TransferKind::Failover || transfer.has_lost_source {
+    let may_have_last_writes = transfer.kind == TransferKind::Failover || transfer.has_lost_source;
+    if may_have_last_writes && !transfer.is_disposal() {
         CopyRole::Diverged
     } else {
         CopyRole::Previous
@@ -270,6 +271,8 @@ pub(super) fn keep_previous(
         if transfer.kind == TransferKind::Restore {
             copy.reason = Some(format!("{node} was down during a restore"));
         }
+    } else if transfer.is_disposal() {
+        copy.expires_at = Some(tx.at());
     } else {
         copy.expires_at = Some(tx.at().after(RETENTION_TIME));
     }

@@ -63,6 +63,11 @@ pub(super) fn begin_failover(
     tx: &mut Transaction<'_>,
     transfer: &mut VolumeTransfer,
 ) -> Result<(), Rejection> {
+    if transfer.is_disposal() {
+        transfer.reason = Some("it is disposable, and starts empty".to_owned());
+        return stop_replicas(tx, transfer);
+    }
+
     let state = tx.view();
     let from = &transfer.from;
     let copy = state.copy(&transfer.copy);
