@@ -270,7 +270,7 @@ impl DrillCopy {
     }
 }
 
-fn is_anonymous(mount: &Mount) -> bool {
+pub(super) fn is_anonymous(mount: &Mount) -> bool {
     matches!(&mount.source, MountSource::Volume { name, .. } if name.is_empty())
 }
 

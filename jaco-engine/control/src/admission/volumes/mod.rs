@@ -5,6 +5,7 @@
 
 mod access;
 pub(super) mod backup_choice;
+mod blockers;
 pub(super) mod commands;
 pub(super) mod databases;
 mod delivery;
@@ -121,6 +122,7 @@ impl<'a> StorageChoice<'a> {
         self.locate_volumes(document)?;
         self.find_hazards(document);
         self.check_protection(document);
+        self.check_failover(document);
         Ok(())
     }
 
