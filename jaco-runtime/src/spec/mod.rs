@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use jaco_model::model::{
     AssignedNetwork, AssignedReplica, AssignedVolumes, Attachment, ClusterId, ContainerSpec,
-    MountSource, NetworkName, NetworkSpec, ReplicaId, StartCheck,
+    Lineage, MountSource, NetworkName, NetworkSpec, ReplicaId, StartCheck,
 };
 
 use crate::{
@@ -51,6 +51,9 @@ pub fn container(
     let id = &replica.id;
     let mut spec = Arc::clone(spec);
     if AssignedVolumes::are_attached(&spec) {
+        if let Some(lineage) = AssignedVolumes::read(&spec).replaced {
+            describe_replaced_data(&lineage, Arc::make_mut(&mut spec));
+        }
         // These facts are for the agent, and they change while the container runs.
         AssignedVolumes::detach(Arc::make_mut(&mut spec));
     }
@@ -81,6 +84,16 @@ pub fn container(
         spec,
         lead: None,
     }
+}
+
+/// Tells a container that its data is not what the previous one left, so that it can replay a log.
+fn describe_replaced_data(lineage: &Lineage, spec: &mut ContainerSpec) {
+    let variables = [
+        ("JACO_DATA_SOURCE", lineage.source.unwrap_or_default().to_string()),
+        ("JACO_DATA_TIME", lineage.began_at.to_string()),
+        ("JACO_DATA_ID", lineage.id.clone()),
+    ];
+    spec.environment.extend(variables.map(|(name, value)| (name.to_owned(), Some(value))));
 }
 
 /// Attaches a sidecar's container to the main container with this id.

@@ -31,6 +31,7 @@ impl From<Lineage> for pb::Lineage {
             origin: v.origin,
             parent: v.parent,
             began_at: v.began_at.0,
+            source: v.source.map(|kind| kind.to_string()),
             creator: v.creator.map(|creator| creator.to_string()),
         }
     }
@@ -44,6 +45,7 @@ impl TryFrom<pb::Lineage> for Lineage {
             origin: m.origin,
             parent: m.parent,
             began_at: Timestamp(m.began_at),
+            source: m.source.map(|kind| parse("source", &kind)).transpose()?,
             creator: m.creator.map(|creator| parse("creator", &creator)).transpose()?,
         })
     }

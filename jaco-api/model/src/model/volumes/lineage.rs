@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::transfer::TransferKind;
 use crate::model::{Digest, Identity, Timestamp};
 
 /// The number of hexadecimal digits of an id.
@@ -26,6 +27,9 @@ pub struct Lineage {
     /// The identity whose change has created it; absent for data from before 0.1.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub creator: Option<Identity>,
+    /// The kind of the transfer that has begun it; absent for an empty volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<TransferKind>,
 }
 
 impl Lineage {
@@ -34,7 +38,7 @@ impl Lineage {
     pub fn new(seed: &str, at: Timestamp, creator: Option<Identity>) -> Self {
         let mut id = Digest::of(format!("lineage {seed}").as_bytes()).to_string();
         id.truncate(ID_CHARS);
-        Self { origin: id.clone(), id, parent: None, began_at: at, creator }
+        Self { origin: id.clone(), id, parent: None, began_at: at, creator, source: None }
     }
 
     /// Returns the lineage of data from before 0.1.3. Volumes, copies and backups of that time have

@@ -176,6 +176,10 @@ pub struct AssignedVolumes {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub lineages: BTreeMap<String, String>,
+    /// The newest lineage among its volumes that a failover, a restore, a clone or an import has begun.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<lineage::Lineage>,
     /// The engine names of the volumes that hold sent files which a container may change, by path in the container.
     pub files: BTreeMap<String, String>,
     /// The engine names of the volumes that replace relative directories.

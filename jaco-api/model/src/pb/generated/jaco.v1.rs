@@ -10795,6 +10795,9 @@ pub struct Lineage {
     pub began_at: u64,
     #[prost(string, optional, tag = "5")]
     pub creator: ::core::option::Option<::prost::alloc::string::String>,
+    /// The kind of the transfer that has begun it.
+    #[prost(string, optional, tag = "6")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Times are in milliseconds since 1970.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -92,6 +92,12 @@ pub(super) fn assign_volumes(
             assigned.lineages.insert(record.location(), record.data_lineage().id);
         }
     }
+    let written =
+        state.data_written_by(replica).filter_map(|name| state.volume_record(name, replica.node));
+    let replaced =
+        written.filter_map(|record| record.lineage.as_ref()).filter(|own| own.source.is_some());
+    assigned.replaced = replaced.max_by_key(|lineage| lineage.began_at).cloned();
+
     let is_directory =
         |volume: &&str| !is_host_path(volume) && assigned.files.values().all(|file| file != volume);
     let directories = schedule.relative_paths().map(|(volume, _)| volume).filter(is_directory);

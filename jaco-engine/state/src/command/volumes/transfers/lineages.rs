@@ -51,7 +51,9 @@ fn choose_lineage(
         Some(parent) if transfer.kind == TransferKind::Move => parent,
         Some(parent) => {
             let creator = creator.or_else(|| parent.creator.clone());
-            parent.fork(&seed, instant.unwrap_or(tx.at()), creator)
+            let mut child = parent.fork(&seed, instant.unwrap_or(tx.at()), creator);
+            child.source = Some(transfer.kind);
+            child
         }
         None => Lineage::new(&seed, tx.at(), creator),
     }
