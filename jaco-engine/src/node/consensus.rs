@@ -113,6 +113,7 @@ impl Consensus {
             keyring,
             board: statuses,
             lease,
+            unreported: Arc::default(),
         }
     }
 }

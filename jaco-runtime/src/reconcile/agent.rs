@@ -20,6 +20,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use super::OfflineAgent;
 use super::{
     EngineStatus,
     diff::{self, WorkerAssignment},
@@ -124,6 +125,7 @@ pub struct RuntimeAgent {
     mounted: watch::Receiver<BTreeMap<ReplicaId, MountedVolumes>>,
     image_cleaner: Arc<ImageCleaner>,
     volume_files: Arc<VolumeFiles>,
+    offline: OfflineAgent,
 }
 
 impl RuntimeAgent {
@@ -161,6 +163,8 @@ impl RuntimeAgent {
         let began = (Instant::now(), options.now);
         let image_cleaner = Arc::new(ImageCleaner::new(Arc::clone(&engine), began));
         let volume_files = Arc::new(VolumeFiles::new(Arc::clone(&engine)));
+        let offline =
+            OfflineAgent { engine: Arc::clone(&engine), observations: Arc::clone(&observations) };
         let agent = Agent {
             observations,
             workers: BTreeMap::new(),
@@ -176,7 +180,17 @@ impl RuntimeAgent {
             present_sender,
         };
         let task = tokio::spawn(agent.run(options.reports, status, stop.clone()));
-        Self { stop, task, status: seen, present, tidied, mounted, image_cleaner, volume_files }
+        Self {
+            stop,
+            task,
+            status: seen,
+            present,
+            tidied,
+            mounted,
+            image_cleaner,
+            volume_files,
+            offline,
+        }
     }
 
     /// Returns the ids of the replicas that have a worker or containers here. `None` while the engine is not connected.
@@ -208,6 +222,13 @@ impl RuntimeAgent {
     #[must_use]
     pub fn volume_files(&self) -> Arc<VolumeFiles> {
         Arc::clone(&self.volume_files)
+    }
+
+    /// Returns the part of the agent that works before its assignment has caught up.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn offline(&self) -> OfflineAgent {
+        self.offline.clone()
     }
 
     /// Returns the status of the engine. An engine that keeps its containers running while it restarts is down only

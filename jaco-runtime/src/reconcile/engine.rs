@@ -74,6 +74,8 @@ pub(crate) struct SharedEngine {
     pub(super) starting: Mutex<BTreeMap<String, ContainerMounts>>,
     /// Changes with the assignment and when a container has ended, so that replicas that wait for their data look again.
     pub(super) storage_changes: watch::Sender<()>,
+    /// True while the node has no quorum to catch up with, so that workers resume what it last ran.
+    pub(super) is_offline: watch::Sender<bool>,
     /// The newest assignment whose networks are clean. `None` before the first check.
     pub(crate) tidied: watch::Sender<Option<Arc<Assignment>>>,
     /// Network that the node prepares for its containers. Absent when the engine does everything.
@@ -111,6 +113,7 @@ impl SharedEngine {
             fills: VolumeFills::at(directory),
             starting: Mutex::default(),
             storage_changes: watch::Sender::default(),
+            is_offline: watch::Sender::default(),
             network_readiness: None,
             progress: None,
             dependencies: None,

@@ -111,6 +111,8 @@ pub(crate) struct WorkerMemory {
     pub(crate) listening: Option<RunId>,
     /// The last run in which the kernel has killed processes for lack of memory, with their number.
     pub(crate) oom_kills: Option<(RunId, u32)>,
+    /// True once the worker has taken this generation up before its assignment had caught up.
+    pub(crate) is_resumed: bool,
     /// Number of restarts in this generation.
     pub(crate) restarts: u32,
     /// Exit code of the last run, and whether it ran out of memory.

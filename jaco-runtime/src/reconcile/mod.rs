@@ -25,6 +25,7 @@ mod marks;
 mod memory;
 mod network_readiness;
 mod observe;
+mod offline;
 mod report;
 mod sidecar;
 mod step;
@@ -38,6 +39,8 @@ pub use images::cleaner::{ImageCleaner, ImageNeeds};
 pub use images::usage::NeededImages;
 pub(crate) use network_readiness::RESOLV_CONF;
 pub use network_readiness::{NetworkProgress, NetworkReadiness, NetworkReadinessWatch};
+#[doc(hidden)]
+pub use offline::OfflineAgent;
 pub use report::{AgentReplicaReport, AgentReport, EngineStatus};
 pub use volumes::MountedVolumes;
 pub use volumes::files::VolumeFiles;

@@ -108,6 +108,15 @@ impl ObservationStore {
             self.changed.notify_one();
         }
     }
+    /// Returns the last observation of each replica that has one.
+    pub(crate) fn list(&self) -> BTreeMap<ReplicaId, Observation> {
+        let replicas = lock(&self.replicas);
+        replicas
+            .iter()
+            .filter_map(|(id, own)| Some((id.clone(), own.observation.clone()?)))
+            .collect()
+    }
+
     /// Adds a reason to the last known state of a replica that has not started.
     pub(crate) fn record_reason(&self, replica: &AssignedReplica, session: u64, reason: Reason) {
         let last = lock(&self.replicas).get(&replica.id).cloned().unwrap_or_default();

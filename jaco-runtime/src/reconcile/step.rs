@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use jaco_model::model::{AssignedReplica, ContainerLabels, ContainerSpec, Intent};
+use jaco_model::model::{AssignedReplica, ContainerLabels, ContainerSpec, Intent, Mode};
 
 use super::{
     images::{ImageStep, NodeImage},
@@ -78,6 +78,17 @@ pub(crate) fn choose_desired<'a>(
         Some(r) if !r.waiting_on.is_empty() => Desired::Unknown,
         assigned => Desired::Gone(assigned.or(last)),
     }
+}
+
+/// Returns whether a replica may be kept running by an assignment that may be outdated: it is a service, and the node
+/// has run exactly this generation last. Older containers must not start on newer data.
+pub(crate) fn may_resume(
+    replica: &AssignedReplica,
+    current: Option<&Container>,
+    others: &[&Container],
+) -> bool {
+    let is_service = replica.mode == Mode::Service && replica.tick.is_none();
+    is_service && replica.intent == Intent::Run && current.is_some() && others.is_empty()
 }
 
 /// Splits the containers of a replica into the one to keep and the others.

@@ -53,6 +53,8 @@ pub struct Membership {
     pub board: LeaderTaskStatuses,
     /// The latest lease from the leader.
     pub lease: Arc<watch::Sender<Lease>>,
+    /// What this node sees of its containers after a start without a quorum.
+    pub unreported: Arc<watch::Sender<super::UnreportedObservations>>,
 }
 
 impl std::fmt::Debug for Membership {

@@ -21,14 +21,10 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(8);
 ///
 /// If all nodes were down at the same time, the state still shows replicas as running that have ended. So after the start
 /// of this node, what the state showed then does not count until the other nodes have had time to report.
-pub(crate) async fn sync_dependency_status(
+pub(super) async fn sync_dependency_status(
     membership: Arc<Membership>,
-    mut caught_up: watch::Receiver<bool>,
-    status: watch::Sender<Option<Arc<DependencyStatus>>>,
+    status: &watch::Sender<Option<Arc<DependencyStatus>>>,
 ) {
-    if caught_up.wait_for(|ready| *ready).await.is_err() {
-        return;
-    }
     let mut state = membership.state.subscribe();
     let first = state.newest();
     let mut outdated = (!is_known_as_lost(&first, membership.id)).then_some(first);

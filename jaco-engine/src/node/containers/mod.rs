@@ -15,6 +15,7 @@ pub(super) mod fence_record;
 pub(super) mod fencing;
 pub(super) mod leftovers;
 pub(super) mod logs;
+pub(super) mod offline;
 pub(super) mod reports;
 pub(super) mod tasks;
 pub(super) mod volumes;

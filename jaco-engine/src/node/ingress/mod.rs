@@ -139,7 +139,7 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
             return;
         }
     };
-    let mut state = membership.state.subscribe();
+    let mut state = membership.subscribe_to_local_view();
     let mut silent_nodes = task.node_ingress.silent_nodes.subscribe();
     let mut applied = AppliedConfig {
         frontends: None,

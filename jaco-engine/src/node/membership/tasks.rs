@@ -27,12 +27,12 @@ use crate::{
         containers::{
             assignments::{AgentPermission, AppliedAssignment, sync_assignment},
             contents::sync_contents,
-            dependency_status::sync_dependency_status,
             draining::DrainProbe,
             engine_memory::RememberingEngine,
             fence_record::FenceRecordFile,
             fencing::Fencing,
             leftovers::LeftoverRemoval,
+            offline::guide_starts,
             reports::submit_reports,
             volumes::{inventory::NodeVolumes, report_volumes},
             writer_fence::WriterFence,
@@ -176,7 +176,7 @@ impl MemberTasks {
         node.dependencies.volumes.send_replace(Arc::downgrade(&volumes));
         background.spawn(volumes.keep_records(catching_up.clone(), assignments.subscribe()));
         background.spawn(report_caught_up(m(), caught_up));
-        background.spawn(sync_dependency_status(m(), catching_up.clone(), dependencies));
+        background.spawn(guide_starts(m(), agent.offline(), catching_up.clone(), dependencies));
         background.spawn(sync_data_keys(m()));
         background.spawn(logins.follow());
         background.spawn(crate::node::monitoring::send_notifications(

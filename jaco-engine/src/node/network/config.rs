@@ -35,7 +35,7 @@ pub(crate) async fn project_network_config(
     projections: NetworkConfigSenders,
 ) {
     let NetworkConfigSenders { network_configs, name_servers: servers, index } = projections;
-    let mut state = membership.state.subscribe();
+    let mut state = membership.subscribe_to_local_view();
     let mut documents = OpenedDocuments::new(membership.keyring.clone());
     loop {
         let newest = state.newest();

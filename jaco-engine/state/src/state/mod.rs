@@ -16,6 +16,7 @@ mod history;
 mod incarnation;
 mod index;
 mod listeners;
+mod local_view;
 mod modes;
 mod monitoring;
 mod node_names;

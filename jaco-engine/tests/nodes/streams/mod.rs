@@ -152,6 +152,7 @@ async fn server(
         keyring: Keyring::ephemeral(),
         board: LeaderTaskStatuses::default(),
         lease: Arc::new(channel::Sender::new(Lease::at_start())),
+        unreported: Arc::default(),
     };
     let (_, membership) = channel::channel(Some(Arc::new(membership)));
     let peers = joined_peers(peers, membership.clone());

@@ -38,6 +38,7 @@ use crate::{
     container::{Container, ContainerStatus, ImageRef, RuntimeError, label},
     health, spec,
 };
+use jaco_model::model::Intent;
 
 /// The containers as the worker saw them last. The agent compares them to decide whether to wake the worker.
 #[derive(Debug, Default)]
@@ -73,6 +74,7 @@ pub(crate) struct Worker {
     logins: Option<watch::Receiver<u64>>,
     /// Changes when a replica that waits for its data should look again.
     storage_changes: watch::Receiver<()>,
+    is_offline: watch::Receiver<bool>,
     memory: Option<WorkerMemory>,
     session: u64,
     fetch: Option<(ImageRef, AbortOnDropHandle<Result<(), RuntimeError>>)>,
@@ -115,6 +117,7 @@ impl Worker {
         let dependencies = engine.dependencies.clone();
         let logins = engine.login_changes();
         let storage_changes = engine.storage_changes.subscribe();
+        let is_offline = engine.is_offline.subscribe();
         let session = 0;
         let memory = None;
         let fetch = None;
@@ -133,6 +136,7 @@ impl Worker {
             dependencies,
             logins,
             storage_changes,
+            is_offline,
             files_recorded_for: None,
             memory,
             session,
@@ -223,9 +227,11 @@ impl Worker {
             self.last = Some(replica.clone());
         }
         let last = self.last.clone();
-        if assigned.caught_up
+        let is_offline = *self.is_offline.borrow_and_update();
+        if (assigned.caught_up || is_offline)
             && let Some(replica) = replica.as_deref()
         {
+            memory.is_resumed |= is_offline && step::may_resume(replica, current, &others);
             self.record_volumes(replica, current, main_container.as_ref()).await?;
             self.record_writable_files(replica, current);
             let run = current.filter(|c| c.status.is_alive()).map(run_of);
@@ -250,7 +256,14 @@ impl Worker {
                 self.record_observation(replica, current, (&others, main), &memory, now.at).await;
             }
         }
-        let desired = step::choose_desired(replica.as_deref(), last.as_deref(), assigned.caught_up);
+        let is_resumed = is_offline
+            && memory.is_resumed
+            && replica.as_deref().is_some_and(|own| own.intent == Intent::Run);
+        let desired = step::choose_desired(
+            replica.as_deref(),
+            last.as_deref(),
+            assigned.caught_up || is_resumed,
+        );
         let next = step::next(desired, current, &others, main, &memory, now.at);
         if !memory.is_paused(now.at) {
             self.cancel_superseded_hooks(desired, current, &next, &mut memory);
@@ -413,6 +426,7 @@ impl Worker {
             }
             () = self.shared.wake.notified() => return,
             _ = self.link.changed() => return,
+            Ok(()) = self.is_offline.changed() => return,
             () = wait_for_change(dependencies) => return,
             () = wait_for_change(self.logins.as_mut()) => {
                 let images = self.memory.iter_mut().flat_map(|memory| memory.images.values_mut());

@@ -18,6 +18,7 @@ use tokio::{
 };
 use tonic::{Request, Response, Status};
 
+use super::LocalView;
 use super::{
     Api,
     deployments::port_reports::wait_for_port_reports,
@@ -69,6 +70,7 @@ impl watch_server::Watch for WatchService {
         let staleness =
             StalenessCheck { raft: membership.raft.status(), lease: membership.lease.subscribe() };
         let headers = HeaderView::new(&who, &membership.keyring);
+        let state = membership.subscribe_to_local_view();
         let follower = StatusFollower { state, staleness, scope, headers, follow: message.follow };
         Ok(answers(&self.0, |reader| Box::pin(follower.run(reader))))
     }
@@ -104,7 +106,8 @@ impl watch_server::Watch for WatchService {
         let who = caller(&request)?;
         let id: ReplicaId = parse("id", &request.into_inner().id).map_err(ApiError::from)?;
         permit_read(&who, &id.deployment)?;
-        let (membership, state) = self.0.state()?;
+        let membership = self.0.membership()?;
+        let state = membership.subscribe_to_local_view().newest();
         // The last state of its failed container, if the container no longer exists.
         let former = state.failed_replica(&id);
         let replica = state.replica(&id).or(former);
@@ -153,7 +156,7 @@ impl StalenessCheck {
 }
 
 struct StatusFollower {
-    state: StateWatch,
+    state: LocalView,
     staleness: StalenessCheck,
     headers: HeaderView,
     scope: RowSelection,
