@@ -97,6 +97,7 @@ impl From<VolumeTransfer> for pb::VolumeTransfer {
             emptied: v.emptied.into_iter().map(Into::into).collect(),
             holds_clients: v.holds_clients,
             is_final: v.is_final,
+            has_vanished_source: v.has_vanished_source,
             warnings: v.warnings,
         }
     }
@@ -145,6 +146,7 @@ impl TryFrom<pb::VolumeTransfer> for VolumeTransfer {
             emptied: m.emptied.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             holds_clients: m.holds_clients,
             is_final: m.is_final,
+            has_vanished_source: m.has_vanished_source,
             warnings: m.warnings,
         })
     }

@@ -5,8 +5,9 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jaco_model::model::{
-    CopyConsistency, DeploymentPhase, FailoverPolicy, Node, NodeCondition, NodeId, Span, StopCause,
-    Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer, WriterStatus,
+    CopyConsistency, DeploymentPhase, FailoverPolicy, Feature, Node, NodeCondition, NodeId, Span,
+    StopCause, Timestamp, TransferKind, TransferPhase, VolumeCopy, VolumeRef, VolumeTransfer,
+    WriterStatus,
 };
 
 use super::{lost::FENCE_MARGIN, transfers::refuse_new_target};
@@ -52,7 +53,7 @@ pub fn find_outage(state: &State, volumes: &[VolumeRef], node: &Node) -> Option<
     find_missing(state, volumes).map(|volume| Outage::Volume(volume.name.clone()))
 }
 
-pub(super) fn find_missing<'a>(state: &State, volumes: &'a [VolumeRef]) -> Option<&'a VolumeRef> {
+pub(crate) fn find_missing<'a>(state: &State, volumes: &'a [VolumeRef]) -> Option<&'a VolumeRef> {
     volumes.iter().find(|volume| {
         state
             .used_volume(&volume.name)
@@ -142,6 +143,8 @@ pub fn plan_failover(
     let mut transfer = plan_takeover(state, &group, (from, to), seed)?;
     transfer.copy = copy.id.clone();
     transfer.emptied = emptied;
+    transfer.has_vanished_source =
+        state.supports(Feature::StandbyStatus) && find_missing(state, &copy.volumes).is_some();
     transfer.reason = Some(describe_loss(state, copy, from, now));
     Ok(transfer)
 }
@@ -217,7 +220,10 @@ pub(crate) fn refuse_older_data(
     } else if writers.stop_cause() == Some(StopCause::Shutdown) {
         Some(format!("{node} was shut down before its copy was complete"))
     } else if copy.standby.is_suspended {
-        Some(format!("{} was shut down too", copy.node))
+        Some(format!(
+            "{node} has not been back since a drain, or since {} was shut down",
+            copy.node
+        ))
     } else if measure_loss(state, copy, source, now) > policy.max_loss {
         Some(format!("its copy is older than its `max_loss` of {}", policy.max_loss))
     } else {

@@ -4,13 +4,15 @@ use std::time::Duration;
 
 use jaco_model::model::{
     CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, ProtectionGap,
-    ProtectionLimit, Replica, Timestamp, VolumeBackupStatus, VolumeCopy, VolumeExposure, VolumeRef,
-    WriterStatus,
+    ProtectionLimit, Replica, StopCause, Timestamp, VolumeBackupStatus, VolumeCopy, VolumeExposure,
+    VolumeRef, WriterStatus,
 };
 
 use crate::{
     scheduler::disposable::leaves_without_data,
-    scheduler::failover::{find_automatic_policy, measure_loss, plan_failover, refuse_older_data},
+    scheduler::failover::{
+        find_automatic_policy, find_missing, measure_loss, plan_failover, refuse_older_data,
+    },
     state::State,
 };
 
@@ -162,6 +164,35 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
         return Some(format!("`jaco volume export {id} --dump` returns its last dump"));
     }
     Some(format!("`jaco volume restore {id}` starts it on its last backup"))
+}
+
+/// Explains what happens to a replica that its node holds, because a volume that fails over has
+/// vanished.
+pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<String> {
+    let is_held =
+        |copy: &&VolumeCopy| copy.standby.writers.stop_cause() == Some(StopCause::DataMissing);
+    let copy =
+        state.copies().filter(is_held).find(|copy| state.writes_to(replica, &copy.volumes))?;
+    let source = state.find_copy_source(copy)?;
+    let id = &find_missing(state, &copy.volumes)?.id;
+    let node = &source.name;
+
+    let policy = find_automatic_policy(state, copy, source, copy.attempted_at);
+    let outlook = match (plan_failover(state, copy, "", copy.attempted_at), policy) {
+        (Ok(_), Some(FailoverPolicy { after, .. })) => {
+            format!("it fails over to {} after {after}", copy.node)
+        }
+        (Ok(_), None) => {
+            let reason =
+                refuse_older_data(state, copy, source, copy.attempted_at).unwrap_or_default();
+            format!("it does not fail over, because {reason}")
+        }
+        (Err(reason), _) => format!("it cannot fail over: {reason}"),
+    };
+    Some(format!(
+        "volume {id} no longer exists on {node}; {outlook}; `jaco volume promote {id}` starts it \
+         on its copy now, and `jaco volume restore {id}` on a backup"
+    ))
 }
 
 /// Says when the services of a lost node start on a copy, or how an operator makes them.

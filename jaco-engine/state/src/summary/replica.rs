@@ -124,6 +124,12 @@ fn pending(state: &State, replica: &Replica) -> (ReplicaState, Option<Reason>) {
         let reason = format!("waits for {}", waiting_on.join(", "));
         return (ReplicaState::Pending, wait(reason));
     }
+    if let Some(message) = super::protection::describe_missing_data(state, replica) {
+        return (
+            ReplicaState::Pending,
+            Some(Reason { code: Some(ErrorCode::VolumeMissing), message }),
+        );
+    }
     if let Some(mut reason) = replica.observed.reason.clone() {
         // A new host with the name of a lost one knows only that it lacks the volume.
         let deployment = &replica.id.deployment;

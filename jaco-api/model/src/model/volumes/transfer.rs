@@ -245,6 +245,10 @@ pub struct VolumeTransfer {
     #[doc(hidden)]
     #[serde(skip)]
     pub is_final: bool,
+    /// True if it is a failover from a node on which a volume has vanished.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub has_vanished_source: bool,
 }
 
 impl VolumeTransfer {
@@ -292,6 +296,7 @@ impl VolumeTransfer {
             emptied: Vec::new(),
             holds_clients: false,
             is_final: false,
+            has_vanished_source: false,
         }
     }
 

@@ -10885,6 +10885,9 @@ pub struct VolumeTransfer {
     /// It updates a standing copy whose writers have stopped.
     #[prost(bool, tag = "32")]
     pub is_final: bool,
+    /// It is a failover from a node on which a volume has vanished.
+    #[prost(bool, tag = "33")]
+    pub has_vanished_source: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeCopy {

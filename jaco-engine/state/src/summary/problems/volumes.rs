@@ -20,6 +20,8 @@ const BACKUP_START_GRACE: Duration = Duration::from_hours(1);
 const BACKUP_RUN_GRACE: Duration = Duration::from_hours(24);
 /// The shortest time after its interval at which a standing copy is overdue.
 const COPY_GRACE: Duration = Duration::from_mins(15);
+/// The time for which a failover is reported that has left no data behind to remove.
+const VANISHED_REPORT_TIME: Duration = Duration::from_hours(24);
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
@@ -52,7 +54,7 @@ pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
         found.push(symptom.with_origin(origin));
     }
 
-    found.extend(check_failovers(state));
+    found.extend(check_failovers(state, now));
     found
 }
 
@@ -157,7 +159,7 @@ fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
 fn check_standby(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
     let copy = find_newest_copy(state, volume)?;
     let taken_at = copy.taken_at?;
-    let command = "jaco volume transfers";
+    let command = "jaco volume copies";
     if let Some(obstacle) = find_failover_obstacle(state, volume, Some(copy), now) {
         let title = format!("{} cannot fail over", volume.id);
         return Some(describe_volume(volume, title, taken_at).with_advice(obstacle, command));
@@ -173,13 +175,19 @@ fn check_standby(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sy
 }
 
 /// Reports each failover until an operator has removed the data that it left behind.
-fn check_failovers(state: &State) -> Vec<Symptom> {
+fn check_failovers(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found = Vec::new();
 
     // The transfer stays open until the lost node returns.
     for transfer in state.transfers() {
         let awaits_node = transfer.has_succeeded() && !transfer.has_ended();
-        if transfer.kind == TransferKind::Failover && awaits_node && !transfer.is_disposal() {
+        let is_only_trace = transfer.has_succeeded()
+            && transfer.has_vanished_source
+            && state.copy(&transfer.id).is_none()
+            && now.since(transfer.changed_at) < VANISHED_REPORT_TIME;
+
+        let is_reported = awaits_node || is_only_trace;
+        if transfer.kind == TransferKind::Failover && is_reported && !transfer.is_disposal() {
             let since = transfer.changed_at;
             let volumes = &transfer.volumes;
             found.extend(describe_failover(state, &transfer.id, volumes, &transfer.from, since));
