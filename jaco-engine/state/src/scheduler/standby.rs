@@ -62,6 +62,8 @@ pub enum StandbyStep {
     Cancel(String),
     /// Start the last update.
     Update(Box<VolumeTransfer>),
+    /// Look whether a missing volume is back. The agent no longer does, because it holds the writers.
+    Examine,
     /// Look again soon.
     Wait,
 }
@@ -91,6 +93,45 @@ pub fn plan_standby<'a>(
     state.copies().filter_map(plan).collect()
 }
 
+/// Returns whether a node can still bring one of its standing copies up to date, and has not.
+#[must_use]
+pub fn owes_final_update(state: &State, node: &Node) -> bool {
+    let is_owed = |copy: &VolumeCopy| {
+        let has_target =
+            state.node_named(&copy.node).is_some_and(|own| own.condition.holds_replicas());
+
+        has_target
+            && is_current(state, copy, node)
+            && !copy.standby.writers.is_copied()
+            && find_missing(state, &copy.volumes).is_none()
+    };
+
+    state.supports(Feature::StandbyStatus)
+        && node.condition.holds_replicas()
+        && state.standing_copies_from(node.id).any(is_owed)
+}
+
+/// Returns whether a copy is of the present data of a node, and is meant to follow it.
+fn is_current(state: &State, copy: &VolumeCopy, source: &Node) -> bool {
+    let has_originals = copy.volumes.iter().all(|volume| {
+        let record = state.find_original(copy, volume);
+        record.is_some_and(|record| record.volume.node == source.id && !record.volume.removing)
+            && !state.is_deleting_volumes(&volume.deployment)
+    });
+    let is_wanted = state.copy_policy(&copy.volumes).interval.is_some() || is_promoted(state, copy);
+
+    has_originals && is_wanted && copy.taken_at.is_some() && copy.node != source.name
+}
+
+/// Returns whether a failover to a copy waits for the node of its volumes.
+fn is_promoted(state: &State, copy: &VolumeCopy) -> bool {
+    state.transfers().any(|transfer| {
+        transfer.kind == TransferKind::Failover
+            && transfer.phase == TransferPhase::Queued
+            && transfer.copy == copy.id
+    })
+}
+
 fn plan_for_target(
     state: &State,
     copy: &VolumeCopy,
@@ -101,6 +142,10 @@ fn plan_for_target(
 
     match (facts.departure, copy.standby.is_suspended) {
         (Some(Departure::Stop | Departure::Shutdown), false) => {
+            state.failover_policy(copy).map(|_| report(true))
+        }
+        // An operator may activate a drained node while it is still booting.
+        (None, false) if source.condition == NodeCondition::Down && source.is_being_emptied() => {
             state.failover_policy(copy).map(|_| report(true))
         }
         (None, true) if facts.time_as_member < SETTLE_TIME => Some(StandbyStep::Wait),
@@ -144,6 +189,9 @@ impl SourceView<'_> {
             return Some(StandbyStep::Report(StandbyReport::Stopping(cause)));
         }
         match standby.writers {
+            WriterStatus::Stopped { is_copied: true, .. } if cause == StopCause::DataMissing => {
+                Some(StandbyStep::Examine)
+            }
             WriterStatus::Stopped { is_copied: true, .. } => None,
             WriterStatus::Stopped { at, .. } => self.plan_update(cause, at),
             _ if cause == StopCause::Shutdown => Some(StandbyStep::StopWriters),
@@ -155,7 +203,7 @@ impl SourceView<'_> {
     /// Returns the reason why no writer should start now, if there is one.
     fn find_stop_cause(&self) -> Option<StopCause> {
         let Self { state, copy, own, .. } = *self;
-        if !self.is_current() {
+        if !is_current(state, copy, own) {
             return None;
         }
 
@@ -186,28 +234,6 @@ impl SourceView<'_> {
         }
     }
 
-    /// Returns whether the copy is of the present data, and is meant to follow it.
-    fn is_current(&self) -> bool {
-        let Self { state, copy, own, .. } = *self;
-        let has_originals = copy.volumes.iter().all(|volume| {
-            let record = state.find_original(copy, volume);
-            record.is_some_and(|record| record.volume.node == own.id && !record.volume.removing)
-                && !state.is_deleting_volumes(&volume.deployment)
-        });
-        let is_wanted = state.copy_policy(&copy.volumes).interval.is_some() || self.is_promoted();
-
-        has_originals && is_wanted && copy.taken_at.is_some() && copy.node != own.name
-    }
-
-    /// Returns whether a failover to the copy waits for this node.
-    fn is_promoted(&self) -> bool {
-        self.state.transfers().any(|transfer| {
-            transfer.kind == TransferKind::Failover
-                && transfer.phase == TransferPhase::Queued
-                && transfer.copy == self.copy.id
-        })
-    }
-
     /// Returns whether another node takes over as soon as the services have stopped. Containers that
     /// have outlived their engine keep serving until then.
     fn is_failover_due(&self) -> bool {
@@ -216,7 +242,8 @@ impl SourceView<'_> {
         let policy = find_automatic_policy(state, copy, own, facts.now);
         let has_waited = policy.is_some_and(|own| (facts.measure)(&outage) >= own.after.to_std());
 
-        self.is_promoted() || (has_waited && plan_failover(state, copy, "", facts.now).is_ok())
+        is_promoted(state, copy)
+            || (has_waited && plan_failover(state, copy, "", facts.now).is_ok())
     }
 
     /// Returns the next step towards the last update, for writers that stopped at a time.
@@ -245,6 +272,9 @@ impl SourceView<'_> {
             return Some(StandbyStep::Cancel(other.id.clone()));
         }
 
+        if cause == StopCause::DataMissing {
+            return Some(StandbyStep::Examine);
+        }
         let target = state.node_named(&copy.node)?;
         if !target.condition.holds_replicas() || find_missing(state, &copy.volumes).is_some() {
             return (cause != StopCause::Shutdown).then_some(StandbyStep::Wait);

@@ -54,7 +54,7 @@ pub async fn run(args: &RemoveArgs, client: &Client, out: &mut Output) -> Result
     let consequence = format!(
         "If {} is removed, the data stays on its host but leaves the cluster, \
          and the services that use it start with empty volumes on other nodes, \
-         or wait for a restore if they have backups.",
+         or wait for a restore or a promotion if they have backups or copies.",
         args.node
     );
     warn_about_volumes(&args.node, &consequence, client, out).await;

@@ -29,7 +29,7 @@ use crate::{
     clock::Clock,
     command::{Command, RemoveNode},
     raft::voters::{self, Change, Reach},
-    scheduler,
+    scheduler::{self, standby::owes_final_update},
     state::State,
 };
 
@@ -39,6 +39,8 @@ const STEADY_TIME: Duration = Duration::from_secs(3);
 const MAX_SILENCE: Duration = Duration::from_millis(2_500);
 /// Interval between checks while something changes that the state does not show.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Time for which the removal of a node waits for the last updates of its standing copies.
+const FINAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Changes the members of the raft group.
 pub(in crate::control) struct MembersTask {
@@ -51,6 +53,8 @@ pub(in crate::control) struct MembersTask {
     steady_since: BTreeMap<NodeId, Instant>,
     /// Since when each node is down. A change of the clock must not replace a voter.
     lost: LostNodes,
+    /// Since when each leaving node has no replicas.
+    emptied_since: BTreeMap<NodeId, Instant>,
 }
 
 impl MembersTask {
@@ -63,7 +67,31 @@ impl MembersTask {
     ) -> Self {
         let steady_since = BTreeMap::new();
         let lost = LostNodes::default();
-        Self { me, group, sessions, propose, clock, steady_since, lost }
+        Self {
+            me,
+            group,
+            sessions,
+            propose,
+            clock,
+            steady_since,
+            lost,
+            emptied_since: BTreeMap::new(),
+        }
+    }
+
+    /// Lists the nodes that have nothing left to do before their removal.
+    fn list_emptied(&mut self, state: &State, at: Timestamp) -> BTreeSet<NodeId> {
+        let emptied: Vec<_> = state.nodes().filter(|node| is_emptied(state, node, at)).collect();
+        self.emptied_since.retain(|id, _| emptied.iter().any(|node| node.id == *id));
+
+        let mut done = BTreeSet::new();
+        for node in emptied {
+            let since = self.emptied_since.entry(node.id).or_insert_with(Instant::now);
+            if !owes_final_update(state, node) || since.elapsed() >= FINAL_UPDATE_TIMEOUT {
+                done.insert(node.id);
+            }
+        }
+        done
     }
 
     fn measure_reach(&mut self, state: &State) -> Reach {
@@ -82,16 +110,13 @@ impl MembersTask {
         }
         self.steady_since.retain(|id, _| state.node(*id).is_some());
         let replace_after = state.settings().voter_replace_after.to_std();
+        let emptied = self.list_emptied(state, at);
         let lost = self.lost.update(state, at);
         let given_up = |n: &&Arc<Node>| {
             n.condition == NodeCondition::Down
                 && lost.get(&n.id).is_some_and(|since| at.since(*since) >= replace_after)
         };
-        Reach {
-            steady,
-            given_up: state.nodes().filter(given_up).map(|n| n.id).collect(),
-            emptied: state.nodes().filter(|n| is_emptied(state, n, at)).map(|n| n.id).collect(),
-        }
+        Reach { steady, given_up: state.nodes().filter(given_up).map(|n| n.id).collect(), emptied }
     }
 
     /// Returns true if something is changing that the state does not show.
