@@ -28,6 +28,7 @@ use super::{
     engine_status::EngineStatusPublisher,
     housekeeping,
     images::cleaner::ImageCleaner,
+    killed::KilledContainers,
     network_readiness::{NetworkProgress, NetworkReadinessWatch},
     report::{AgentReport, ObservationStore, Reporter, wait_until},
     volumes::{MountedVolumes, files::VolumeFiles},
@@ -229,6 +230,13 @@ impl RuntimeAgent {
     #[must_use]
     pub fn offline(&self) -> OfflineAgent {
         self.offline.clone()
+    }
+
+    /// Returns the list in which the node notes the containers that it kills.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn killed_containers(&self) -> KilledContainers {
+        self.offline.engine.killed.clone()
     }
 
     /// Returns the status of the engine. An engine that keeps its containers running while it restarts is down only

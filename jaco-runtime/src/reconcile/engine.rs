@@ -17,6 +17,7 @@ use super::{
     fetched::FetchTimes,
     fill::VolumeFills,
     images::{self, fetched::FetchedImages, usage},
+    killed::KilledContainers,
     marks::HookMarks,
     network_readiness::{NetworkProgress, NetworkReadinessWatch},
     report::EngineStatus,
@@ -76,6 +77,8 @@ pub(crate) struct SharedEngine {
     pub(super) storage_changes: watch::Sender<()>,
     /// True while the node has no quorum to catch up with, so that workers resume what it last ran.
     pub(super) is_offline: watch::Sender<bool>,
+    /// The containers that the node has killed without their workers.
+    pub(super) killed: KilledContainers,
     /// The newest assignment whose networks are clean. `None` before the first check.
     pub(crate) tidied: watch::Sender<Option<Arc<Assignment>>>,
     /// Network that the node prepares for its containers. Absent when the engine does everything.
@@ -114,6 +117,7 @@ impl SharedEngine {
             starting: Mutex::default(),
             storage_changes: watch::Sender::default(),
             is_offline: watch::Sender::default(),
+            killed: KilledContainers::default(),
             network_readiness: None,
             progress: None,
             dependencies: None,

@@ -19,6 +19,7 @@ mod fill;
 mod hooks;
 mod housekeeping;
 mod images;
+mod killed;
 mod last_line;
 mod last_output;
 mod marks;
@@ -37,6 +38,8 @@ pub use compat::*;
 pub use engine::DependencyWatch;
 pub use images::cleaner::{ImageCleaner, ImageNeeds};
 pub use images::usage::NeededImages;
+#[doc(hidden)]
+pub use killed::KilledContainers;
 pub(crate) use network_readiness::RESOLV_CONF;
 pub use network_readiness::{NetworkProgress, NetworkReadiness, NetworkReadinessWatch};
 #[doc(hidden)]

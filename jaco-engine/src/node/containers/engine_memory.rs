@@ -5,7 +5,8 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, OnceLock},
+    time::Duration,
 };
 
 use async_trait::async_trait;
@@ -13,6 +14,7 @@ use jaco_api::{model::Replica, sync::LockExt as _};
 use jaco_runtime::{
     ContainerRuntime, RuntimeError,
     container::{ContainerRequest, ContainerSummary, EngineVolume, Labels, label},
+    reconcile::KilledContainers,
 };
 
 use crate::durable;
@@ -26,11 +28,24 @@ pub(crate) struct RememberingEngine {
     /// Exists once the node has seen the processes of a container. A node that runs in a container
     /// itself sees none, and must not conclude that they have ended.
     visibility_mark: PathBuf,
+    /// The agent's list, once it has started.
+    killed: OnceLock<KilledContainers>,
 }
 
 impl RememberingEngine {
     pub(crate) fn new(inner: Arc<dyn ContainerRuntime>, visibility_mark: PathBuf) -> Self {
-        Self { inner, containers: Mutex::default(), volumes: Mutex::default(), visibility_mark }
+        Self {
+            inner,
+            containers: Mutex::default(),
+            volumes: Mutex::default(),
+            visibility_mark,
+            killed: OnceLock::new(),
+        }
+    }
+
+    /// Notes the containers that are killed from now on in the agent's list.
+    pub(crate) fn report_kills_to(&self, killed: KilledContainers) {
+        self.killed.get_or_init(|| killed);
     }
 
     /// Returns the volumes that the engine had when it last listed them.
@@ -74,10 +89,23 @@ impl RememberingEngine {
         for id in ids {
             if self.inner.has_processes(id).await? {
                 tracing::warn!(container = id, "killing a container without the engine");
+                self.report_kill(id);
                 self.inner.kill_processes(id).await?;
             }
         }
         Ok(())
+    }
+
+    /// Kills a container through the engine.
+    pub(crate) async fn stop_now(&self, id: &str) -> Result<(), RuntimeError> {
+        self.report_kill(id);
+        self.inner.stop_within(id, Duration::ZERO).await
+    }
+
+    fn report_kill(&self, id: &str) {
+        if let Some(killed) = self.killed.get() {
+            killed.add(id);
+        }
     }
 
     fn record_visibility(&self) {

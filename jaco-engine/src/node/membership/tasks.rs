@@ -121,6 +121,7 @@ impl MemberTasks {
             Some(dependency_status),
             Arc::new(other_nodes),
         );
+        engine.report_kills_to(agent.killed_containers());
         let status_reporter = NodeStatusReporter {
             addresses: accepted_addresses,
             version: node.version.subscribe(),

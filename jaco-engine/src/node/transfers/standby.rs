@@ -144,6 +144,7 @@ impl NodeTransfers {
     ) -> Result<(), TransferError> {
         match step {
             StandbyStep::Wait => return Ok(()),
+            StandbyStep::Examine => return self.examine_named(&copy.volumes).await,
             StandbyStep::Report(report) => return self.report_standby(copy, report).await,
             StandbyStep::Update(update) => {
                 return self.submit(Command::StartTransfer(Box::new(StartTransfer(*update)))).await;
@@ -254,7 +255,7 @@ impl NodeTransfers {
                 container = writer.name,
                 "killing a writer, because its volumes fail over"
             );
-            self.runtime.stop_within(&writer.id, Duration::ZERO).await?;
+            self.engine.stop_now(&writer.id).await?;
         }
         Ok(())
     }

@@ -245,6 +245,10 @@ impl Worker {
                     memory.listening = Some(run_of(c));
                 }
             }
+            if current.is_some_and(|c| !c.status.is_alive() && self.engine.killed.take(&c.id)) {
+                // It starts again like a container that has ended with its engine.
+                memory.engine_was_away();
+            }
             memory.look(replica, current, main, now);
             if let Some(watch) = &mut self.dependencies {
                 let status = watch.borrow_and_update().clone();
