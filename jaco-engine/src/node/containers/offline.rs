@@ -1,7 +1,8 @@
 //! Resumes the services of a node that starts without a quorum.
 //!
-//! The node starts what it would have kept running in a partition. It cannot report them, so it
-//! adds what it sees to its own view of the state, which its names, its ingress and `status` use.
+//! The node starts what it would have kept running in a partition. Without a quorum it cannot report,
+//! so it adds what it sees to its own view of the state, which its names, its ingress and `status`
+//! use.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,7 +10,7 @@ use jaco_api::{model::DependencyStatus, sync::replace_if_different};
 use jaco_runtime::reconcile::OfflineAgent;
 use tokio::{
     sync::watch,
-    time::{sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 
 use super::dependency_status::sync_dependency_status;
@@ -31,27 +32,52 @@ pub(crate) async fn guide_starts(
     dependencies: watch::Sender<Option<Arc<DependencyStatus>>>,
 ) {
     let mut catching_up =
-        std::pin::pin!(async { caught_up.wait_for(|is_done| *is_done).await.map(drop) });
-    if let Ok(result) = timeout(QUORUM_TIMEOUT, &mut catching_up).await {
-        if result.is_ok() {
-            sync_dependency_status(membership, &dependencies).await;
-        }
+        std::pin::pin!(async { caught_up.wait_for(|is_done| *is_done).await.is_ok() });
+    let in_time = timeout(QUORUM_TIMEOUT, &mut catching_up).await.ok();
+
+    let has_caught_up = if let Some(has_caught_up) = in_time {
+        has_caught_up
+    } else {
+        tracing::warn!("this node has no quorum, so it starts its services as it last knew them");
+        agent.set_offline(true);
+        let has_caught_up = tokio::select! {
+            has_caught_up = catching_up => has_caught_up,
+            () = follow_containers(&membership, &agent, Some(&dependencies)) => false,
+        };
+        agent.set_offline(false);
+        has_caught_up
+    };
+    if !has_caught_up {
         return;
     }
 
-    tracing::warn!("this node has no quorum, so it starts its services as it last knew them");
-    agent.set_offline(true);
     tokio::select! {
-        result = catching_up => if result.is_err() { return },
-        () = follow_containers(&membership, &agent, Some(&dependencies)) => {}
+        () = sync_dependency_status(Arc::clone(&membership), &dependencies) => {}
+        () = show_unreported(&membership, &agent) => {}
     }
-    agent.set_offline(false);
+}
 
-    let end_local_view = async {
-        let _ = timeout(REPORT_TIME, follow_containers(&membership, &agent, None)).await;
-        membership.unreported.send_replace(Default::default());
-    };
-    tokio::join!(sync_dependency_status(Arc::clone(&membership), &dependencies), end_local_view);
+/// Publishes what the agent sees whenever the node has lost its quorum, and a little longer.
+async fn show_unreported(membership: &Membership, agent: &OfflineAgent) {
+    let lease_end = || membership.lease.borrow().fence_at();
+
+    loop {
+        let is_cut_off = Instant::now() >= lease_end();
+        if is_cut_off || !membership.unreported.borrow().is_empty() {
+            let reconnection = async {
+                while Instant::now() >= lease_end() {
+                    sleep(POLL_INTERVAL).await;
+                }
+                sleep(REPORT_TIME).await;
+            };
+            tokio::select! {
+                () = reconnection => {}
+                () = follow_containers(membership, agent, None) => {}
+            }
+            membership.unreported.send_replace(Default::default());
+        }
+        sleep_until(lease_end()).await;
+    }
 }
 
 /// Publishes what the agent sees, and the dependencies that follow from it.

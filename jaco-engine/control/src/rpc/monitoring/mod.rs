@@ -145,7 +145,7 @@ impl Monitoring for MonitoringService {
     ) -> Result<Response<pb::ExplainResponse>, Status> {
         let visible = VisibleDeployments::of(&caller(&request)?);
         let name = &request.get_ref().name;
-        let (_, state) = self.0.state()?;
+        let state = self.0.membership()?.subscribe_to_local_view().newest();
 
         let found =
             summary::explain(&state, name, self.0.clock.now(), |name| visible.includes(name));
