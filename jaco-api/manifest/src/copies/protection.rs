@@ -169,7 +169,7 @@ pub(super) fn check_failover(
     lacks_copy: bool,
     report: &mut ProblemList<'_>,
 ) {
-    let Some(FailoverPolicy { max_loss, .. }) = policy.failover else { return };
+    let Some(FailoverPolicy { after, max_loss, .. }) = policy.failover else { return };
     if lacks_copy {
         policy.interval = Some(Span(max_loss.0 / 3).max(MIN_INTERVAL));
     }
@@ -178,6 +178,12 @@ pub(super) fn check_failover(
             *mark,
             format!("`failover` needs a `copy` interval below its `max_loss` of {max_loss}"),
         );
+    } else if let Some(delay) = policy.fence_delay().filter(|delay| delay.0 < after.0 / 2) {
+        let message = format!(
+            "a node that is cut off kills the services after {delay} to keep `max_loss`, but they \
+             fail over only after {after}"
+        );
+        report.warn(*mark, message, Some("raise `max_loss`, or lower `after`".to_owned()));
     }
     if policy.consistency == CopyConsistency::Live {
         report.error(

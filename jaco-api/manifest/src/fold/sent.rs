@@ -150,7 +150,7 @@ impl PathNotices {
         });
 
         self.kept.report(report, "use a named volume instead of a path", |paths| {
-            format!("{paths} stays on this node, and so do the services that write there")
+            format!("{paths} stays on this node with its writers, unless it moves or fails over")
         });
     }
 }
