@@ -42,8 +42,14 @@ pub(crate) fn build_table(copies: &[VolumeCopy], now: Timestamp) -> Table {
 }
 
 fn format_age(copy: &VolumeCopy, now: Timestamp) -> String {
-    let live = if copy.consistency == CopyConsistency::Live { " (not consistent)" } else { "" };
-    copy.taken_at.map_or("incomplete".to_owned(), |at| style::age(now, at) + live)
+    let remark = if copy.standby.writers.is_copied() {
+        " (complete)"
+    } else if copy.consistency == CopyConsistency::Live {
+        " (not consistent)"
+    } else {
+        ""
+    };
+    copy.taken_at.map_or("incomplete".to_owned(), |at| style::age(now, at) + remark)
 }
 
 /// Describes each copy in a few words, the newest first.
