@@ -12,6 +12,7 @@
 //! ([`entropy`]).
 
 pub mod entropy;
+pub mod failover;
 pub mod invariants;
 pub mod ledger;
 pub mod run;

@@ -40,6 +40,9 @@ struct Arguments {
     /// Runs an operator on volumes with contents, and keeps a ledger of them.
     #[arg(long, conflicts_with = "sabotage")]
     ledger: bool,
+    /// Runs a database with `failover` through faults and planned work, with drifting clocks.
+    #[arg(long, conflicts_with_all = ["sabotage", "ledger"])]
+    failover: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
@@ -47,7 +50,13 @@ struct Arguments {
 
 impl Arguments {
     fn kind(&self) -> RunKind {
-        if self.ledger { RunKind::Ledger } else { RunKind::Faults(self.sabotage) }
+        if self.failover {
+            RunKind::Failover
+        } else if self.ledger {
+            RunKind::Ledger
+        } else {
+            RunKind::Faults(self.sabotage)
+        }
     }
 
     /// Returns the command that prints the events of a seed.
@@ -85,6 +94,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
     let simulate = move || match kind {
         RunKind::Faults(_) => jaco_sim::run(options),
         RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
+        RunKind::Failover => Ok(jaco_sim::failover::run(options)),
     };
     let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
     let report = match run {

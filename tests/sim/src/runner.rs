@@ -32,6 +32,8 @@ pub enum RunKind {
     Faults(Option<Sabotage>),
     /// The commands of an operator for volumes with contents.
     Ledger,
+    /// Faults and planned work around a database that fails over.
+    Failover,
 }
 
 impl RunKind {
@@ -42,6 +44,7 @@ impl RunKind {
             Self::Faults(None) => Vec::new(),
             Self::Faults(Some(sabotage)) => vec!["--sabotage", sabotage.word()],
             Self::Ledger => vec!["--ledger"],
+            Self::Failover => vec!["--failover"],
         }
     }
 }

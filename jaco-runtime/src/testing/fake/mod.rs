@@ -246,6 +246,12 @@ impl FakeRuntime {
         self.lock().down = false;
         self
     }
+    /// Returns a variable in the environment of a container.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn variable(&self, id: &str, name: &str) -> Option<String> {
+        self.lock().find_mut(id)?.request.spec.environment.get(name)?.clone()
+    }
     /// Stops the engine with all its containers.
     pub fn stop_engine(&self) -> &Self {
         self.disconnect();

@@ -37,6 +37,8 @@ pub struct Site {
     skipped: Duration,
     /// The hosts that have lost their disks, and can only return as new nodes.
     blank: BTreeSet<usize>,
+    /// The hosts that reach no other.
+    isolated: BTreeSet<usize>,
 }
 
 impl Site {
@@ -60,14 +62,30 @@ impl Site {
 
         let skipped = Duration::ZERO;
         let blank = BTreeSet::new();
-        let site = Self { cluster, streams, volumes, share, began, skipped, blank };
+        let isolated = BTreeSet::new();
+        let site = Self { cluster, streams, volumes, share, began, skipped, blank, isolated };
         site.connect();
         site
     }
 
     /// Connects the streams of the current members.
     pub fn connect(&self) {
-        self.streams.update(self.cluster.hosts(), BTreeSet::new());
+        let pairs = self.isolated.iter().flat_map(|at| self.hosts().map(move |other| (*at, other)));
+        let cut = pairs.filter(|(a, b)| a != b).flat_map(|(a, b)| [(a, b), (b, a)]);
+        self.streams
+            .update(self.cluster.hosts(), cut.map(|(a, b)| (host_name(a), host_name(b))).collect());
+    }
+
+    /// Cuts a host off from the others, or connects it again.
+    pub fn set_isolated(&mut self, at: usize, is_isolated: bool) {
+        if is_isolated {
+            self.isolated.insert(at);
+            self.cluster.network().isolate(host_name(at).as_str());
+        } else {
+            self.isolated.remove(&at);
+            self.cluster.network().reconnect(host_name(at).as_str());
+        }
+        self.connect();
     }
 
     pub(super) fn elapsed(&self) -> Duration {

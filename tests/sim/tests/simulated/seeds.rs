@@ -45,6 +45,15 @@ fn the_ledger_holds_for_the_first_seeds() {
     }
 }
 
+#[test]
+fn failovers_do_no_harm_in_the_first_seeds() {
+    // A drained node is activated before it has booted; the fence kills beside an engine that hangs.
+    for seed in (1..=20).chain([100_024, 100_025]) {
+        let ran = run_one(program(), seed, RunKind::Failover).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

@@ -5,6 +5,7 @@ mod backups;
 mod drills;
 mod dumps;
 mod exposure;
+mod failover;
 mod groups;
 mod hazards;
 mod losses;

@@ -1,0 +1,110 @@
+//! Writes in place of the database's container, and notes what each container finds.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use jaco_api::{model::Timestamp, sync::LockExt as _};
+use jaco_runtime::{container::ContainerStatus, testing::FakeRuntime};
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::ledger::Site;
+
+/// The engine's name for the database's volume.
+pub(super) const VOLUME: &str = "jaco_shop_data";
+const WRITE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A write, as the simulated time at which it was acknowledged.
+pub(super) type Write = Duration;
+
+/// Writes that a container has not found.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Loss {
+    /// The first of them.
+    pub(super) first: Write,
+    /// The last write that was acknowledged.
+    pub(super) acknowledged: Write,
+}
+
+/// What has happened to the database.
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// The host, the id and the start of the container that runs now.
+    pub(super) server: Option<(usize, String, Option<Timestamp>)>,
+    /// The writes that the database should have.
+    writes: Vec<Write>,
+    pub(super) losses: Vec<Loss>,
+    /// The first time at which two containers were alive.
+    pub(super) overlap: Option<Duration>,
+}
+
+/// The database of a run. It keeps writing while the run waits for something else.
+pub(super) struct Database {
+    history: Arc<Mutex<History>>,
+    _writer: AbortOnDropHandle<()>,
+}
+
+/// Returns the last write in the directory of a volume.
+pub(super) fn read_last_write(volume: &Path) -> Write {
+    let text = fs::read_to_string(volume.join("time")).unwrap_or_default();
+    Duration::from_millis(text.parse().unwrap_or_default())
+}
+
+impl Database {
+    pub(super) fn start(site: &Site, began: Instant) -> Self {
+        let locate =
+            |at| (site.cluster.host(at).engine().clone(), site.locate_host(at).join(VOLUME));
+        let hosts: Vec<_> = site.hosts().map(locate).collect();
+        let history = Arc::new(Mutex::new(History::default()));
+
+        let shared = Arc::clone(&history);
+        let writer = tokio::spawn(async move {
+            loop {
+                shared.lock_anyway().write(&hosts, began.elapsed());
+                sleep(WRITE_INTERVAL).await;
+            }
+        });
+        Self { history, _writer: AbortOnDropHandle::new(writer) }
+    }
+
+    pub(super) fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock_anyway()
+    }
+
+    pub(super) fn take_losses(&self) -> Vec<Loss> {
+        std::mem::take(&mut self.history.lock_anyway().losses)
+    }
+}
+
+impl History {
+    fn write(&mut self, hosts: &[(FakeRuntime, PathBuf)], now: Duration) {
+        let mut alive = Vec::new();
+        for (at, (engine, _)) in hosts.iter().enumerate() {
+            let containers = engine.containers().into_iter().filter(|own| own.status.is_alive());
+            alive.extend(containers.map(|container| (at, container)));
+        }
+        if alive.len() > 1 {
+            self.overlap.get_or_insert(now);
+        }
+
+        self.server = alive.first().map(|(at, own)| (*at, own.id.clone(), own.started_at));
+        let Some((at, _)) = alive.iter().find(|(_, own)| own.status == ContainerStatus::Running)
+        else {
+            return;
+        };
+
+        let volume = &hosts[*at].1;
+        let found = read_last_write(volume);
+        let lost = self.writes.split_off(self.writes.partition_point(|write| *write <= found));
+        if let Some((&first, &acknowledged)) = lost.first().zip(lost.last()) {
+            self.losses.push(Loss { first, acknowledged });
+        }
+
+        fs::write(volume.join("time"), now.as_millis().to_string()).expect("the volume exists");
+        self.writes.push(read_last_write(volume));
+    }
+}
