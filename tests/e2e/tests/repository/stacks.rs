@@ -1,45 +1,21 @@
 //! Tests that the example manifests are valid and cause no warnings.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{fs, path::Path};
 
 use jaco_api::{
-    manifest::{FileProblem, Files, Resolved, Source, check, render, resolve},
+    manifest::{Resolved, Source, check, render},
     model::BindAllowlist,
 };
 use jaco_client::Manifest;
 
-struct ManifestFiles(PathBuf);
-
-impl Files for ManifestFiles {
-    fn read(&self, path: &str) -> Result<String, FileProblem> {
-        fs::read_to_string(self.0.join(path)).map_err(|_| FileProblem::NotFound)
-    }
-}
-
-/// Resolves a Compose project without a `jaco.yaml`, like `jaco apply --build` after it has built the images.
-fn resolve_compose_project(stack: &Path) -> Resolved {
+/// Resolves a project like `jaco apply --build` after it has built the images.
+fn resolved(stack: &Path) -> Resolved {
     let mut manifest = Manifest::read(stack).unwrap();
     let project = manifest.normalize().unwrap();
     let services = project["services"].as_object().unwrap().iter();
     let built = services.filter(|(_, service)| service["build"].is_object());
     manifest.set_images(built.map(|(name, _)| (name.clone(), format!("{name}:built"))).collect());
     manifest.check(&BindAllowlist::default()).unwrap()
-}
-
-fn resolved(stack: &Path) -> Resolved {
-    if !stack.join("jaco.yaml").exists() {
-        return resolve_compose_project(stack);
-    }
-    let source = |name: &str| Source {
-        name: name.to_owned(),
-        text: fs::read_to_string(stack.join(name)).unwrap(),
-    };
-    let files = ManifestFiles(stack.to_owned());
-    resolve(&source("jaco.yaml"), &source("compose.yml"), &files)
-        .unwrap_or_else(|problems| panic!("{}", render(&problems, false)))
 }
 
 #[test]
@@ -68,5 +44,5 @@ fn every_example_stack_is_accepted_by_client_and_daemon() {
         names.push(resolved.document.deployment.to_string());
     }
     names.sort();
-    assert_eq!(names, ["hello", "orders", "shop"]);
+    assert_eq!(names, ["bank", "hello", "orders", "shop"]);
 }
