@@ -4,6 +4,7 @@ use std::{
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -350,6 +351,28 @@ impl Node {
         let killed = self.process.take().map_or(Ok(()), |mut process| process.kill());
         self.release_sockets();
         killed
+    }
+
+    /// Freezes the daemon, and then acts like its unit: kills it when its watchdog fires, and runs `jacod --fence`.
+    ///
+    /// # Errors
+    /// The watchdog does not fire, or a command fails.
+    pub fn freeze_until_watchdog(&mut self) -> Result<()> {
+        if let Some(process) = &mut self.process {
+            process.signal(Signal::STOP);
+        }
+        until(Timeout::LONG, "the watchdog", || {
+            let has_fired = self.manager.as_ref().is_some_and(ServiceManager::has_watchdog_fired);
+            if has_fired { Ok(()) } else { Err("it has not fired".to_owned()) }
+        })?;
+        self.kill()?;
+
+        let mut fence = Command::new(&self.binaries.jacod);
+        fence.arg("--fence").arg("--config").arg(&self.config).env("SERVICE_RESULT", "watchdog");
+        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("JACO_")) {
+            fence.env_remove(name);
+        }
+        Process::start(&mut fence, &self.directory.join("fence.log"))?.wait(Timeout::NORMAL)
     }
 
     /// Empties the data directory except for its cache. The daemon must not run.

@@ -1,7 +1,7 @@
 //! Plays the service manager of a daemon: receives its notifications, and keeps its sockets while it restarts.
 //!
 //! Implements the part of systemd's protocol that `jacod` uses: `FDSTORE`, `FDSTOREREMOVE` and `FDNAME` in notifications,
-//! and `LISTEN_FDS`, `LISTEN_FDNAMES` and `LISTEN_PID` at a start. Other notifications have no effect.
+//! `LISTEN_FDS`, `LISTEN_FDNAMES` and `LISTEN_PID` at a start, and `WATCHDOG_USEC`. Other notifications have no effect.
 #![allow(unsafe_code, reason = "a child process gets its sockets between fork and exec")]
 
 use std::{
@@ -16,6 +16,7 @@ use std::{
     process::Command,
     sync::{Arc, Mutex, PoisonError},
     thread::JoinHandle,
+    time::{Duration, Instant},
 };
 
 use rustix::{
@@ -38,6 +39,8 @@ pub(crate) struct ServiceManager {
     path: PathBuf,
     notifications: UnixDatagram,
     stored: Arc<Mutex<StoredSockets>>,
+    /// The time at which the watchdog fires, unless the daemon feeds it again.
+    watchdog: Arc<Mutex<Option<Instant>>>,
     receiver: Option<JoinHandle<()>>,
 }
 
@@ -50,8 +53,22 @@ impl ServiceManager {
         let socket = notifications.try_clone().map_err(failed())?;
         let stored = Arc::new(Mutex::new(StoredSockets::new()));
         let store = Arc::clone(&stored);
-        let receiver = std::thread::spawn(move || receive(&socket, &store));
-        Ok(Self { path: path.to_owned(), notifications, stored, receiver: Some(receiver) })
+        let watchdog = Arc::new(Mutex::new(None));
+        let deadline = Arc::clone(&watchdog);
+        let receiver = std::thread::spawn(move || receive(&socket, &store, &deadline));
+        Ok(Self {
+            path: path.to_owned(),
+            notifications,
+            stored,
+            watchdog,
+            receiver: Some(receiver),
+        })
+    }
+
+    /// Returns whether the daemon has not fed its watchdog in time.
+    pub(crate) fn has_watchdog_fired(&self) -> bool {
+        let deadline = *self.watchdog.lock().unwrap_or_else(PoisonError::into_inner);
+        deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
 
     /// Closes all stored sockets, as when a service stops.
@@ -106,7 +123,11 @@ impl Drop for ServiceManager {
 }
 
 /// Handles notifications until the socket is shut down.
-fn receive(socket: &UnixDatagram, stored: &Mutex<StoredSockets>) {
+fn receive(
+    socket: &UnixDatagram,
+    stored: &Mutex<StoredSockets>,
+    watchdog: &Mutex<Option<Instant>>,
+) {
     let mut text = [0; 4096];
     loop {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(MAX_SOCKETS))];
@@ -123,6 +144,12 @@ fn receive(socket: &UnixDatagram, stored: &Mutex<StoredSockets>) {
         });
         let sockets: Vec<OwnedFd> = sockets.flatten().collect();
         let notification = String::from_utf8_lossy(&text[..length]);
+        let timeout =
+            notification.lines().find_map(|line| line.strip_prefix("WATCHDOG_USEC=")?.parse().ok());
+        if let Some(timeout) = timeout.map(Duration::from_micros) {
+            *watchdog.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(Instant::now() + timeout);
+        }
         let mut stored = stored.lock().unwrap_or_else(PoisonError::into_inner);
         handle_notification(&notification, sockets, &mut stored);
     }

@@ -8,7 +8,7 @@ use std::{
 use crate::{HarnessError, Result};
 
 /// A directory with a jaco.yaml, a compose.yml and their other files.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Stack {
     directory: PathBuf,
 }

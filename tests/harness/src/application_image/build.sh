@@ -103,7 +103,7 @@ pack_image() {
 build_base() {
   begin_layer base
   create_root "$layer"
-  copy_files usr/bin/{busybox,bash,setpriv,locale} usr/lib/locale usr/share/zoneinfo/{UTC,Etc/UTC}
+  copy_files usr/bin/{busybox,bash,setpriv,locale,getent} usr/lib/locale usr/share/zoneinfo/{UTC,Etc/UTC}
   for applet in $(chroot "$unpacked" /usr/bin/busybox --list); do
     [ -e "$layer/usr/bin/$applet" ] || ln -s busybox "$layer/usr/bin/$applet"
   done
@@ -123,7 +123,7 @@ build_base() {
 build_postgres() {
   local major program
   major=$(ls "$unpacked/usr/lib/postgresql")
-  local programs='postgres|initdb|psql|createdb|dropdb|pg_@(ctl|isready|dump|dumpall|restore|amcheck|basebackup|controldata|resetwal)'
+  local programs='postgres|initdb|psql|createdb|dropdb|pg_@(ctl|isready|dump|dumpall|restore|amcheck|basebackup|receivewal|controldata|resetwal)'
   local extensions='plpgsql|amcheck|pgcrypto'
   begin_layer postgres
   copy_files "usr/lib/postgresql/$major/bin/@($programs)" \

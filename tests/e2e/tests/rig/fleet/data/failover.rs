@@ -3,11 +3,11 @@
 use std::{
     collections::BTreeSet,
     fs,
-    time::{Duration, Instant, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 use jaco_e2e::{Fleet, Outcome, times};
-use jaco_harness::{ApplicationImage, Process, Timeout, until};
+use jaco_harness::{ApplicationImage, Container, Process, Timeout, until};
 use serde_json::Value;
 
 use super::{
@@ -17,9 +17,9 @@ use super::{
 };
 use crate::restores::text;
 
-const AFTER: Duration = Duration::from_secs(5);
+pub(super) const AFTER: Duration = Duration::from_secs(5);
 /// `pay()` moves money, and returns the time in microseconds, which is its key in the ledger.
-const SCHEMA: &str = "create extension amcheck;
+pub(super) const SCHEMA: &str = "create extension amcheck;
     create table accounts (id int primary key, balance int, note text);
     insert into accounts select generate_series(0, 20000), 0, repeat('x', 200);
     create table ledger (id bigint primary key, payer int, payee int);
@@ -46,7 +46,7 @@ pub(crate) fn postgres_fails_over_under_load(fleet: &mut Fleet) -> Outcome {
     (0..times(2, 20)).try_for_each(|round| lose_host(&mut testbed, &project, round % 2 == 0))
 }
 
-fn wait_for_row(
+pub(super) fn wait_for_row(
     fleet: &Fleet,
     host: usize,
     command: &[&str],
@@ -58,26 +58,114 @@ fn wait_for_row(
     })?)
 }
 
+pub(super) fn pull_plug(fleet: &mut Fleet, host: usize) -> Outcome {
+    fleet.cluster().rig().host(host).cut()?;
+    fleet.cluster_mut().node_mut(host).kill()?;
+    fleet.cluster_mut().rig_mut().host_mut(host).power_off()?;
+    Ok(fleet.cluster().rig().host(host).cut()?)
+}
+
+pub(super) fn start_engine(fleet: &mut Fleet, host: usize) -> Outcome {
+    let host = fleet.cluster_mut().rig_mut().host_mut(host);
+    Ok(host.start_engine().and_then(|()| host.wait_for_engine())?)
+}
+
+/// Starts the engine and the daemon of a host.
+pub(super) fn boot(fleet: &mut Fleet, host: usize) -> Outcome {
+    start_engine(fleet, host)?;
+    Ok(fleet.cluster_mut().node_mut(host).start()?)
+}
+
+/// Waits until a volume has a standing copy that was taken from now on.
+pub(super) fn wait_for_fresh_copy(fleet: &Fleet, id: &str) -> Outcome {
+    let now = SystemTime::now();
+    let is_fresh = |copy: &&Value| {
+        let taken_at =
+            copy["taken_at"].as_str().and_then(|time| humantime::parse_rfc3339(time).ok());
+        copy["role"] == "standing"
+            && copy["volumes"].to_string().contains(id)
+            && taken_at > Some(now)
+    };
+    wait_for_row(fleet, 0, &["volume", "copies"], is_fresh).map(drop)
+}
+
+/// Waits until all hosts are back, and removes what they have kept of failed-over volumes.
+pub(super) fn remove_diverged_copies(fleet: &Fleet) -> Outcome {
+    fleet.cluster().wait_ready(Timeout::LONG)?;
+    fleet.cluster().node(0).wait_for(
+        Timeout::LONG,
+        "the end of the failovers",
+        &["volume", "transfers"],
+        |rows| {
+            rows.as_array().into_iter().flatten().all(|transfer| transfer["phase"] != "retiring")
+        },
+    )?;
+
+    let copies = fleet.cli(0).json(&["volume", "copies"])?;
+    for copy in copies.as_array().into_iter().flatten().filter(|copy| copy["role"] == "diverged") {
+        fleet.cli(0).run(&["volume", "remove", &text(copy, "id")])?;
+    }
+    Ok(())
+}
+
+/// Returns the keys of the payments in the output of `psql`.
+pub(super) fn parse_payments(lines: &str) -> BTreeSet<Duration> {
+    lines.lines().filter_map(|id| id.parse().ok().map(Duration::from_micros)).collect()
+}
+
+/// A client in the server's own container, which shares its side of a partition.
+pub(super) struct PaymentLoad {
+    pub(super) client: Process,
+}
+
+impl PaymentLoad {
+    /// Starts the client, and waits for its first payment.
+    pub(super) fn start(
+        fleet: &Fleet,
+        (host, server): (usize, &Container),
+        user: &str,
+    ) -> Outcome<Self> {
+        let log = fleet.scratch()?.join(format!("payments-{}", UNIX_EPOCH.elapsed()?.as_micros()));
+        let script = format!(r"printf 'select pay() \\watch 0.01' | psql -U {user} -qAt");
+        let start = || {
+            let mut command =
+                fleet.engine(host).command(&["exec", &server.id, "sh", "-c", &script]);
+            Process::start(&mut command, &log)
+        };
+
+        let mut load = Self { client: start()? };
+        until(Timeout::NORMAL, "the first write of the load", || {
+            // The engine refuses a command while the container is paused for a copy.
+            if !load.client.alive() {
+                load.client = start().map_err(|error| error.to_string())?;
+            }
+            let payments = load.list_acknowledged().map_err(|error| error.to_string())?;
+            if payments.is_empty() { Err(load.client.tail(5)) } else { Ok(()) }
+        })?;
+        Ok(load)
+    }
+
+    pub(super) fn list_acknowledged(&self) -> Outcome<BTreeSet<Duration>> {
+        // The last line may be incomplete.
+        let output = fs::read_to_string(self.client.log())?;
+        Ok(parse_payments(output.rsplit_once('\n').map_or("", |(lines, _)| lines)))
+    }
+
+    /// Waits until this many more payments are acknowledged.
+    pub(super) fn wait_for_more(&self, count: usize) -> Outcome {
+        let wanted = self.list_acknowledged()?.len() + count;
+        Ok(until(Timeout::NORMAL, "more payments", || {
+            let payments = self.list_acknowledged().map_err(|error| error.to_string())?;
+            if payments.len() >= wanted { Ok(()) } else { Err(self.client.tail(5)) }
+        })?)
+    }
+}
+
 fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) -> Outcome {
     let fleet = &mut *testbed.fleet;
     let (source, server) = project.locate("db")?;
     let witness = (source + 1) % 3;
-    let log = fleet.scratch()?.join(&server.id);
-    // This client shares the server's side of the partition.
-    let script = r"printf 'select pay() \\watch 0.01' | psql -U orders -qAt";
-    let start_load = || {
-        let mut command = fleet.engine(source).command(&["exec", &server.id, "sh", "-c", script]);
-        Process::start(&mut command, &log)
-    };
-    let mut load = start_load()?;
-    until(Timeout::NORMAL, "the first write of the load", || {
-        // The engine refuses a command while the container is paused for a copy.
-        if !load.alive() {
-            load = start_load().map_err(|error| error.to_string())?;
-        }
-        let output = fs::read_to_string(&log).map_err(|error| error.to_string())?;
-        if output.lines().any(|id| id.parse::<u64>().is_ok()) { Ok(()) } else { Err(output) }
-    })?;
+    let mut load = PaymentLoad::start(fleet, (source, &server), "orders")?;
 
     let mut taken = Value::Null;
     for _ in 0..3 {
@@ -95,25 +183,19 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
 
     let began = Instant::now();
     let since = format!("--since={}", UNIX_EPOCH.elapsed()?.as_secs());
-    fleet.cluster().rig().host(source).cut()?;
     if is_power_loss {
-        fleet.cluster_mut().node_mut(source).kill()?;
-        fleet.cluster_mut().rig_mut().host_mut(source).power_off()?;
+        pull_plug(fleet, source)?;
+    } else {
         fleet.cluster().rig().host(source).cut()?;
     }
     let query =
         |sql: &str| client.run(&["psql", "host=db user=orders connect_timeout=2", "-qAtc", sql]);
     until(Timeout::LONG, "a write", || query("select pay()").map_err(|error| error.to_string()))?;
     let outage = began.elapsed();
-    assert!(!load.alive() && outage < AFTER + Duration::from_secs(15), "{outage:?}");
+    assert!(!load.client.alive() && outage < AFTER + Duration::from_secs(15), "{outage:?}");
 
-    let parse = |lines: String| {
-        BTreeSet::from_iter(
-            lines.lines().filter_map(|id| id.parse().ok().map(Duration::from_micros)),
-        )
-    };
-    let acknowledged = parse(fs::read_to_string(log)?);
-    let lost = &acknowledged - &parse(query("select id from ledger")?);
+    let acknowledged = load.list_acknowledged()?;
+    let lost = &acknowledged - &parse_payments(&query("select id from ledger")?);
     let last = *acknowledged.last().ok_or("no load")?;
     let started = Duration::from_secs_f64(
         query("select extract(epoch from pg_postmaster_start_time())")?.parse()?,
@@ -149,9 +231,7 @@ fn lose_host(testbed: &mut Testbed<'_>, project: &Project, is_power_loss: bool) 
     );
 
     if is_power_loss {
-        let host = fleet.cluster_mut().rig_mut().host_mut(source);
-        host.start_engine().and_then(|()| host.wait_for_engine())?;
-        fleet.cluster_mut().node_mut(source).start()?;
+        boot(fleet, source)?;
     }
     fleet.cluster().rig().host(source).heal()?;
     wait_for_row(fleet, witness, &["volume", "copies"], |copy| {

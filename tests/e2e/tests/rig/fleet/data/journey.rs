@@ -57,8 +57,18 @@ pub(crate) fn a_database_moves_from_compose_and_keeps_its_rows(fleet: &mut Fleet
 
 /// Copies the example to a directory that is called `orders`, from which Compose and JACO derive the project's name.
 pub(super) fn copy_example(fleet: &Fleet, machine: &str, deployment: &str) -> Outcome<Project> {
-    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/stacks/orders");
-    let files = Stack::copy(&example, fleet.scratch()?.join(machine).join("orders"))?;
+    copy_stack(fleet, "orders", machine, deployment)
+}
+
+/// Copies one of the example stacks to a directory of the same name.
+pub(super) fn copy_stack(
+    fleet: &Fleet,
+    stack: &str,
+    machine: &str,
+    deployment: &str,
+) -> Outcome<Project> {
+    let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/stacks").join(stack);
+    let files = Stack::copy(&example, fleet.scratch()?.join(machine).join(stack))?;
     Ok(Project::new(fleet, deployment, files))
 }
 

@@ -3,6 +3,7 @@
 //! Forming a cluster takes longer than most of these tests, so a scenario consists of several *checks*. Each check has its
 //! own deployment, and a failed check does not stop the others.
 
+mod applications;
 mod backup_faults;
 mod banks;
 mod checks;
@@ -20,6 +21,7 @@ mod move_faults;
 mod nested;
 mod paths;
 mod placement;
+mod planned_work;
 mod postgres;
 mod previews;
 mod project;
@@ -36,6 +38,9 @@ mod writers;
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::ApplicationImage;
 
+pub(crate) use applications::{
+    the_example_with_wal_receivers_loses_no_transaction, the_shop_fails_over_with_its_cache,
+};
 pub(crate) use backup_faults::backups_and_restores_survive_crashes_and_full_disks;
 pub(crate) use banks::databases_are_moved_and_copied_under_load;
 use checks::{checks, run_concurrently, run_in_order};
@@ -47,6 +52,10 @@ pub(crate) use failover::postgres_fails_over_under_load;
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use mixed_versions::guards_moves_and_backups_work_while_versions_are_mixed;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
+pub(crate) use planned_work::{
+    a_frozen_daemon_leaves_no_second_writer, a_host_that_boots_alone_serves_its_site,
+    planned_work_loses_no_write, the_loss_of_the_leader_restarts_no_database,
+};
 pub(crate) use previews::five_previews_run_beside_production_and_expire;
 pub(crate) use protection::{
     a_drill_fails_unless_the_backup_is_of_use, five_commands_bring_back_what_one_has_protected,

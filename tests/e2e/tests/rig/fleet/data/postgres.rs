@@ -21,26 +21,32 @@ pub(super) fn render_postgres(source: &str) -> String {
 pub(super) struct Postgres {
     engine: Engine,
     container: String,
+    /// The user, whose database has the same name.
+    user: &'static str,
 }
 
 impl Postgres {
     /// Waits until the server in a container has finished its initialization, during which it does not listen on TCP.
     pub(super) fn connect(engine: Engine, container: &str) -> Outcome<Self> {
-        let server = Self { engine, container: container.to_owned() };
+        let server = Self { engine, container: container.to_owned(), user: NAME };
         until(Timeout::LONG, "PostgreSQL to accept connections", || {
             server.execute(&["pg_isready", "-h", "127.0.0.1"]).map_err(|error| error.to_string())
         })?;
         Ok(server)
     }
 
+    pub(super) fn with_user(self, user: &'static str) -> Self {
+        Self { user, ..self }
+    }
+
     /// Runs SQL statements and returns their result without headings.
     pub(super) fn query(&self, sql: &str) -> Outcome<String> {
-        self.execute(&["psql", "-U", NAME, "-qAtc", sql])
+        self.execute(&["psql", "-U", self.user, "-qAtc", sql])
     }
 
     /// Fails if a table or an index is corrupt.
     pub(super) fn check_integrity(&self) -> Outcome {
-        self.execute(&["pg_amcheck", "-U", NAME, "--heapallindexed", NAME]).map(drop)
+        self.execute(&["pg_amcheck", "-U", self.user, "--heapallindexed", self.user]).map(drop)
     }
 
     fn execute(&self, command: &[&str]) -> Outcome<String> {

@@ -32,6 +32,8 @@ pub(super) struct Project {
     pub(super) name: String,
     pub(super) files: Stack,
     engines: Vec<Engine>,
+    /// A host whose engine does not respond.
+    absent_host: Option<usize>,
 }
 
 impl Project {
@@ -48,7 +50,7 @@ impl Project {
 
     /// Uses existing files for the deployment `name`.
     pub(super) fn new(fleet: &Fleet, name: &str, files: Stack) -> Self {
-        Self { name: name.to_owned(), files, engines: fleet.engines() }
+        Self { name: name.to_owned(), files, engines: fleet.engines(), absent_host: None }
     }
 
     /// Returns a checkout on another machine, which has only the manifest. All hosts share one file system, so it needs
@@ -57,7 +59,23 @@ impl Project {
         let directory = self.files.directory().with_file_name("checkouts").join(&self.name);
         let read = |name| fs::read_to_string(self.path(name));
         let files = Stack::write(directory, &read("jaco.yaml")?, &read("compose.yml")?)?;
-        Ok(Self { name: self.name.clone(), files, engines: self.engines.clone() })
+        Ok(Self {
+            name: self.name.clone(),
+            files,
+            engines: self.engines.clone(),
+            absent_host: None,
+        })
+    }
+
+    /// Returns the same project, for the time while the engine of a host does not respond.
+    pub(super) fn without_host(&self, host: usize) -> Self {
+        let files = self.files.clone();
+        Self {
+            name: self.name.clone(),
+            files,
+            engines: self.engines.clone(),
+            absent_host: Some(host),
+        }
     }
 
     /// Restricts services to `hosts`, which are node names separated by commas.
@@ -113,7 +131,8 @@ impl Project {
             container.status == "running" && container.labels["jaco.service"] == service
         };
         let mut running = Vec::new();
-        for (host, engine) in self.engines.iter().enumerate() {
+        let engines = self.engines.iter().enumerate();
+        for (host, engine) in engines.filter(|(host, _)| Some(*host) != self.absent_host) {
             let containers = engine.containers(Some(&label))?.into_iter().filter(is_wanted);
             running.extend(containers.map(|container| (host, container)));
         }
