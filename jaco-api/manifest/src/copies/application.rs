@@ -1,5 +1,5 @@
-//! Attaches the rules that let a whole application fail over: those of anonymous volumes, and
-//! `failover` of the deployment.
+//! Attaches the rules that let a whole application fail over: the options of anonymous volumes, and
+//! the deployment's `failover`.
 
 use std::collections::BTreeSet;
 
