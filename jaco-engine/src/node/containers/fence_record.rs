@@ -49,8 +49,16 @@ impl FenceRecordFile {
         Self { path: data_dir.join("agent/fence.json"), saved: None, is_failing: false }
     }
 
-    pub(super) fn read(&self) -> Option<FenceRecord> {
-        serde_json::from_slice(&fs::read(&self.path).ok()?).ok()
+    /// Returns the record, or `None` if there is none.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read. Its deadlines may have passed then.
+    pub(super) fn read(&self) -> io::Result<Option<FenceRecord>> {
+        match fs::read(&self.path) {
+            Ok(json) => Ok(Some(serde_json::from_slice(&json)?)),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Saves a record, or removes the file.
@@ -96,7 +104,15 @@ pub async fn fence_after_failure(
     runtime: &dyn ContainerRuntime,
     clock: &dyn Clock,
 ) -> Result<Vec<String>, RuntimeError> {
-    let Some(record) = FenceRecordFile::in_data_dir(data_dir).read() else { return Ok(Vec::new()) };
+    let record = match FenceRecordFile::in_data_dir(data_dir).read() {
+        Ok(Some(record)) => record,
+        Ok(None) => return Ok(Vec::new()),
+        Err(error) => {
+            // Only the state says which replicas fail over, and the next daemon reads it.
+            tracing::error!(%error, "cannot read when to fence; jacod fences at its start");
+            return Ok(Vec::new());
+        }
+    };
     let now = clock.uptime();
     let silence = now - record.last_confirmation(now) + RESTART_TIME;
 

@@ -110,7 +110,13 @@ impl WriterFence {
         file: FenceRecordFile,
     ) -> Self {
         let now = clock.uptime();
-        let at = file.read().map_or(now, |record| record.last_confirmation(now));
+        let at = match file.read() {
+            Ok(record) => record.map_or(now, |record| record.last_confirmation(now)),
+            Err(error) => {
+                tracing::warn!(%error, "cannot read when to fence, so fencing is due now");
+                Duration::ZERO
+            }
+        };
         let lease = (*membership.lease.borrow(), now);
 
         let mut fence = Self {
