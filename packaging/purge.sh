@@ -90,6 +90,9 @@ if has nft; then
     for family in inet bridge; do
         nft delete table "$family" jaco 2>/dev/null
     done
+    for table in jaco_ports jaco_timeouts; do
+        nft delete table inet "$table" 2>/dev/null
+    done
 fi
 # The rules that let packets of containers pass other firewalls have our name as their comment.
 for program in iptables ip6tables; do

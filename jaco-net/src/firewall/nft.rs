@@ -49,6 +49,8 @@ struct KnownState {
     changes: ChangeLog,
     /// True if all tracked connections match the loaded rules.
     connections_match: bool,
+    /// True once this process has tried to load the table of timeouts.
+    has_loaded_timeouts: bool,
 }
 
 /// The expected listing, and the abilities of this host.
@@ -99,7 +101,12 @@ impl NftFirewall {
         let changes = ChangeLog::new(TABLE);
         Self {
             nft: nft.into(),
-            known: Mutex::new(KnownState { changes, last: None, connections_match: false }),
+            known: Mutex::new(KnownState {
+                changes,
+                last: None,
+                connections_match: false,
+                has_loaded_timeouts: false,
+            }),
             reference: OnceCell::new(),
             bridges: BridgeAddresses::new(),
             notifications: Notifications::new(TABLE),
@@ -266,7 +273,16 @@ impl Firewall for NftFirewall {
                     connections_match = false;
                 }
             }
-            _ => self.load(&render::script(ruleset, routes_neighbours)).await?,
+            _ => {
+                self.load(&render::script(ruleset, routes_neighbours)).await?;
+                // Whatever has removed or changed our rules may have removed the timeouts too.
+                known.has_loaded_timeouts = false;
+            }
+        }
+        if !std::mem::replace(&mut known.has_loaded_timeouts, true)
+            && let Err(error) = self.load(&render::timeouts()).await
+        {
+            tracing::warn!(%error, "half-closed connections to service names end after a minute");
         }
         let nothing = Ruleset::default();
         let before = held.as_ref().map_or(&nothing, |held| &held.ruleset);
@@ -299,7 +315,8 @@ impl Firewall for NftFirewall {
         known.last = None;
         let routes_neighbours = self.reference().await?.routes_neighbours;
         let ports = render::port_targets(&PortTargets::new());
-        self.load(&(render::deletion(TABLE, routes_neighbours) + &ports)).await
+        let timeouts = render::deletion_of_timeouts();
+        self.load(&(render::deletion(TABLE, routes_neighbours) + &ports + &timeouts)).await
     }
 
     fn watch(&self) -> watch::Receiver<u64> {

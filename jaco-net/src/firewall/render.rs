@@ -23,6 +23,9 @@ pub(super) const REFERENCE: &str = "jaco_reference";
 /// The name of the table that exists while the replicas of a service have different ports.
 const PORTS: &str = "jaco_ports";
 
+/// The name of the table that keeps half-closed connections. Not every kernel supports it.
+const TIMEOUTS: &str = "jaco_timeouts";
+
 /// The prefix of the chains that pick a replica.
 pub(super) const PICK_CHAIN_PREFIX: &str = "one_of_";
 
@@ -134,6 +137,21 @@ pub(super) fn port_targets(targets: &PortTargets) -> String {
         }
     }
     out + "}\n}\n"
+}
+
+/// Builds the script that loads the table of timeouts. It does not replace the timeouts of an
+/// existing table, because open connections would lose them.
+pub(super) fn timeouts() -> String {
+    let content = include_str!("timeouts.nft");
+    format!(
+        "add table inet {TIMEOUTS}\nflush table inet {TIMEOUTS}\n\
+         table inet {TIMEOUTS} {{\n{content}}}\n"
+    )
+}
+
+/// Builds the script that deletes the table of timeouts, if it exists.
+pub(super) fn deletion_of_timeouts() -> String {
+    deletion_of(Family::Inet, TIMEOUTS)
 }
 
 /// Deletes a table. The first line creates it if necessary, so that the second one cannot fail.

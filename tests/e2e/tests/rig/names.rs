@@ -2,6 +2,7 @@
 
 use std::{
     net::{SocketAddr, TcpListener, UdpSocket},
+    process::Stdio,
     thread,
     time::{Duration, Instant},
 };
@@ -11,7 +12,7 @@ use jaco_harness::{Container, Timeout, http_get, until};
 use jaco_test_machine::reserve_port;
 use serde_json::Value;
 
-use crate::stacks::named;
+use crate::stacks::{named, shell};
 
 /// Each service returns the address of the client at `/cgi-bin/who`. It listens on port 80 of the address
 /// to which `NAME` resolves, because `httpd` cannot resolve names.
@@ -193,5 +194,25 @@ fn the_world_is_found_through_an_open_network(bench: &Bench) -> Outcome {
     let (reached, took) = connects("inner")?;
     bench.record("an address outside, from an internal network", format!("{took:.1?}"));
     assert!(!reached && took < Duration::from_secs(2), "{reached} after {took:?}");
+    Ok(())
+}
+
+pub(crate) fn a_half_closed_connection_to_a_service_name_waits_for_its_answer(
+    bench: &mut Bench,
+) -> Outcome {
+    // The kernel forgets a half-closed connection after 60 seconds, and a closing one after 120.
+    let server = "exec nc -ll -p 7 -e sh -c 'cat >/dev/null; sleep 130; echo answer'";
+    bench.cluster()?;
+    let stack = bench.stack(&named("half"), &shell(server, ""))?;
+    bench.cli().run(&["apply", &stack.manifest(), "--wait=60s"])?;
+
+    // `nc` closes its sending half at the end of its input.
+    let client = "echo question | timeout 160 nc app 7";
+    let output = until(Timeout::NORMAL, "a connection", || {
+        let mut run = bench.cli().command(&["run", "-T", "half/app", "--", "sh", "-c", client]);
+        let output = run.stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+        if output.status.success() { Ok(output) } else { Err(format!("{output:?}")) }
+    })?;
+    assert_eq!(output.stdout, b"answer\n", "{output:?}");
     Ok(())
 }
