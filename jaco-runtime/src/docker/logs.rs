@@ -1,6 +1,10 @@
 //! Converts the engine's frames of output to lines.
 
-use std::{collections::VecDeque, mem};
+use std::{
+    collections::VecDeque,
+    mem,
+    sync::{Arc, Mutex},
+};
 
 use bollard::{
     container::LogOutput,
@@ -9,9 +13,13 @@ use bollard::{
 };
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use jaco_model::model::Timestamp;
+use jaco_model::{model::Timestamp, sync::LockExt};
 
-use super::{DockerRuntime, error, error::EngineResult as _};
+use super::{
+    DockerRuntime, error,
+    error::EngineResult as _,
+    log_gaps::{describe_gap, recover_end},
+};
 use crate::container::{ContainerLogLine, ContainerLogQuery, LogStream, RuntimeError};
 
 /// A longer line is split.
@@ -112,6 +120,59 @@ fn lines<E: Send + 'static>(
 
 impl DockerRuntime {
     pub(super) async fn read_logs(
+        &self,
+        id: &str,
+        query: &ContainerLogQuery,
+    ) -> Result<LogStream, RuntimeError> {
+        let lines = self.open_log(id, query).await?;
+        if query.follow || query.tail == Some(0) {
+            return Ok(lines);
+        }
+
+        // The last line shows whether the engine stops before the end.
+        let Some(newest) = self.read_tail(id, query, 1).await.pop() else { return Ok(lines) };
+        let seen = Arc::new(Mutex::new(None));
+        let noted = Arc::clone(&seen);
+        let lines = lines.inspect(move |line| {
+            let mut seen = noted.lock_anyway();
+            *seen = (*seen).max(line.as_ref().ok().map(|line| line.at));
+        });
+
+        let runtime = self.clone();
+        let id = id.to_owned();
+        let query = query.clone();
+        let rest = stream::once(async move {
+            let seen = *seen.lock_anyway();
+            let mut rest = Vec::new();
+            if seen < Some(newest.at) {
+                tracing::warn!(container = id, "the engine's log file is damaged");
+                let read_tail = |count| runtime.read_tail(&id, &query, count);
+                rest = recover_end(seen, newest.at, read_tail).await;
+                rest.insert(0, describe_gap(rest.first().map_or(newest.at, |line| line.at)));
+            }
+            stream::iter(rest).map(Ok)
+        });
+        Ok(lines.chain(rest.flatten()).boxed())
+    }
+
+    /// Reads the last lines up to the first error.
+    async fn read_tail(
+        &self,
+        id: &str,
+        query: &ContainerLogQuery,
+        count: u32,
+    ) -> Vec<ContainerLogLine> {
+        let query = ContainerLogQuery { tail: Some(count), ..query.clone() };
+        let mut lines = Vec::new();
+        if let Ok(mut tail) = self.open_log(id, &query).await {
+            while let Some(Ok(line)) = tail.next().await {
+                lines.push(line);
+            }
+        }
+        lines
+    }
+
+    async fn open_log(
         &self,
         id: &str,
         query: &ContainerLogQuery,

@@ -17,6 +17,7 @@ mod files;
 mod freezer;
 mod hijack;
 mod images;
+mod log_gaps;
 mod logs;
 mod memory;
 #[cfg(test)]

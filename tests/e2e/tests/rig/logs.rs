@@ -1,6 +1,6 @@
-//! Tests the limit for the logs of containers.
+//! Tests the limit for the logs of containers, and a damaged log.
 
-use std::os::unix::net::UnixDatagram;
+use std::{fs::OpenOptions, io::Write as _, os::unix::net::UnixDatagram};
 
 use jaco_e2e::{Bench, Outcome};
 use jaco_harness::{NodeOptions, Timeout, until};
@@ -37,5 +37,26 @@ pub(crate) fn logs_are_limited_if_their_driver_can_do_it(bench: &mut Bench) -> O
     bench.cli().run(&["apply", &stack.manifest(), "--wait=60s"])?;
     let quiet = ["inspect", "--format", "{{.HostConfig.LogConfig.Type}}", "jaco.quiet.app.1"];
     assert_eq!(bench.engine().docker(&quiet)?, "syslog");
+    Ok(())
+}
+
+pub(crate) fn the_lines_after_a_damaged_place_are_shown(bench: &mut Bench) -> Outcome {
+    bench.cluster()?;
+    let stack = bench.stack(&named("writer"), &shell(&format!("echo before; {QUIET}"), ""))?;
+    let cli = bench.cli();
+    cli.run(&["apply", &stack.manifest(), "--wait=60s"])?;
+
+    // A power failure leaves zeros where the file has grown.
+    let path =
+        bench.engine().docker(&["inspect", "--format", "{{.LogPath}}", "jaco.writer.app.1"])?;
+    OpenOptions::new().append(true).open(path)?.write_all(&[0; 300])?;
+    cli.run(&["exec", "writer/app", "--", "sh", "-c", "seq 3 >/proc/1/fd/1"])?;
+
+    until(Timeout::NORMAL, "the last line", || {
+        let logs = cli.run(&["logs", "writer/app"]).map_err(|error| error.to_string())?;
+        let all = format!("{}{}", logs.stdout, logs.stderr);
+        let is_whole = ["before", "is damaged", " 3\n"].iter().all(|part| all.contains(part));
+        is_whole.then_some(()).ok_or(all)
+    })?;
     Ok(())
 }
