@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, convert::Infallible, io::IsTerminal as _, time::Duration};
 
-use clap::Args;
+use clap::{ArgAction, Args, builder::BoolishValueParser};
 use jaco_api::model::{DeploymentName, ExecCommand, NodeName, ReplicaId, ServiceName};
 use jaco_client::{
     Client, ErrorCode, Hazard, ReplicaPlace, ReplicaTarget, ResolvedManifest, TaskOptions,
@@ -58,15 +58,23 @@ pub struct RunArgs {
         value_parser = hazards::parser()
     )]
     pub allow: Vec<Hazard>,
-    /// Accepted out of Compose habit: a task always gets input, starts no dependencies, and is
-    /// removed.
+    /// Pass standard input to the command; --interactive=false leaves it to the rest of a script.
     #[arg(
-        short = 'i',
-        long = "rm",
-        aliases = ["interactive", "no-deps"],
-        hide = true,
-        overrides_with = "habit"
+        short,
+        long,
+        value_name = "BOOL",
+        action = ArgAction::Set,
+        num_args = 0..=1,
+        require_equals = true,
+        default_value = "true",
+        default_missing_value = "true",
+        value_parser = BoolishValueParser::new(),
+        hide_possible_values = true,
+        overrides_with = "interactive"
     )]
+    pub interactive: bool,
+    /// Accepted out of Compose habit: a task starts no dependencies, and is removed.
+    #[arg(long = "rm", alias = "no-deps", hide = true, overrides_with = "habit")]
     pub habit: bool,
     /// Command to run, followed by its arguments (default: the service's command).
     #[arg(trailing_var_arg = true, value_name = "COMMAND")]
@@ -131,7 +139,7 @@ pub async fn run(
         return Ok(());
     }
 
-    match connect(process, true, has_terminal, out).await? {
+    match connect(process, args.interactive, has_terminal, out).await? {
         (0, _) => Ok(()),
         (code, _) => Err(Error::Exited(code)),
     }
@@ -140,7 +148,7 @@ pub async fn run(
 impl RunArgs {
     fn to_options(&self) -> Result<TaskOptions, Error> {
         let is_typed = std::io::stdin().is_terminal();
-        if self.tty && !self.detach && !is_typed {
+        if self.tty && self.interactive && !self.detach && !is_typed {
             return Err(Error::NoTerminal);
         }
         let has_terminal =
@@ -154,7 +162,7 @@ impl RunArgs {
         let mut options = TaskOptions::default();
         options.command = ExecCommand {
             terminal: has_terminal.then(terminal_size),
-            stdin: true,
+            stdin: self.interactive,
             ..self.process.to_command(&self.command)
         };
         options.entrypoint = self.entrypoint.as_ref().map(split).transpose()?;
