@@ -28,6 +28,13 @@ pub enum Command {
     /// List contexts (tokens are not shown).
     #[command(visible_alias = "ls")]
     List,
+    /// Rename a context. Messages call the cluster by the name of its context.
+    Rename {
+        /// Name of the context.
+        name: String,
+        /// Its new name.
+        new_name: String,
+    },
     /// Remove a context.
     #[command(visible_alias = "rm")]
     Remove {
@@ -82,6 +89,7 @@ pub fn run(
             store(&all, &name, env, out, "Current context")
         }
         Command::List => list(&all, out),
+        Command::Rename { name, new_name } => rename(all, &name, &new_name, env, out),
         Command::Remove { name } => {
             all.take(&name)?;
             if all.current.as_ref() == Some(&name) {
@@ -182,6 +190,27 @@ fn add(
         all.current = Some(args.name.clone());
     }
     store(&all, &args.name, env, out, "Added context")
+}
+
+fn rename(
+    mut all: Contexts,
+    name: &str,
+    new_name: &str,
+    env: &Environment,
+    out: &mut Output,
+) -> Result<(), Error> {
+    check_name(new_name)?;
+    let context = all.take(name)?;
+    if all.contexts.contains_key(new_name) {
+        let hint = format!("choose another name, or run `jaco context remove {new_name}` first");
+        return Err(Error::usage(format!("the context {new_name} exists"), hint));
+    }
+
+    all.contexts.insert(new_name.to_owned(), context);
+    if all.current.as_deref() == Some(name) {
+        all.current = Some(new_name.to_owned());
+    }
+    store(&all, new_name, env, out, "Renamed context")
 }
 
 fn rows(all: &Contexts) -> Vec<ContextRow<'_>> {

@@ -76,3 +76,16 @@ async fn new_servers_do_not_need_the_token_again() {
         .check(&format!("{add} --ca-fingerprint sha256:ab"), 1, "needs --server and --token")
         .await;
 }
+
+#[tokio::test]
+async fn a_context_can_be_renamed_but_replaces_no_other() {
+    let laptop = Laptop::new();
+    for name in ["node1", "staging"] {
+        let add = format!("jaco context add {name} --server a:1 --token {}", "ab".repeat(32));
+        laptop.check(&add, 0, "Added").await;
+    }
+
+    laptop.check("jaco context rename node1 staging", 2, "the context staging exists").await;
+    laptop.check("jaco context rename node1 prod", 0, "Renamed context: prod").await;
+    laptop.check("jaco context show", 0, "name: prod").await;
+}
