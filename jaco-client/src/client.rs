@@ -154,6 +154,13 @@ impl Client {
         self.inner.servers.iter().any(|server| matches!(server.endpoint, Unix(_) | OwnNode(_)))
     }
 
+    /// Returns the server that has answered last, or else the first one. Only `jaco` needs it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_server(&self) -> String {
+        self.inner.server().endpoint.to_string()
+    }
+
     pub(crate) fn assemble(
         endpoints: Vec<ServerEndpoint>,
         token: Option<&SecretString>,

@@ -41,7 +41,7 @@ use crate::{
         cluster::{self, init::InitArgs},
         node,
     },
-    dial::{DialTarget, Environment, KnownNodes},
+    dial::{DialTarget, Environment, KnownNodes, LastServer},
     error::Error,
     output::Output,
 };
@@ -161,14 +161,23 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
                 );
             }
             let known = context.as_ref().and_then(|name| KnownNodes::load(name, &target, env));
+            let last = context.as_ref().and_then(|name| LastServer::prefer(name, &mut target, env));
             let client = dial::connect(target, known, &global, &other, out).await?;
-            match other {
+
+            let context = context.as_deref().zip(Some(env));
+            let result = match other {
                 Command::Node(node::Command::Add(args)) => {
-                    Box::pin(node::add::run(&args, context.as_deref().zip(Some(env)), &client, out))
-                        .await
+                    Box::pin(node::add::run(&args, context, &client, out)).await
+                }
+                Command::Node(node::Command::Remove(args)) => {
+                    Box::pin(node::remove::run(&args, context, &client, out)).await
                 }
                 other => Box::pin(commands::run(other, &global, &client, out)).await,
+            };
+            if let Some(last) = last {
+                last.remember(&client.current_server());
             }
+            result
         }
     }
 }

@@ -4,6 +4,7 @@
 //! names the flags in errors, and warns of servers that it cannot verify.
 
 mod known_nodes;
+mod last_server;
 
 use jaco_client::{Client, Notice, Trust, context::DialOptions};
 pub use jaco_client::{
@@ -11,7 +12,7 @@ pub use jaco_client::{
     context::{DialTarget, Environment},
 };
 
-pub(crate) use self::known_nodes::KnownNodes;
+pub(crate) use self::{known_nodes::KnownNodes, last_server::LastServer};
 use crate::{
     cli::{Command, GlobalArgs},
     commands::node,

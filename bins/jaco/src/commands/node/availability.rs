@@ -32,6 +32,10 @@ pub struct DrainArgs {
     /// First move the node's volumes and their services to other nodes, and wait for that.
     #[arg(long)]
     pub move_data: bool,
+    /// Node that gets the volumes (default: the node with a volume's standing copy, or else the one
+    /// with the fewest volumes).
+    #[arg(long, value_name = "NODE", requires = "move_data", add = complete::nodes())]
+    pub to: Option<NodeName>,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub wait: WaitFlag,
@@ -57,7 +61,7 @@ pub async fn run(
 /// `unknown_node`, `drain_blocked`, or when the node was not empty in time.
 pub async fn drain(args: &DrainArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     if args.move_data {
-        move_data(&args.node, client, out).await?;
+        move_data(&args.node, args.to.clone(), client, out).await?;
     }
     if args.force {
         let consequence = format!(

@@ -70,7 +70,7 @@ pub async fn run(
             availability::run(&args.node, Availability::Active, client, out).await
         }
         Command::Drain(args) => availability::drain(&args, client, out).await,
-        Command::Remove(args) => remove::run(&args, client, out).await,
+        Command::Remove(args) => remove::run(&args, None, client, out).await,
         Command::Label(args) => label::run(&args, client, out).await,
         Command::RotateKey(args) => rotate_key::run(&args, client, out).await,
     }

@@ -148,11 +148,12 @@ pub(super) async fn run_clone(
 /// elsewhere.
 pub(crate) async fn move_data(
     node: &NodeName,
+    target: Option<NodeName>,
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
     // If a volume cannot move, the dry run fails before the node is cordoned.
-    let options = EvacuateOptions::new();
+    let options = EvacuateOptions::new().with_target_node(target);
     for plan in client.plan_evacuation(node, &options).await? {
         out.say(&format!("Will move {}", describe_plan(&plan)));
     }
