@@ -158,15 +158,15 @@ pub fn report(
     })?;
     out.flush()?;
     if changed.changed {
-        announce(deployment, out);
+        announce("Changed", deployment, out);
     }
     Ok(())
 }
 
 /// Says which deployment on which cluster has changed, if the cluster is known.
-pub(crate) fn announce(deployment: &DeploymentName, out: &Output) {
+pub(crate) fn announce(verb: &str, deployment: &DeploymentName, out: &Output) {
     if out.cluster.is_some() {
-        out.say(&format!("Changed {}.", out.locate(deployment)));
+        out.say(&format!("{verb} {}.", out.locate(deployment)));
     }
 }
 

@@ -61,7 +61,7 @@ pub async fn run(args: &DeleteArgs, client: &Client, out: &mut Output) -> Result
     };
     out.result(&report, |out| out.line(&format!("Deleting {}", args.deployment)))?;
     out.flush()?;
-    change::announce(&args.deployment, out);
+    change::announce("Deleting", &args.deployment, out);
     // `--volumes` would leave adopted volumes alone, so they get other advice.
     let adopted = volumes.iter().filter(|volume| volume.origin == VolumeOrigin::Adopted);
     let adopted: BTreeSet<_> = adopted.map(|volume| &volume.summary.name).collect();

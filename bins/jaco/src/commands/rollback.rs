@@ -58,7 +58,7 @@ pub async fn run(
         ))
     })?;
     out.flush()?;
-    change::announce(&deployment, out);
+    change::announce("Changed", &deployment, out);
     match args.wait.limit() {
         None => Ok(()),
         Some(limit) => {
