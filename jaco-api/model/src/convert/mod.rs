@@ -1,6 +1,7 @@
 //! Converts between protobuf messages and values of the model. `TryFrom` checks a message: if it breaks a rule
 //! of the model, the error names the field.
 
+mod actions;
 mod audit;
 mod certificates;
 mod cluster;

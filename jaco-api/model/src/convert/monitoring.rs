@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use super::millis;
 use crate::{
     model::{
-        ClusterProblem, Explanation, NotificationTarget, ProblemKind, Span, Timestamp,
-        UsageHistory, UsagePoint, UsageSeries,
+        ClusterProblem, Explanation, NotificationFilter, NotificationTarget, ProblemKind, Span,
+        Timestamp, UsageHistory, UsagePoint, UsageSeries,
     },
     pb,
 };
@@ -28,6 +29,12 @@ impl From<ClusterProblem> for pb::ClusterProblem {
             effects: problem.effects,
             last_output: problem.last_output,
             command: problem.command,
+            remedies: problem.remedies.into_iter().map(Into::into).collect(),
+            effect_ids: problem.effect_ids.into_iter().collect(),
+            preview: problem.is_preview,
+            recovered_at: millis(problem.recovered_at),
+            ended_at: millis(problem.ended_at),
+            silenced_until: millis(problem.silenced_until),
         }
     }
 }
@@ -45,6 +52,12 @@ impl From<pb::ClusterProblem> for ClusterProblem {
             effects: message.effects,
             last_output: message.last_output,
             command: message.command,
+            remedies: message.remedies.into_iter().map(Into::into).collect(),
+            effect_ids: message.effect_ids.into_iter().collect(),
+            is_preview: message.preview,
+            recovered_at: message.recovered_at.map(Timestamp),
+            ended_at: message.ended_at.map(Timestamp),
+            silenced_until: message.silenced_until.map(Timestamp),
         }
     }
 }
@@ -124,7 +137,22 @@ impl From<pb::UsageHistory> for UsageHistory {
 
 impl From<pb::NotificationTarget> for NotificationTarget {
     fn from(message: pb::NotificationTarget) -> Self {
-        let pb::NotificationTarget { name, kind, host, pending, error } = message;
-        Self { name, kind: kind.parse().unwrap_or_default(), host, pending, error }
+        let pb::NotificationTarget { name, kind, host, pending, error, filter } = message;
+        let filter = filter.unwrap_or_default().into();
+        Self { name, kind: kind.parse().unwrap_or_default(), host, pending, error, filter }
+    }
+}
+
+impl From<NotificationFilter> for pb::NotificationFilter {
+    fn from(filter: NotificationFilter) -> Self {
+        let NotificationFilter { deployments, critical_only, previews, deploys } = filter;
+        Self { deployments, critical_only, previews, deploys }
+    }
+}
+
+impl From<pb::NotificationFilter> for NotificationFilter {
+    fn from(message: pb::NotificationFilter) -> Self {
+        let pb::NotificationFilter { deployments, critical_only, previews, deploys } = message;
+        Self { deployments, critical_only, previews, deploys }
     }
 }

@@ -98,6 +98,12 @@ features! {
         ApplicationRecovery,
         /// Standing copies do not queue behind other transfers.
         IndependentCopies,
+        /// A rollout waits for the jobs that use a service, and an apply retries a missing image.
+        JobDependencies,
+        /// The state records problems, silences and filters of targets, and dates maintenance modes.
+        ProblemRecords,
+        /// Routes can have checks, and services can opt out of the watch over their requests.
+        RequestChecks,
         /// Nodes report when the writers of a standing copy stop, and how late they fence them.
         StandbyStatus,
         /// Anonymous volumes have rules of their own, and volumes can be disposable.

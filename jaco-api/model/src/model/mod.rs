@@ -24,6 +24,7 @@ mod domain;
 mod exec;
 mod feature;
 mod file;
+mod foreign_text;
 mod frontend;
 mod hazard;
 mod ids;
@@ -103,6 +104,8 @@ pub use file::{
     FileContent, FileId, FileKind, FileMount, FileSource, FileSummary, MAX_CONTENT_BYTES,
     MAX_FILE_BYTES, NamedFile,
 };
+#[doc(hidden)]
+pub use foreign_text::is_deceptive;
 pub use frontend::{Backend, FrontPort, FrontRoute, Frontends};
 pub use hazard::{Hazard, UnknownHazard};
 pub use ids::{
@@ -120,9 +123,18 @@ pub use mesh::{
     InvalidMeshKey, MeshFacts, MeshKey, MeshKeyRotation, MeshKind, MeshPeerStatus, MeshStatus,
 };
 pub use monitoring::{
+    actions::{OperatorAction, Remedy},
     history::{USAGE_RESOLUTIONS, UsageHistory, UsagePoint, UsageSeries},
-    notifications::{Notification, NotificationChannel, NotificationKind, NotificationTarget},
+    notifications::{
+        Notification, NotificationChannel, NotificationFilter, NotificationKind, NotificationTarget,
+    },
     problems::{ClusterProblem, Explanation, ProblemKind},
+};
+#[doc(hidden)]
+pub use monitoring::{
+    notifications::{DeployNotice, MessageOrigin, QueuedMessage},
+    outcomes::RequestOutcomes,
+    settings::MonitoringSettings,
 };
 pub use mount::CONTENT_SCHEME;
 pub use mount::{Mount, MountSource, Recursion, Relabel};
@@ -141,7 +153,7 @@ pub use route::{
     ForwardAuth, HeaderChanges, HeaderRules, Hidden, NO_ROUTE_TIMEOUT, Password, PasswordScheme,
     RedirectSpec, RequestRate, RouteProtocol, Stickiness, TlsMode, TlsPassthrough,
     compat::{RouteExtras, RouteOptions, RouteSpec, UnreadableRoute},
-    definition::{RouteDefinition, RouteSettings},
+    definition::{RouteCheck, RouteDefinition, RouteSettings},
 };
 pub use sealed::Sealed;
 pub use service::{

@@ -10,6 +10,7 @@ use crate::state::State;
 
 /// A question from one member to another.
 #[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "heartbeats are the largest and the most frequent")]
 pub enum PeerQuery {
     /// A heartbeat, for the leader.
     Heartbeat(pb::HeartbeatRequest),

@@ -18,6 +18,7 @@ use crate::pki::CaPin;
 
 /// A request from one member to another.
 #[derive(Debug, Clone)]
+#[allow(clippy::large_enum_variant, reason = "heartbeats are the largest and the most frequent")]
 pub enum PeerRequest {
     /// Log entries, or a heartbeat of raft.
     AppendEntries(Bytes),

@@ -59,6 +59,7 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::NodeLabel, Kind::SettingsChanged, &[Is("key", "labels")]),
         form(Type::MaintenanceOn, Kind::SettingsChanged, &[MAINTENANCE, Is("value", "on")]),
         form(Type::MaintenanceOff, Kind::SettingsChanged, &[MAINTENANCE, Is("value", "off")]),
+        form(Type::ProblemSilence, Kind::SettingsChanged, &[Is("key", "silence")]),
         form(Type::TaskStart, Kind::Exec, &[Is("action", "task")]),
         form(Type::TaskStop, Kind::Exec, &[Is("action", "stop_task")]),
         form(Type::FileUpload, Kind::Exec, &[Is("action", "copy_in")]),

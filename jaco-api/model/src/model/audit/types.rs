@@ -179,6 +179,8 @@ audit_types! {
         MaintenanceOn = "maintenance_on",
         /// A deployment was taken out of maintenance mode.
         MaintenanceOff = "maintenance_off",
+        /// The messages of a problem were turned off for a time, or on again.
+        ProblemSilence = "problem_silence",
         /// A one-off task was started.
         TaskStart = "task_start",
         /// A one-off task was stopped.

@@ -1,5 +1,8 @@
-//! Problems, the history of usage, and notifications.
+//! Problems and their remedies, the history of usage, and notifications.
 
+pub(super) mod actions;
 pub(super) mod history;
 pub(super) mod notifications;
+pub(super) mod outcomes;
 pub(super) mod problems;
+pub(super) mod settings;

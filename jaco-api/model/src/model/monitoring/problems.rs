@@ -1,10 +1,10 @@
 //! What is wrong, and why things are as they are.
 
-use std::{collections::BTreeSet, fmt};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{DeploymentName, Timestamp};
+use crate::model::{DeploymentName, ProblemSubject, Remedy, Timestamp, container::is_default};
 
 named_enum! {
     /// The kind of a [`ClusterProblem`].
@@ -36,6 +36,17 @@ named_enum! {
         Failover = "failover",
         /// Notifications cannot be delivered.
         Notification = "notification",
+        /// Clients of a route or a published port mostly get errors or no response, or the check of
+        /// a route fails.
+        RequestsFailing = "requests_failing",
+        /// A schedule starts no runs.
+        ScheduleStalled = "schedule_stalled",
+        /// A node's clock has jumped, or differs from the other clocks.
+        Clock = "clock",
+        /// A deployment has been in maintenance mode for a long time.
+        Maintenance = "maintenance",
+        /// A drain does not finish, or services wait for a drained node.
+        Drain = "drain",
     }
 }
 
@@ -63,8 +74,45 @@ pub struct ClusterProblem {
     pub effects: Vec<String>,
     /// The last lines of a failed container. Notifications leave them out.
     pub last_output: Vec<String>,
-    /// The command to run next.
+    /// The command to run next: the command of the first remedy.
     pub command: String,
+
+    // Nodes of 0.1.2 must compute the same state, so the following fields are stored only if they
+    // are set.
+    /// The actions that the cluster would accept from the caller now, in the order to try them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub remedies: Vec<Remedy>,
+    /// The ids of all problems that follow from it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub effect_ids: BTreeSet<String>,
+    /// True if it affects only previews.
+    #[serde(default, rename = "preview", skip_serializing_if = "is_default")]
+    pub is_preview: bool,
+    /// The time since which its subject is healthy. It stays open for a while, in case it returns.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recovered_at: Option<Timestamp>,
+    /// The time at which it was closed. It has ended without a recovery if its subject was stopped
+    /// or removed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ended_at: Option<Timestamp>,
+    /// The time until which it sends no messages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub silenced_until: Option<Timestamp>,
+}
+
+impl ClusterProblem {
+    /// Returns the time from its beginning to its recovery, to its end, or else to `now`.
+    #[must_use]
+    pub fn measure_duration(&self, now: Timestamp) -> Duration {
+        self.recovered_at.or(self.ended_at).unwrap_or(now).since(self.since)
+    }
+
+    /// Returns whether the problem or one of its effects is about a subject.
+    #[must_use]
+    pub fn concerns(&self, subject: &ProblemSubject) -> bool {
+        let id = subject.to_string();
+        self.id == id || self.effect_ids.contains(&id)
+    }
 }
 
 /// The situation of a deployment, service, replica, route or volume, in sentences for people.

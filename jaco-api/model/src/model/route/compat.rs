@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{
     ForwardAuth, HeaderRules, Hidden, RedirectSpec, RequestRate, RouteProtocol, Stickiness,
     TlsMode, TlsPassthrough,
-    definition::{RouteDefinition, RouteSettings, convert_passwords, format_url},
+    definition::{RouteCheck, RouteDefinition, RouteSettings, convert_passwords, format_url},
 };
 use crate::model::{Sealed, ServiceName, Span, container::is_default};
 
@@ -206,6 +206,9 @@ pub struct RouteExtras {
     /// Forwards the domain's TLS connections without decrypting them. The route's own TLS mode is then off.
     #[serde(skip_serializing_if = "is_default")]
     pub passthrough: Option<TlsPassthrough>,
+    /// Sends a request at regular times, so that an outage is noticed without clients.
+    #[serde(skip_serializing_if = "is_default")]
+    pub check: Option<RouteCheck>,
 }
 
 impl RouteExtras {
@@ -305,7 +308,8 @@ impl<P> RouteDefinition<P> {
             compress,
             protocol,
         } = options;
-        let RouteExtras { auth, allow_preflight, exact_path, passthrough } = headers.take_extras();
+        let RouteExtras { auth, allow_preflight, exact_path, passthrough, check } =
+            headers.take_extras();
 
         let options = RouteSettings {
             strip_path,
@@ -324,6 +328,7 @@ impl<P> RouteDefinition<P> {
             allow_preflight,
             exact_path,
             passthrough,
+            check,
         };
         Self { domain, path, service, port, tls, options }
     }
@@ -361,8 +366,9 @@ impl<P> From<RouteDefinition<P>> for RouteSpec<P> {
             allow_preflight,
             exact_path,
             passthrough,
+            check,
         } = options;
-        headers.put_extras(&RouteExtras { auth, allow_preflight, exact_path, passthrough });
+        headers.put_extras(&RouteExtras { auth, allow_preflight, exact_path, passthrough, check });
 
         let options = RouteOptions {
             strip_path,

@@ -101,6 +101,7 @@ impl<P> RouteDefinition<P> {
             allow_preflight: options.allow_preflight,
             exact_path: options.exact_path,
             passthrough: options.passthrough,
+            check: options.check,
             timeout: options.timeout,
             max_body: options.max_body,
             sticky: options.sticky,
@@ -174,6 +175,36 @@ pub struct RouteSettings<P = Sealed> {
     /// The protocol between the ingress and the service.
     #[serde(skip_serializing_if = "is_default")]
     pub protocol: RouteProtocol,
+    /// Sends a request at regular times, so that an outage is noticed without clients.
+    #[serde(skip_serializing_if = "is_default")]
+    pub check: Option<RouteCheck>,
+}
+
+/// A request that the cluster sends through a route at regular times.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RouteCheck {
+    /// The path and the query, as a client would send them.
+    pub path: String,
+    /// The expected status. If it is absent, every status below 400 passes.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub status: Option<u16>,
+    /// The time between two requests.
+    pub interval: Span,
+}
+
+impl RouteCheck {
+    /// Creates a check that runs every 30 seconds, and passes with every status below 400.
+    #[must_use]
+    pub fn new(path: impl Into<String>) -> Self {
+        Self { path: path.into(), status: None, interval: Span::secs(30) }
+    }
+
+    /// Returns whether a response with this status passes.
+    #[must_use]
+    pub fn accepts(&self, status: u16) -> bool {
+        self.status.map_or(status < 400, |expected| status == expected)
+    }
 }
 
 // A derived implementation would require `P: Default`.
@@ -196,6 +227,7 @@ impl<P> Default for RouteSettings<P> {
             deny: Vec::new(),
             compress: false,
             protocol: RouteProtocol::default(),
+            check: None,
         }
     }
 }

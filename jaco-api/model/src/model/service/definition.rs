@@ -107,6 +107,10 @@ pub struct ServiceDefinition {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "is_default")]
     pub anonymous_policies: AnonymousPolicies,
+    /// True if its rollouts do not compare the failed requests of the new and the old replicas.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ignores_requests: bool,
 
     // Earlier releases read the following fields from reserved labels, so `compat.rs` stores them there. A new field goes above.
     /// The facts about its mounts that the state machine and the scheduler need.
@@ -171,6 +175,7 @@ impl ServiceDefinition {
             beside: None,
             sealed_dumps: None,
             anonymous_policies: AnonymousPolicies::default(),
+            ignores_requests: false,
             storage: ServiceStorage::default(),
             copy_policies: BTreeMap::new(),
             bound_ports: Vec::new(),

@@ -16,7 +16,15 @@ impl ClusterProblem {
     /// Returns what the problem is about, or `None` if only a later release knows its subject.
     #[must_use]
     pub fn about(&self) -> Option<ProblemSubject> {
-        let (scope, name) = self.id.split_once('/').unwrap_or((&self.id, ""));
+        ProblemSubject::from_id(&self.id)
+    }
+}
+
+impl ProblemSubject {
+    /// Reads the id of a problem. Returns `None` if only a later release knows its subject.
+    #[must_use]
+    pub fn from_id(id: &str) -> Option<Self> {
+        let (scope, name) = id.split_once('/').unwrap_or((id, ""));
 
         Some(match (scope, name) {
             ("cluster", "leader") => ProblemSubject::Leader,
@@ -37,6 +45,14 @@ impl ClusterProblem {
             ("failover", _) => ProblemSubject::Failover(name.into()),
             ("notify", _) => ProblemSubject::NotificationTarget { name: name.to_owned() },
             ("test", "") => ProblemSubject::TestMessage,
+            ("port", _) => ProblemSubject::Port { name: name.to_owned() },
+            ("schedule", _) => {
+                let (deployment, service) = read_service(name)?;
+                ProblemSubject::Schedule { deployment, service }
+            }
+            ("clock", _) => ProblemSubject::Clock(name.parse().ok()?),
+            ("drain", _) => ProblemSubject::Drain(name.parse().ok()?),
+            ("maintenance", _) => ProblemSubject::Maintenance(name.parse().ok()?),
             _ => return None,
         })
     }
@@ -57,6 +73,7 @@ impl Explanation {
             "replica" => ExplanationSubject::Replica(name.parse().ok()?),
             "route" => ExplanationSubject::Route { address: name.to_owned() },
             "volume" => ExplanationSubject::Volume(name.into()),
+            "node" => ExplanationSubject::Node(name.parse().ok()?),
             _ => return None,
         })
     }
@@ -161,7 +178,7 @@ mod tests {
     #[test]
     fn the_subjects_of_later_releases_are_unknown() {
         assert_eq!(read_problem("cluster/clock"), None);
-        assert_eq!(read_explanation("node a"), None);
+        assert_eq!(read_explanation("team a"), None);
         assert_eq!(read_difference("secret password"), None);
     }
 }

@@ -59,6 +59,33 @@ pub enum ProblemSubject {
     },
     /// The message of `jaco notify test`.
     TestMessage,
+    /// A published port.
+    Port {
+        /// Its number and protocol, such as `5432/tcp`, after its address if it is bound to one.
+        name: String,
+    },
+    /// The schedule of a service.
+    Schedule {
+        /// Its deployment.
+        deployment: DeploymentName,
+        /// The service.
+        service: ServiceName,
+    },
+    /// The clock of a node.
+    Clock(NodeName),
+    /// The drain of a node.
+    Drain(NodeName),
+    /// The maintenance mode of a deployment.
+    Maintenance(DeploymentName),
+}
+
+impl ProblemSubject {
+    /// Returns the subject of the route for a domain and a path. An empty domain is shown as `*`.
+    #[must_use]
+    pub fn from_route(domain: &str, path: &str) -> Self {
+        let host = if domain.is_empty() { "*" } else { domain };
+        Self::Route { address: format!("{host}{}", path.trim_end_matches('/')) }
+    }
 }
 
 impl fmt::Display for ProblemSubject {
@@ -79,6 +106,11 @@ impl fmt::Display for ProblemSubject {
             Self::Failover(id) => write!(f, "failover/{id}"),
             Self::NotificationTarget { name } => write!(f, "notify/{name}"),
             Self::TestMessage => write!(f, "test"),
+            Self::Port { name } => write!(f, "port/{name}"),
+            Self::Schedule { deployment, service } => write!(f, "schedule/{deployment}/{service}"),
+            Self::Clock(node) => write!(f, "clock/{node}"),
+            Self::Drain(node) => write!(f, "drain/{node}"),
+            Self::Maintenance(deployment) => write!(f, "maintenance/{deployment}"),
         }
     }
 }
@@ -105,6 +137,8 @@ pub enum ExplanationSubject {
     },
     /// A volume.
     Volume(VolumeId),
+    /// A node.
+    Node(NodeName),
 }
 
 impl fmt::Display for ExplanationSubject {
@@ -115,6 +149,7 @@ impl fmt::Display for ExplanationSubject {
             Self::Replica(replica) => write!(f, "replica {replica}"),
             Self::Route { address } => write!(f, "route {address}"),
             Self::Volume(id) => write!(f, "volume {id}"),
+            Self::Node(node) => write!(f, "node {node}"),
         }
     }
 }

@@ -21,6 +21,61 @@ pub struct HeartbeatRequest {
     /// True in the last call of a daemon that is started again at once. The node may be silent for a minute then.
     #[prost(bool, tag = "7")]
     pub restarting: bool,
+    #[prost(message, optional, tag = "8")]
+    pub traffic: ::core::option::Option<TrafficReport>,
+    #[prost(message, optional, tag = "9")]
+    pub clock: ::core::option::Option<ClockReport>,
+}
+/// What the clients of a node have got since its previous heartbeat.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TrafficReport {
+    /// By the id that a problem of the route or the published port has.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub entrances: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        RequestOutcomes,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub versions: ::prost::alloc::vec::Vec<VersionOutcomes>,
+    /// The routes whose checks keep failing on this node, with the last reason.
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub failed_checks: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The routes whose checks have passed.
+    #[prost(string, repeated, tag = "4")]
+    pub passed_checks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RequestOutcomes {
+    #[prost(uint64, tag = "1")]
+    pub served: u64,
+    #[prost(uint64, tag = "2")]
+    pub errors: u64,
+    #[prost(uint64, tag = "3")]
+    pub timeouts: u64,
+}
+/// The requests to the healthy replicas of a service that have one container document.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VersionOutcomes {
+    #[prost(string, tag = "1")]
+    pub deployment: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub service: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub container: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "4")]
+    pub outcomes: ::core::option::Option<RequestOutcomes>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClockReport {
+    /// The time on the node's wall clock.
+    #[prost(uint64, tag = "1")]
+    pub now: u64,
+    /// The sum of the clock's recent jumps; negative if it was set back.
+    #[prost(sint64, tag = "2")]
+    pub jump_ms: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatReply {

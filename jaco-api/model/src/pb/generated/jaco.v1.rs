@@ -7756,13 +7756,88 @@ pub mod logs_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ProblemsRequest {}
+pub struct ProblemsRequest {
+    /// Also lists the problems that have ended at or after this time.
+    #[prost(uint64, optional, tag = "1")]
+    pub ended_since: ::core::option::Option<u64>,
+    /// Leaves out the remedies that change something, because checking them may ask other nodes.
+    #[prost(bool, tag = "2")]
+    pub skip_remedies: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProblemsResponse {
     #[prost(message, repeated, tag = "1")]
     pub problems: ::prost::alloc::vec::Vec<ClusterProblem>,
+    /// The newest first.
+    #[prost(message, repeated, tag = "2")]
+    pub ended: ::prost::alloc::vec::Vec<ClusterProblem>,
+    /// False if some nodes are too old to record problems, and to filter or silence messages.
+    #[prost(bool, tag = "3")]
+    pub keeps_records: bool,
+    /// The deployments whose clients get the maintenance page.
+    #[prost(string, repeated, tag = "4")]
+    pub in_maintenance: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OperatorAction {
+    /// The name of the action, such as `rollback`. It decides which of the other fields are set.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub deployment: ::prost::alloc::string::String,
+    #[prost(string, optional, tag = "3")]
+    pub service: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "4")]
+    pub node: ::core::option::Option<::prost::alloc::string::String>,
+    /// A volume, a copy, a domain, a notification target, or what is explained.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "6")]
+    pub revision: u64,
+    #[prost(uint32, tag = "7")]
+    pub replicas: u32,
+    #[prost(bool, tag = "8")]
+    pub builds: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Remedy {
+    #[prost(message, optional, tag = "1")]
+    pub action: ::core::option::Option<OperatorAction>,
+    #[prost(string, repeated, tag = "2")]
+    pub allow: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub command: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub effect: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DryRunRequest {
+    #[prost(message, optional, tag = "1")]
+    pub action: ::core::option::Option<OperatorAction>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DryRunResponse {
+    /// They include the hazards that the action would have to accept.
+    #[prost(message, repeated, tag = "1")]
+    pub warnings: ::prost::alloc::vec::Vec<Diagnostic>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SilenceRequest {
+    /// The id of the problem.
+    #[prost(string, tag = "1")]
+    pub problem: ::prost::alloc::string::String,
+    /// Zero ends the silence.
+    #[prost(uint64, tag = "2")]
+    pub duration_ms: u64,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SilenceResponse {
+    #[prost(uint64, optional, tag = "1")]
+    pub until: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterProblem {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -7784,6 +7859,18 @@ pub struct ClusterProblem {
     pub last_output: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "10")]
     pub command: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "11")]
+    pub remedies: ::prost::alloc::vec::Vec<Remedy>,
+    #[prost(string, repeated, tag = "12")]
+    pub effect_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "13")]
+    pub preview: bool,
+    #[prost(uint64, optional, tag = "14")]
+    pub recovered_at: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "15")]
+    pub ended_at: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "16")]
+    pub silenced_until: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExplainRequest {
@@ -7877,7 +7964,7 @@ pub struct IdentifyResponse {
 pub struct AddNotificationTargetRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// `webhook`, `slack`, `discord`, `ntfy`, `email` or `heartbeat`.
+    /// `webhook`, `slack`, `discord`, `ntfy`, `telegram`, `gotify`, `email` or `heartbeat`.
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -7889,6 +7976,20 @@ pub struct AddNotificationTargetRequest {
     pub sender: ::prost::alloc::string::String,
     #[prost(string, repeated, tag = "6")]
     pub recipients: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "7")]
+    pub filter: ::core::option::Option<NotificationFilter>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NotificationFilter {
+    /// Globs; empty for everything.
+    #[prost(string, repeated, tag = "1")]
+    pub deployments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub critical_only: bool,
+    #[prost(bool, tag = "3")]
+    pub previews: bool,
+    #[prost(bool, tag = "4")]
+    pub deploys: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListNotificationTargetsRequest {}
@@ -7916,6 +8017,8 @@ pub struct NotificationTarget {
     pub pending: u32,
     #[prost(string, optional, tag = "5")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "6")]
+    pub filter: ::core::option::Option<NotificationFilter>,
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
@@ -8023,7 +8126,7 @@ pub mod monitoring_client {
                 .insert(GrpcMethod::new("jaco.v1.Monitoring", "Problems"));
             self.inner.unary(req, path, codec).await
         }
-        /// Explains everything that has a name: deployments, services, replicas, routes and volumes.
+        /// Explains everything that has a name: deployments, services, replicas, routes, volumes and nodes.
         pub async fn explain(
             &mut self,
             request: impl tonic::IntoRequest<super::ExplainRequest>,
@@ -8119,7 +8222,7 @@ pub mod monitoring_server {
             tonic::Response<super::ProblemsResponse>,
             tonic::Status,
         >;
-        /// Explains everything that has a name: deployments, services, replicas, routes and volumes.
+        /// Explains everything that has a name: deployments, services, replicas, routes, volumes and nodes.
         async fn explain(
             &self,
             request: tonic::Request<super::ExplainRequest>,
@@ -8954,6 +9057,367 @@ pub mod notifications_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "jaco.v1.Notifications";
     impl<T> tonic::server::NamedService for NotificationsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod troubleshooting_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct TroubleshootingClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl<T> TroubleshootingClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TroubleshootingClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TroubleshootingClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Admits an action with the caller's permissions, and changes nothing. Fails as the action would.
+        pub async fn dry_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DryRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::DryRunResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Troubleshooting/DryRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Troubleshooting", "DryRun"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Turns the messages of a problem off for a time, or on again.
+        pub async fn silence(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SilenceRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SilenceResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Troubleshooting/Silence",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Troubleshooting", "Silence"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(all(feature = "grpc", feature = "node"))]
+pub mod troubleshooting_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TroubleshootingServer.
+    #[async_trait]
+    pub trait Troubleshooting: std::marker::Send + std::marker::Sync + 'static {
+        /// Admits an action with the caller's permissions, and changes nothing. Fails as the action would.
+        async fn dry_run(
+            &self,
+            request: tonic::Request<super::DryRunRequest>,
+        ) -> std::result::Result<tonic::Response<super::DryRunResponse>, tonic::Status>;
+        /// Turns the messages of a problem off for a time, or on again.
+        async fn silence(
+            &self,
+            request: tonic::Request<super::SilenceRequest>,
+        ) -> std::result::Result<tonic::Response<super::SilenceResponse>, tonic::Status>;
+    }
+    #[derive(Debug)]
+    pub struct TroubleshootingServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TroubleshootingServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TroubleshootingServer<T>
+    where
+        T: Troubleshooting,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/jaco.v1.Troubleshooting/DryRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct DryRunSvc<T: Troubleshooting>(pub Arc<T>);
+                    impl<
+                        T: Troubleshooting,
+                    > tonic::server::UnaryService<super::DryRunRequest>
+                    for DryRunSvc<T> {
+                        type Response = super::DryRunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DryRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Troubleshooting>::dry_run(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DryRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Troubleshooting/Silence" => {
+                    #[allow(non_camel_case_types)]
+                    struct SilenceSvc<T: Troubleshooting>(pub Arc<T>);
+                    impl<
+                        T: Troubleshooting,
+                    > tonic::server::UnaryService<super::SilenceRequest>
+                    for SilenceSvc<T> {
+                        type Response = super::SilenceResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SilenceRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Troubleshooting>::silence(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SilenceSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TroubleshootingServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "jaco.v1.Troubleshooting";
+    impl<T> tonic::server::NamedService for TroubleshootingServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
