@@ -69,6 +69,7 @@ pub(super) struct OverrideDraft {
     pub(super) constraints: Option<Vec<String>>,
     pub(super) networks: Option<Vec<(String, Mark)>>,
     pub(super) cron: Option<(CronSchedule, Mark)>,
+    pub(super) watches_requests: Option<bool>,
 }
 
 /// A kind of placement.
@@ -187,6 +188,12 @@ static SERVICE: Schema<OverrideDraft> = Schema {
             "Number of replicas; overrides `deploy.replicas`. \
              With 0, nothing runs and all data is kept.",
             |s, n, r| s.replicas = compose::replicas(n, r),
+        ),
+        accepted(
+            "watch_requests",
+            "`false` lets an update succeed even if its replicas fail more requests than the old \
+             ones.",
+            |s, n, r| s.watches_requests = values::boolean(n, r),
         ),
         accepted(
             "placement",

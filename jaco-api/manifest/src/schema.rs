@@ -204,6 +204,11 @@ static SERVICE: MappingSchema = MappingSchema {
             Number(0, 10_000),
         ),
         SchemaKey(
+            "watch_requests",
+            "Fails an update whose replicas fail more requests than the old ones. Default: true",
+            Truth,
+        ),
+        SchemaKey(
             "placement",
             "`spread`: evenly; `pack`: on few nodes; `hosts`: only on `hosts`; `global`: \
              one on each eligible node.",
@@ -340,6 +345,21 @@ static ROUTE: MappingSchema = MappingSchema {
         SchemaKey("allow", "Allows only these IP addresses and CIDR ranges.", OneOrMore(BLOCK)),
         SchemaKey("deny", "Denies these IP addresses and CIDR ranges.", OneOrMore(BLOCK)),
         SchemaKey("compress", "Compresses responses for clients that support it.", Truth),
+        SchemaKey(
+            "check",
+            "A path that the cluster requests regularly, for example /health.",
+            Either(&Text("^/"), &CHECK),
+        ),
+    ],
+};
+
+static CHECK: MappingSchema = MappingSchema {
+    of: "a check",
+    required: &[],
+    keys: &[
+        SchemaKey("path", "Path to request. Default: the path of the route", Text("^/")),
+        SchemaKey("status", "Expected status. Default: any status below 400", Number(200, 599)),
+        SchemaKey("interval", "Time between two requests, for example 1m. Default: 30s", Text("")),
     ],
 };
 

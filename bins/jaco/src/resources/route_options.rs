@@ -56,6 +56,9 @@ pub(crate) fn format_options(options: &RouteSettings<Hidden>) -> String {
     add(options.compress, &|| "compress".to_owned());
     add(options.exact_path, &|| "exact_path".to_owned());
     add(options.allow_preflight, &|| "allow_preflight".to_owned());
+    if let Some(check) = &options.check {
+        parts.push(format!("check {}", check.path));
+    }
     if let Some(auth) = &options.auth {
         parts.push(match &auth.deployment {
             Some(deployment) => format!("auth {deployment}/{}", auth.service),

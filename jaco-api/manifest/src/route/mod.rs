@@ -5,6 +5,7 @@
 
 mod access;
 mod auth;
+mod check;
 mod headers;
 pub(super) mod place;
 mod rate;
@@ -36,6 +37,7 @@ pub(super) struct RouteDraft {
     pub(super) options: RouteSettings<Password>,
 
     http_port: Option<u16>,
+    check: Option<check::CheckDraft>,
     /// True if a part is invalid. Then checks that depend on it are skipped.
     pub(super) broken: bool,
 }
@@ -168,6 +170,12 @@ static ROUTE: Schema<RouteDraft> = Schema {
                 o.options.compress = values::boolean(n, r).unwrap_or_default();
             },
         ),
+        accepted(
+            "check",
+            "A path that the cluster requests regularly, or `{path, status, interval}`. \
+             A failure becomes a problem.",
+            |o, n, r| o.check = Some(check::decode(n, r)),
+        ),
     ],
 };
 
@@ -179,6 +187,7 @@ pub(super) fn describe() -> impl Iterator<Item = Supported> {
         .chain(headers::describe())
         .chain(rate::RATE.describe())
         .chain(auth::AUTH.describe())
+        .chain(check::CHECK.describe())
 }
 
 /// Decodes a route.
@@ -192,6 +201,9 @@ pub(super) fn route(node: &YamlNode, report: &mut ProblemList<'_>) -> RouteDraft
         }
     }
     warn_about_ignored(node, &route, report);
+    if let Some(draft) = route.check.take() {
+        check::attach(draft, &mut route, report);
+    }
     match (&route.tls, route.http_port) {
         (Some((TlsMode::Imported(word), mark)), _) if word == "passthrough" => {
             route.tls = Some((TlsMode::Off, *mark));

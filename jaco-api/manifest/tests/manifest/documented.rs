@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fmt::Write as _, fs, path::PathBuf};
 
 use jaco_manifest::{Supported, Treatment, supported};
-use jaco_model::model::{AccessSettings, BackupSettings, Settings};
+use jaco_model::model::{AccessSettings, BackupSettings, MonitoringSettings, Settings};
 use serde_json::Value;
 
 /// The JSON schema of the Compose Specification.
@@ -162,6 +162,7 @@ fn every_setting_is_documented_with_its_default() {
     let mut entries = Settings::default().entries();
     entries.extend(BackupSettings::default().entries());
     entries.extend(AccessSettings::default().entries());
+    entries.extend(MonitoringSettings::default().entries());
     let expected: Vec<(&str, String)> = entries
         .iter()
         .map(|(key, value)| {

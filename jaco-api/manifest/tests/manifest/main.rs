@@ -4,6 +4,7 @@
 mod accepted;
 mod attributes;
 mod causes;
+mod checks;
 mod cron;
 mod differences;
 mod documented;

@@ -63,6 +63,7 @@ fn every_accepted_attribute_is_shown_by_a_test() {
         "the headers of a route",
         "changes of headers",
         "a redirect",
+        "a check",
         "the authentication of a route",
         "the options of previews",
         "a rate limit",
