@@ -258,7 +258,10 @@ impl SharedEngine {
                 if self.nodes.fetch(image).await? {
                     Ok(())
                 } else {
-                    let message = "no node has it, and pull_policy is never".to_owned();
+                    // A service with `build` has this policy without naming it.
+                    let message = "no node has it, and it is not pulled from a registry; \
+                                   `jaco up --build` builds and sends it"
+                        .to_owned();
                     Err(RuntimeError::ImageNotFound { image: image.name.clone(), message })
                 }
             }

@@ -3,7 +3,11 @@
 //! Input: the lines and the assigned replica. Output: the lines to keep, and the part of the failure's reason that the
 //! last of them adds. Reasons are stored unencrypted, so known secrets are masked in them.
 
-use jaco_model::model::{AssignedReplica, Mount, MountSource};
+use std::time::Duration;
+
+use jaco_model::model::{AssignedReplica, Mount, MountSource, is_deceptive};
+
+use crate::container::ContainerLogLine;
 
 /// Maximum number of lines to keep.
 pub(super) const MAX_LINES: usize = 20;
@@ -11,6 +15,10 @@ pub(super) const MAX_LINES: usize = 20;
 const MAX_BYTES: usize = 4 << 10;
 /// Maximum length of the line in a reason.
 const MAX_REASON_CHARS: usize = 300;
+/// The number of last lines among which a line of standard error is preferred.
+const MAX_CAUSE_DISTANCE: usize = 5;
+/// The time by which such a line may precede the last line.
+const MAX_REORDERING: Duration = Duration::from_secs(2);
 /// Minimum length of a masked value. Shorter values are parts of ordinary words.
 const MIN_SECRET_BYTES: usize = 6;
 /// Replaces secrets.
@@ -28,7 +36,7 @@ pub(super) fn clean(text: &str) -> String {
         match c {
             '\u{1b}' => skip_sequence(&mut chars),
             '\t' | '\r' => clean.push(' '),
-            c if c.is_control() => {}
+            c if is_deceptive(c) => {}
             c => clean.push(c),
         }
     }
@@ -70,10 +78,23 @@ pub(super) fn keep_last(lines: Vec<String>) -> Vec<String> {
     kept
 }
 
-/// Returns the last line with text, and what to do if a volume could not be written. Known secrets are masked.
-pub(super) fn explain(replica: &AssignedReplica, lines: &[String]) -> Option<String> {
-    let last = lines.iter().rev().map(|line| line.trim()).find(|line| !line.is_empty())?;
-    let masked = mask(replica, last);
+/// Returns the line that most likely says why a container has failed. A process often prints its
+/// error to standard error, and the engine may record it before the last lines of standard output.
+pub(super) fn choose_cause(lines: &[ContainerLogLine]) -> Option<String> {
+    let mut with_text = lines.iter().rev().filter(|line| !line.text.trim().is_empty());
+    let last = with_text.clone().next()?;
+
+    // An earlier line of standard error may be a harmless warning from the start.
+    let is_recent = |line: &ContainerLogLine| last.at.since(line.at) <= MAX_REORDERING;
+    let error =
+        with_text.by_ref().take(MAX_CAUSE_DISTANCE).find(|line| line.stderr && is_recent(line));
+    Some(error.unwrap_or(last).text.trim().to_owned())
+}
+
+/// Returns the `cause` of a failure, and what to do if the `lines` say that a volume could not be
+/// written. Known secrets are masked.
+pub(super) fn explain(replica: &AssignedReplica, cause: &str, lines: &[String]) -> String {
+    let masked = mask(replica, cause);
     let mut text: String = masked.chars().take(MAX_REASON_CHARS).collect();
     if text.len() < masked.len() {
         text.push('…');
@@ -82,7 +103,7 @@ pub(super) fn explain(replica: &AssignedReplica, lines: &[String]) -> Option<Str
         text.push_str("; ");
         text.push_str(&remedy);
     }
-    Some(text)
+    text
 }
 
 /// Masks passwords in URLs, the content of secrets and configs, and variables whose names tell that they are secret.
@@ -197,12 +218,22 @@ mod tests {
     }
 
     #[test]
-    fn the_reason_has_the_last_line_with_text() {
-        let replica = replica(sample::spec("app:1"));
-        let explain = |texts: &[&str]| explain(&replica, &lines(texts));
-        assert_eq!(explain(&["first", " BOOM: no URL", "", " "]).as_deref(), Some("BOOM: no URL"));
-        assert_eq!(explain(&["", ""]), None);
-        let long = explain(&[&"x".repeat(1000)]).unwrap();
+    fn the_reason_has_the_last_line_with_text_unless_an_error_is_just_before_it() {
+        // Each line has its time in milliseconds, and says whether it is from standard error.
+        let choose = |lines: &[(u64, bool, &str)]| {
+            let to_line = |&(at, stderr, text): &(u64, bool, &str)| ContainerLogLine {
+                at: jaco_model::model::Timestamp(at),
+                stderr,
+                text: text.to_owned(),
+            };
+            choose_cause(&Vec::from_iter(lines.iter().map(to_line))).unwrap_or_default()
+        };
+        assert_eq!(choose(&[(1, false, "first"), (2, false, " BOOM"), (3, true, " ")]), "BOOM");
+        assert_eq!(choose(&[(1, true, "PANIC"), (2, false, "Loading config")]), "PANIC");
+        assert_eq!(choose(&[(1, true, "deprecated"), (9_000, false, "BOOM")]), "BOOM");
+        assert_eq!(choose(&[(1, false, "")]), "");
+
+        let long = explain(&replica(sample::spec("app:1")), &"x".repeat(1000), &[]);
         assert_eq!(long.chars().count(), MAX_REASON_CHARS + 1);
     }
 
@@ -230,7 +261,7 @@ mod tests {
             ("see https://example.com/a:b@c", "see https://example.com/a:b@c"),
             ("abc is short", "abc is short"),
         ] {
-            assert_eq!(explain(&replica, &lines(&[line])).as_deref(), Some(expected));
+            assert_eq!(explain(&replica, line, &[]), expected);
         }
     }
 
@@ -243,7 +274,7 @@ mod tests {
                 mounts: vec![mount],
                 ..sample::spec("app:1")
             };
-            explain(&replica(spec), lines).unwrap()
+            explain(&replica(spec), lines.last().unwrap(), lines)
         };
         let volume = || Mount::volume("jaco_shop_data", "/data");
         let text = shown(Some("1000"), volume(), &denied);

@@ -15,12 +15,12 @@ use jaco_model::{
 
 use super::{
     hooks::{Hooks, run_of},
-    last_line::{MAX_LINES, clean, explain, keep_last},
+    last_line::{MAX_LINES, choose_cause, clean, explain, keep_last},
     memory::{RunId, SIGKILL_EXIT_CODE},
     step,
 };
 use crate::container::{
-    Container, ContainerLogQuery, ContainerRuntime, ContainerStatus, RuntimeError,
+    Container, ContainerLogLine, ContainerLogQuery, ContainerRuntime, ContainerStatus, RuntimeError,
 };
 
 /// Time limit for reading the lines.
@@ -36,6 +36,8 @@ pub(crate) struct LastOutput {
     /// The run that wrote the lines, and true if it had ended when they were read.
     read_of: Option<(RunId, bool)>,
     lines: Vec<String>,
+    /// The line that most likely says why it has failed.
+    cause: Option<String>,
 }
 
 impl LastOutput {
@@ -69,7 +71,7 @@ impl LastOutput {
         let was_killed =
             !container.status.is_alive() && container.exit_code == Some(SIGKILL_EXIT_CODE);
         if !is_explained && !was_killed {
-            container.error = explain(replica, &self.lines);
+            container.error = self.cause.as_ref().map(|cause| explain(replica, cause, &self.lines));
         }
     }
 
@@ -106,11 +108,13 @@ impl LastOutput {
             return;
         }
         let reading = tokio::time::timeout(READ_TIMEOUT, read_lines(runtime, container)).await;
-        self.lines = match reading {
-            Ok(Ok(lines)) => keep_last(lines),
+        let lines = match reading {
+            Ok(Ok(lines)) => lines,
             // Some log drivers cannot be read.
             Ok(Err(_)) | Err(_) => Vec::new(),
         };
+        self.cause = choose_cause(&lines);
+        self.lines = keep_last(lines.into_iter().map(|line| line.text).collect());
         self.read_of = Some(run);
     }
 }
@@ -136,7 +140,7 @@ fn is_stuck(container: &Container, hooks: Option<&Hooks>) -> bool {
 async fn read_lines(
     runtime: &dyn ContainerRuntime,
     container: &Container,
-) -> Result<Vec<String>, RuntimeError> {
+) -> Result<Vec<ContainerLogLine>, RuntimeError> {
     let since =
         container.started_at.map(|at| Timestamp(at.0.saturating_sub(MAX_START_DELAY_MILLIS)));
     let tail = u32::try_from(MAX_LINES).ok();
@@ -144,7 +148,8 @@ async fn read_lines(
     let mut output = runtime.logs(&container.id, &query).await?;
     let mut lines = Vec::new();
     while let Some(line) = output.next().await {
-        lines.push(clean(&line?.text));
+        let line = line?;
+        lines.push(ContainerLogLine { text: clean(&line.text), ..line });
     }
     Ok(lines)
 }

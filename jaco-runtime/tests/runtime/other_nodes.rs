@@ -92,7 +92,13 @@ async fn other_nodes_are_asked_before_the_registry_unless_the_policy_is_to_pull(
 async fn a_missing_image_has_a_reason_and_is_not_given_up_at_once_while_a_node_is_silent() {
     let unknown = "manifest for app:1 not found: manifest unknown";
     for (policy, nodes, expected, pulls) in [
-        (PullPolicy::Never, Some(false), "no node has it, and pull_policy is never", 0),
+        (
+            PullPolicy::Never,
+            Some(false),
+            "no node has it, and it is not pulled from a registry; \
+             `jaco up --build` builds and sends it",
+            0,
+        ),
         (PullPolicy::Never, None, "b does not answer", 0),
         (PullPolicy::Missing, Some(false), unknown, 1),
         (PullPolicy::Missing, None, &format!("{unknown}; other nodes: b does not answer"), 3),

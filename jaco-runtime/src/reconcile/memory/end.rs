@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jaco_model::{
     error::ErrorCode,
-    model::{AssignedReplica, Mode, Reason, RestartCondition},
+    model::{AssignedReplica, Mode, Reason, RestartCondition, units},
 };
 
 use super::{
@@ -183,6 +183,10 @@ fn exit_reason(c: &Container, memory_limit: u64) -> Reason {
     let code = c.exit_code.map_or_else(|| "an unknown code".to_owned(), |n| format!("code {n}"));
     let words = c.error.as_deref().filter(|e| !e.is_empty());
     let message = match (ended_for_lack_of_memory(c), words) {
+        (true, _) if memory_limit > 0 => format!(
+            "killed for lack of memory ({code}); raise its memory limit of {}",
+            units::bytes(memory_limit)
+        ),
         (true, _) => format!("killed for lack of memory ({code})"),
         (false, words) if c.oom_killed => {
             let words = words.map_or_else(String::new, |words| format!(": {words}"));
