@@ -19,12 +19,15 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use jaco_model::{model::NodeName, sync::LockExt as _};
+use jaco_model::{
+    model::{NodeName, RequestOutcomes},
+    sync::LockExt as _,
+};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    proxy::{EndpointRegistry, InFlight, ProxyHeader, UpstreamReplicas},
+    proxy::{EndpointRegistry, InFlight, OutcomeCounters, ProxyHeader, UpstreamReplicas},
     route::Upstream,
 };
 
@@ -91,6 +94,7 @@ struct PortCounters {
     upstream_errors: AtomicU64,
     bytes_in: AtomicU64,
     bytes_out: AtomicU64,
+    outcomes: OutcomeCounters,
 }
 
 /// A published port of this node. Clones share their state.
@@ -182,6 +186,14 @@ impl Port {
             bytes_in: counters.bytes_in.load(Relaxed),
             bytes_out: counters.bytes_out.load(Relaxed),
         }
+    }
+
+    /// Returns how many connections or flows have reached a replica since the previous call, and
+    /// how many have not.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_outcomes(&self) -> RequestOutcomes {
+        self.shared.counters.outcomes.take()
     }
 
     /// Returns the upstreams that are ejected because this node could not connect to them.

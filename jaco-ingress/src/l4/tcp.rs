@@ -41,6 +41,7 @@ pub(super) async fn serve(shared: Arc<PortState>, listener: TcpListener, stop: C
         };
         if tasks.len() >= shared.bounds.flows {
             shared.counters.refused.fetch_add(1, Relaxed);
+            shared.counters.outcomes.count_connection(false);
             continue;
         }
         let shared = Arc::clone(&shared);
@@ -72,6 +73,7 @@ async fn forward(
         connected = connect(shared) => connected,
         () = stop.kill.cancelled() => return Ok(()),
     };
+    counters.outcomes.count_connection(connected.is_some());
     let Some((mut upstream, _in_flight)) = connected else {
         counters.refused.fetch_add(1, Relaxed);
         reset(stream);

@@ -120,6 +120,7 @@ pub(super) async fn serve(shared: Arc<PortState>, socket: UdpSocket, stop: Cance
                 }
                 Err(error) => {
                     shared.counters.refused.fetch_add(1, Relaxed);
+                    shared.counters.outcomes.count_connection(false);
                     tracing::debug!(%client, %error, "no replica for a UDP flow");
                     continue;
                 }
@@ -163,6 +164,7 @@ async fn start_flow(shared: &PortState, flows: usize) -> io::Result<UdpFlow> {
     // The socket is writable at once, but `try_send` fails until the runtime knows that.
     socket.writable().await?;
     shared.counters.begun.fetch_add(1, Relaxed);
+    shared.counters.outcomes.count_connection(true);
     let last_activity = Arc::new(LastActivity { since: Instant::now(), last: AtomicU64::new(0) });
     Ok(UdpFlow { socket: Arc::new(socket), last_activity, in_flight, return_task: None })
 }

@@ -100,6 +100,8 @@ pub(super) struct LiveConfig {
     /// True if any route passes TLS through.
     pub(super) passes_tls: bool,
     pub(super) table: Table<Arc<LiveRoute>>,
+    /// All routes, for the work that concerns each of them.
+    pub(super) routes: Vec<(RouteKey, Arc<LiveRoute>)>,
     /// The access state of routes with a rate limit. The next configuration continues with it.
     access: BTreeMap<RouteKey, Arc<AccessControl>>,
 }
@@ -112,6 +114,7 @@ impl LiveConfig {
             policies: RoutePolicies::new(),
             passes_tls: false,
             table,
+            routes: Vec::new(),
             access: BTreeMap::new(),
         }
     }
@@ -185,10 +188,13 @@ impl LiveConfig {
                 service: route.service.clone(),
             })
         };
-        let routes = config.routes.iter().map(|r| (&*r.domain, &*r.path, build_route(r)));
-        let (table, left_out) = Table::compile(routes);
+        let routes: Vec<_> =
+            config.routes.iter().map(|r| (RouteKey::from_route(r), build_route(r))).collect();
+        let entries = routes.iter().map(|(key, live)| (&*key.domain, &*key.path, Arc::clone(live)));
+        let (table, left_out) = Table::compile(entries);
         let passes_tls = policies.values().any(|policy| policy.passthrough.is_some());
-        (Self { config: Arc::new(config), policies, passes_tls, table, access: limited }, left_out)
+        let config = Arc::new(config);
+        (Self { config, policies, passes_tls, table, routes, access: limited }, left_out)
     }
 }
 

@@ -14,6 +14,7 @@ mod deadline_timer;
 mod downstream;
 mod limits;
 mod live;
+mod outcomes;
 mod proxy_header;
 mod relay;
 mod request;
@@ -37,7 +38,12 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 pub use limits::Limits;
+#[doc(hidden)]
+pub use outcomes::IngressOutcomes;
+pub(crate) use outcomes::OutcomeCounters;
 pub use proxy_header::ProxyHeader;
+#[doc(hidden)]
+pub use request::check::CheckFailure;
 pub use stats::{BUCKETS_MS, RouteKey, RouteStats};
 
 #[cfg(feature = "testing")]

@@ -15,6 +15,7 @@ use jaco_model::{
     sync::LockExt as _,
 };
 
+use super::outcomes::OutcomeCounters;
 use crate::route::Route;
 
 /// The upper bounds of the duration buckets, in milliseconds. The last bucket is unbounded.
@@ -68,6 +69,7 @@ pub struct RouteStats {
 pub(super) struct RouteCounters {
     started: AtomicU64,
     micros: AtomicU64,
+    pub(super) outcomes: OutcomeCounters,
     answers: [AtomicU64; 5],
     durations: [AtomicU64; BUCKETS_MS.len() + 1],
     pub(super) upstream_errors: AtomicU64,

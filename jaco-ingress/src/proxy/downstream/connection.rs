@@ -7,7 +7,7 @@ use std::{
     convert::Infallible,
     future::Future,
     io,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -181,7 +181,33 @@ async fn wait_until_empty(trackers: &[TaskTracker]) {
     }
 }
 
+impl ConnectedPeer {
+    /// Creates the client of a route's check, which is this host.
+    pub(crate) fn for_check(shared: &IngressState) -> Option<Self> {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        Some(Self {
+            address,
+            address_value: forwarded::format_address(address.ip()),
+            local_address: address,
+            trusted: false,
+            secure: false,
+            authority: AuthorityCache::default(),
+            timers: TimerPool::default(),
+            _connection: shared.connections.admit(address.ip(), usize::MAX)?,
+        })
+    }
+}
+
 impl HttpServer {
+    /// Creates a server for the requests that the ingress itself sends.
+    pub(crate) fn without_listener(shared: Arc<IngressState>) -> Self {
+        let stop = CancellationToken::new();
+        let kill = CancellationToken::new();
+        let tunnel_stop = TunnelStop { pause: stop.clone(), kill: kill.clone() };
+        let tunnels = Tunnels { stop: tunnel_stop, tasks: TaskTracker::new() };
+        Self { shared, transport: Transport::Plain, stop, kill, tasks: TaskTracker::new(), tunnels }
+    }
+
     /// Creates a server for the further connections of the same listener.
     fn successor(&self) -> Self {
         Self {

@@ -5,6 +5,7 @@ pub(super) mod access;
 mod auth;
 pub(super) mod authority;
 pub(super) mod body;
+pub(super) mod check;
 pub(super) mod compress;
 pub(super) mod forwarded;
 pub(super) mod hashes;
@@ -93,7 +94,7 @@ pub(super) async fn handle_request(
                     Err(refusal) => refusal.response(),
                 }
             };
-            record.status = response.status();
+            record.conclude(response.status());
             response.body_mut().attach_record(record);
             response
         }
@@ -245,6 +246,10 @@ impl RequestContext<'_> {
             }),
             timers: self.peer.timers.clone(),
         };
+
+        // Without a timeout, the service may be silent on purpose.
+        record.is_awaited = outbound.response_timeout < GRPC_RESPONSE_TIMEOUT;
+        record.upload.clone_from(&outbound.progress);
         Ok(RequestPlan::Forward { outbound, gzip })
     }
 

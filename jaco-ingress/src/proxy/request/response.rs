@@ -6,6 +6,7 @@ use std::{
     pin::Pin,
     sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -15,14 +16,21 @@ use tokio::time::Instant;
 use tokio_util::{sync::WaitForCancellationFutureOwned, task::AbortOnDropHandle};
 
 use super::{
-    authority::RequestAuthority, body::BodyFault, compress::Gzip, forwarded::ForwardingHeaders,
+    authority::RequestAuthority,
+    body::{BodyFault, UploadProgress},
+    compress::Gzip,
+    forwarded::ForwardingHeaders,
 };
 use crate::proxy::{
-    ACCESS_LOG,
+    ACCESS_LOG, UpstreamEndpoint,
     downstream::stream_counts::StreamGuard,
     live::LiveRoute,
+    outcomes::RequestOutcome,
     upstream::{endpoint::InFlight, http1, http2},
 };
+
+/// A client that disconnects sooner has just changed its mind.
+const MIN_ABANDONED_TIME: Duration = Duration::from_millis(1500);
 
 /// The body of a response to a client.
 pub(crate) struct ResponseBody {
@@ -142,6 +150,12 @@ pub(crate) struct RequestRecord {
     /// The forwarding headers that the replica gets.
     pub(crate) forwarding_headers: ForwardingHeaders,
     pub(crate) replica: Option<std::net::SocketAddr>,
+    /// The replica for which the outcome counts, until it has been counted.
+    pub(crate) endpoint: Option<Arc<UpstreamEndpoint>>,
+    /// True while the client can expect a response soon.
+    pub(crate) is_awaited: bool,
+    /// The progress of the request's body, if it has one.
+    pub(crate) upload: Option<Arc<UploadProgress>>,
     pub(crate) status: StatusCode,
     pub(crate) bytes: u64,
 }
@@ -161,9 +175,41 @@ impl RequestRecord {
             request,
             forwarding_headers: ForwardingHeaders::default(),
             replica: None,
+            endpoint: None,
+            is_awaited: false,
+            upload: None,
             // This status is logged if the client disconnects before there is a response.
             status: StatusCode::from_u16(499).unwrap_or(StatusCode::BAD_REQUEST),
             bytes: 0,
+        }
+    }
+
+    /// Records the status of the response, and counts the outcome. That must not wait for the end
+    /// of the body, because a stream may last for hours.
+    pub(crate) fn conclude(&mut self, status: StatusCode) {
+        self.status = status;
+        self.is_awaited = false;
+
+        // A redirect or a refusal of the ingress itself says nothing about the service, unless the
+        // reason is that it has no replica.
+        let is_maintenance = || {
+            self.route.policy.as_ref().is_some_and(|policy| policy.rules.is_closed_to(self.client))
+        };
+        let concerns_service =
+            self.replica.is_some() || (status.is_server_error() && !is_maintenance());
+        if concerns_service && let Some(outcome) = RequestOutcome::from_status(status) {
+            self.count(outcome);
+        }
+    }
+
+    fn count(&mut self, outcome: RequestOutcome) {
+        self.route.counters.outcomes.count(outcome);
+        self.count_for_replica(outcome);
+    }
+
+    pub(crate) fn count_for_replica(&mut self, outcome: RequestOutcome) {
+        if let Some(endpoint) = self.endpoint.take() {
+            endpoint.outcomes.count(outcome);
         }
     }
 }
@@ -172,6 +218,13 @@ impl Drop for RequestRecord {
     fn drop(&mut self) {
         let took = self.began.elapsed();
         self.route.counters.end(self.status, took);
+
+        // Most clients give up long before the timeout of a route.
+        let is_uploading = self.upload.as_ref().is_some_and(|upload| upload.awaits_client());
+        if self.is_awaited && !is_uploading && took >= MIN_ABANDONED_TIME {
+            self.count(RequestOutcome::Timeout);
+        }
+
         tracing::info!(
             target: ACCESS_LOG,
             deployment = %self.route.deployment,
@@ -322,7 +375,7 @@ impl ProxyRefusal {
         }
     }
 
-    fn message(self) -> &'static str {
+    pub(crate) fn message(self) -> &'static str {
         match self {
             Self::BadRequest(reason) => reason,
             Self::NoRoute => "no route for this host and path",

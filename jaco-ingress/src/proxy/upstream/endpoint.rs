@@ -28,7 +28,7 @@ use super::{
     pool::ConnectionPool,
 };
 use crate::{
-    proxy::{downstream::client_limits::mask_client_address, live::encode_hex},
+    proxy::{OutcomeCounters, downstream::client_limits::mask_client_address, live::encode_hex},
     route::{Sticky, Upstream},
 };
 
@@ -42,6 +42,7 @@ const EJECTION_TIME_RANGE: (Duration, Duration) = (Duration::from_secs(1), Durat
 pub(crate) struct UpstreamEndpoint {
     pub(crate) address: SocketAddr,
     pub(crate) pool: ConnectionPool,
+    pub(crate) outcomes: OutcomeCounters,
     in_flight: AtomicUsize,
     /// The number of tunnels in `in_flight`.
     tunnels: AtomicUsize,
@@ -59,6 +60,7 @@ impl UpstreamEndpoint {
         Self {
             address,
             pool: ConnectionPool::default(),
+            outcomes: OutcomeCounters::default(),
             in_flight: AtomicUsize::new(0),
             tunnels: AtomicUsize::new(0),
             failures: AtomicU32::new(0),
@@ -187,6 +189,10 @@ pub(crate) struct UpstreamReplicas(Box<[UpstreamReplica]>);
 impl UpstreamReplicas {
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &UpstreamReplica> {
+        self.0.iter()
     }
 
     /// Chooses a replica that is not in `tried`, and counts an open request for it.

@@ -30,6 +30,7 @@ use super::{
     deadline_timer::TimerPool,
     downstream::connection::HttpServer,
     live::LiveRoute,
+    outcomes::RequestOutcome,
     request::{
         body::{RequestBody, UploadProgress},
         headers,
@@ -117,16 +118,20 @@ pub(super) async fn forward(
         let Some((replica, in_flight)) = chosen else { break };
         let address = replica.endpoint.address;
         record.replica = Some(address);
+        record.endpoint = Some(Arc::clone(&replica.endpoint));
         if !tried.is_empty() {
             route.counters.retries.fetch_add(1, Relaxed);
         }
         let tag = replica.tag.clone().filter(|tag| cookie_tag.as_deref() != Some(tag));
         let can_move = outbound.repeatable && !replica.local;
-        let attempt = pin!(send_to_replica(server, route, replica, in_flight, outbound, record));
-        let result = if can_move {
-            replica.endpoint.unless_avoided(attempt).await
-        } else {
-            Some(attempt.await)
+        let result = {
+            let attempt =
+                pin!(send_to_replica(server, route, replica, in_flight, outbound, record));
+            if can_move {
+                replica.endpoint.unless_avoided(attempt).await
+            } else {
+                Some(attempt.await)
+            }
         };
         match result
             .unwrap_or(Err(FailedAttempt { retryable: true, refusal: ProxyRefusal::Unreachable }))
@@ -139,9 +144,15 @@ pub(super) async fn forward(
             }
             Err(failed) => {
                 refusal = failed.refusal;
+                // The network or the replica's node may be at fault, which says nothing about
+                // its version.
+                if refusal == ProxyRefusal::Unreachable {
+                    record.endpoint = None;
+                }
                 if !failed.retryable {
                     break;
                 }
+                record.count_for_replica(RequestOutcome::Error);
                 tried.push(address);
             }
         }

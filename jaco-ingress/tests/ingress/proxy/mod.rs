@@ -5,6 +5,7 @@ mod http1;
 mod http2;
 mod limits;
 mod options;
+mod outcomes;
 mod policies;
 mod replicas;
 mod smuggling;

@@ -46,7 +46,9 @@ impl HttpServer {
                 route.counters.upstream_errors.fetch_add(1, Relaxed);
             };
             let connecting = replicas.connect(limits.connect_time, count_error);
-            let (mut upstream, in_flight) = stop.kill.run_until_cancelled(connecting).await??;
+            let connected = stop.kill.run_until_cancelled(connecting).await?;
+            route.counters.outcomes.count_connection(connected.is_some());
+            let (mut upstream, in_flight) = connected?;
             let _tunnel = TunnelGuard::new(in_flight);
 
             if let Some(header) = policy.rules.passthrough.as_ref()?.proxy_header {
