@@ -11,5 +11,6 @@ pub mod state;
 pub mod summary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod traffic;
 
 use jaco_durable as durable;

@@ -26,6 +26,7 @@
 //! | `volume_group` | where services go that volumes connect |
 //! | `scale_down` | which replicas are removed first if there are too many |
 //! | `restart` | if a replica is stable, starting or failed |
+//! | `requests` | if the requests to a new version show that it works |
 //! | `rollout` | if a rollout continues, has ended or has failed |
 //! | [`cron`] | which scheduled services are due |
 //! | `runs` | which of their runs start, are given up or are deleted |
@@ -55,6 +56,7 @@ pub mod place;
 mod plan;
 pub mod rebalance;
 mod replace;
+mod requests;
 mod restart;
 mod rollout;
 mod runs;
@@ -75,6 +77,8 @@ pub use compat::*;
 pub use eviction::{describe_loss, find_misplacement, stays_on_node};
 pub use input::{count_desired_replicas, may_roll};
 pub use measurements::Readings;
+#[doc(hidden)]
+pub use plan::plan_with_trials;
 pub use plan::{Plan, plan, plan_with};
 pub(crate) use restart::MAX_PULL_FAILURES;
 pub(crate) use rollout::may_replace_outdated;

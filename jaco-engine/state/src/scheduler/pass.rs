@@ -15,6 +15,7 @@ use super::{
 use crate::{
     command::binds_added_volumes,
     state::{State, StoredService},
+    traffic::RequestTrials,
 };
 
 /// The context of one call of `plan`.
@@ -22,6 +23,8 @@ pub(super) struct Pass<'a> {
     pub(super) state: &'a State,
     pub(super) now: Timestamp,
     pub(super) readings: &'a Readings,
+    /// The requests to the services that rollouts change, if they are known.
+    pub(super) trials: Option<&'a RequestTrials>,
     /// A node to ignore for placement, to find out if others can take its replicas.
     pub(super) ignored_node: Option<NodeId>,
     /// The time at which the current deployment must be planned again.
@@ -74,6 +77,7 @@ impl<'a> Pass<'a> {
             state,
             now,
             readings,
+            trials: None,
             ignored_node: None,
             wake_at: None,
             blocks: BlockReservations::new(state),

@@ -8,12 +8,13 @@ use jaco_model::model::{
 };
 
 use super::{
-    Readings, check, clients, eviction, input::ServiceInput, pass::Pass, replace, rollout, runs,
-    successors, tasks,
+    Readings, check, clients, eviction, input::ServiceInput, pass::Pass, replace, requests,
+    rollout, runs, successors, tasks,
 };
 use crate::{
     command::{Action, Reconcile},
     state::State,
+    traffic::RequestTrials,
 };
 
 /// The steps to take now. Carrying them out needs no further decisions.
@@ -47,7 +48,20 @@ pub fn plan_with(
     now: Timestamp,
     readings: &Readings,
 ) -> Plan {
+    plan_with_trials(state, touched, now, readings, &RequestTrials::new())
+}
+
+/// Does the same as [`plan_with`], and lets rollouts heed the requests to their services.
+#[must_use]
+pub fn plan_with_trials(
+    state: &State,
+    touched: &BTreeSet<DeploymentName>,
+    now: Timestamp,
+    readings: &Readings,
+    trials: &RequestTrials,
+) -> Plan {
     let mut pass = Pass::new(state, now, readings);
+    pass.trials = Some(trials);
     let mut batches = Vec::new();
     let mut wakes = BTreeMap::new();
     let mut deployments: Vec<_> =
@@ -124,6 +138,9 @@ fn deployment_steps<'a>(pass: &mut Pass<'a>, deployment: &'a Deployment) -> Vec<
         if let Some(at) = service.wake_at {
             pass.wake(at);
         }
+        if service.find_trial(pass).is_some() && service.current.iter().any(|r| r.is_running()) {
+            pass.wake(pass.now.after(requests::POLL_INTERVAL));
+        }
         let (steps, service_progress) = replace::steps(pass, service, counters, &actions);
         successors::keep_room_after(pass, service);
         actions.extend(steps);
@@ -162,7 +179,7 @@ fn dropped<S>(
         let can_finish = state
             .node(r.node)
             .is_some_and(|node| node.condition.holds_replicas() && !node.gives_up_replicas());
-        (state.is_awaited_job(r) && can_finish)
+        ((state.is_awaited_job(r) || state.find_blocking_job(r).is_some()) && can_finish)
             || (rollout::outlasts_its_service(state, r)
                 && (rolling || clients::are_draining(state, deployment, |client| goes(&client.id))))
     };

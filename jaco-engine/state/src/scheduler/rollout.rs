@@ -94,6 +94,14 @@ pub(super) fn failures(
     let mut actions = Vec::new();
     let Some(rollout) = active_rollout(deployment) else { return (actions, None) };
     for (service, counters) in services.iter().filter(|(s, _)| s.rolled) {
+        // This concerns the whole version, so `max_failure_ratio` does not apply. A lost node may
+        // be the reason why its replicas have not responded.
+        if let Some(reason) = service.find_failed_trial(pass).filter(|_| counters.lost.is_empty()) {
+            let end = give_up(pass, service, rollout, &reason);
+            actions.push(Action::CountFailure { service: service.name.clone(), reason });
+            return (actions, end);
+        }
+
         let counted = rollout.failures.get(service.name).copied().unwrap_or(0);
         let seen = u32::try_from(counters.failures.len()).unwrap_or(u32::MAX);
         let Some(reason) = counters.failures.last() else { continue };

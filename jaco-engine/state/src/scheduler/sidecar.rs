@@ -55,6 +55,7 @@ impl<'a> ServiceInput<'a> {
         if let Some(watch) = self.watch {
             found = watch.judge(replica, found, pass.now);
         }
+        found = self.await_requests(pass, found);
         let services = self.revision.services.iter();
         for (name, planned) in
             services.filter(|(_, s)| s.schedule.beside.as_ref() == Some(self.name))
