@@ -6,12 +6,15 @@
 #[cfg(test)]
 mod tests;
 
-use std::{cell::LazyCell, collections::BTreeMap};
+use std::{
+    cell::LazyCell,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use ipnet::IpNet;
 use jaco_model::model::{
     Backend, BoundPort, DeploymentName, FrontPort, NodeId, NodeName, Protocol, ReplicaId,
-    RouteDefinition, ServiceName,
+    RolloutPhase, RouteDefinition, ServiceName,
 };
 
 use super::backends::{BackendFinder, Entrance, find_in_service};
@@ -67,6 +70,9 @@ pub struct FrontendExtras {
     pub maintenance: BTreeMap<DeploymentName, Vec<IpNet>>,
     /// The HTML of the deployments' pages, by name.
     pub pages: BTreeMap<DeploymentName, BTreeMap<String, String>>,
+    /// The deployments whose new replicas must get their share of the requests on every node, so
+    /// that the rollout can judge them.
+    pub on_trial: BTreeSet<DeploymentName>,
 }
 
 /// Derives the routes and published ports of `node` from the state. Returns `None` if the node is
@@ -107,7 +113,11 @@ pub fn served_frontends(state: &State, node: NodeId) -> Option<ServedFrontends> 
         } else if state.awaits_recovery(&deployment.name) {
             extras.maintenance.insert(deployment.name.clone(), Vec::new());
         }
-        for spec in &revision.routes {
+        if deployment.rollout.as_ref().is_some_and(|own| own.phase == RolloutPhase::Rolling) {
+            extras.on_trial.insert(deployment.name.clone());
+        }
+
+        for spec in state.list_served_routes(&deployment.name) {
             if let Some(auth) = &spec.options.auth {
                 let owner = auth.deployment.as_ref().unwrap_or(&deployment.name);
                 extras.auth.insert(

@@ -107,10 +107,21 @@ pub(super) fn renew_failed(
 ) -> usize {
     forget_failed_fetches(tx, deployment, &concerned);
     let follows_volumes = binds_added_volumes(tx.view());
+
+    // The image may just have been delivered, long before the node's next attempt to fetch it.
+    let retries_images = tx.view().supports(Feature::JobDependencies);
+    let lacks_image = |r: &Replica| {
+        retries_images
+            && r.observed.pull_failures > 0
+            && tx.view().is_current(r)
+            && tx.view().task(&r.id).is_none()
+    };
+
     let failed: Vec<_> = tx
         .view()
         .replicas_of(deployment)
-        .filter(|r| r.intent == Intent::Run && r.observed.state == ReplicaState::Failed)
+        .filter(|r| r.intent == Intent::Run)
+        .filter(|r| r.observed.state == ReplicaState::Failed || lacks_image(r))
         .filter(|r| r.observed.generation == r.generation && concerned(&r.id.service))
         // A failed run is not repeated: the next scheduled run is another one.
         .filter(|r| r.tick.is_none())

@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jaco_model::model::{
-    Deployment, DeploymentName, Feature, Intent, Mode, Protocol, Replica, ReplicaState,
+    Deployment, DeploymentName, Feature, Intent, Mode, Protocol, Replica, ReplicaId, ReplicaState,
     RevisionOrigin, Rollout, RolloutPhase, ServiceName, Slot,
 };
 
@@ -41,6 +41,21 @@ fn list_ports(revision: &StoredRevision, service: &ServiceName) -> BTreeSet<u16>
     let published = revision.services.get(service).into_iter().flat_map(|s| &s.schedule.ports);
     let published = published.filter(|port| port.protocol == Protocol::Tcp).map(|port| port.target);
     routes.map(|route| route.port).chain(published).take(MAX_KNOWN_PORTS).collect()
+}
+
+/// Returns whether `depends_on` leads from one service to another, in any number of steps.
+fn depends_on(revision: &StoredRevision, client: &ServiceName, server: &ServiceName) -> bool {
+    let mut reached = BTreeSet::new();
+    let mut pending = vec![client];
+    while let Some(service) = pending.pop() {
+        let needed = revision.services.get(service).into_iter();
+        for next in needed.flat_map(|planned| planned.schedule.depends_on.keys()) {
+            if reached.insert(next) {
+                pending.push(next);
+            }
+        }
+    }
+    reached.contains(server)
 }
 
 impl State {
@@ -125,14 +140,76 @@ impl State {
         let is_changed_job = |planned: &StoredService| {
             planned.schedule.mode == Mode::Job && planned.container != replica.container
         };
+        self.active_service(deployment, &replica.id.service).is_none_or(is_changed_job)
+            && self.is_protected_job(replica)
+    }
+
+    /// Returns a running job that depends on a service, directly or through others. The rollout
+    /// replaces or removes the service only after that job has ended.
+    fn find_dependent_job<'a>(
+        &'a self,
+        deployment: &'a DeploymentName,
+        service: &ServiceName,
+    ) -> Option<&'a Replica> {
+        let applied_at = self.active_revision(deployment)?.at;
+        let is_dependent = |job: &&Replica| {
+            // A later job has waited for the new versions of its dependencies.
+            job.created_at < applied_at
+                && self.is_protected_job(job)
+                && self.node(job.node).is_some_and(|node| node.condition.holds_replicas())
+                && self
+                    .defining_revision(job)
+                    .is_some_and(|own| depends_on(own, &job.id.service, service))
+        };
+        let job = self.replicas_of(deployment).map(|replica| &**replica).find(is_dependent);
+        job.filter(|_| self.supports(Feature::JobDependencies))
+    }
+
+    /// Lists the jobs that keep a running replica from being replaced or removed, each with that
+    /// replica.
+    pub fn list_blocking_jobs<'a>(
+        &'a self,
+        deployment: &'a DeploymentName,
+    ) -> impl Iterator<Item = (&'a Replica, &'a Replica)> {
+        self.replicas_of(deployment)
+            .filter_map(|held| Some((self.find_blocking_job(held)?, &**held)))
+    }
+
+    /// Returns the job for whose sake a replica of an earlier revision keeps running.
+    pub fn find_blocking_job<'a>(&'a self, held: &'a Replica) -> Option<&'a Replica> {
+        let ReplicaId { deployment, service, .. } = &held.id;
+        // A restart changes only the epoch, and is not held up: an operator wants it now.
+        let is_outdated = self
+            .active_service(deployment, service)
+            .is_none_or(|own| own.container != held.container);
+        if !held.is_running() || !is_outdated || held.tick.is_some() {
+            return None;
+        }
+        self.find_dependent_job(deployment, service)
+    }
+
+    /// Returns whether a replica is a job that may have begun its work, and that the last change of
+    /// its deployment must not cut off. A rollback may.
+    fn is_protected_job(&self, replica: &Replica) -> bool {
+        let deployment = &replica.id.deployment;
         let is_applied = |active: &Arc<StoredRevision>| {
             self.revision_before_scaling(deployment, active.number)
                 .is_some_and(|r| r.origin == RevisionOrigin::Apply)
         };
-        self.active_service(deployment, &replica.id.service).is_none_or(is_changed_job)
-            && self.service_of_replica(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
+
+        // A node reports a container only after it has started it.
+        let seen = &replica.observed;
+        let may_be_starting = match seen.state {
+            ReplicaState::Pending => seen.reason.is_none(),
+            ReplicaState::Pulling => seen.pull_failures == 0,
+            _ => false,
+        };
+        let may_have_begun = matches!(seen.state, ReplicaState::Starting | ReplicaState::Running)
+            || (may_be_starting && self.supports(Feature::JobDependencies));
+
+        self.service_of_replica(replica).is_some_and(|own| own.schedule.mode == Mode::Job)
             && (replica.intent, replica.tick) == (Intent::Run, None)
-            && matches!(replica.observed.state, ReplicaState::Starting | ReplicaState::Running)
+            && may_have_begun
             && self.active_revision(deployment).is_some_and(is_applied)
             && self.supports(Feature::WatchedRollouts)
     }

@@ -58,7 +58,12 @@ struct RouteToServe {
 pub fn to_serve(state: &State, node: &Node, domain: &str) -> ToServe {
     let meshed = node.facts.mesh.is_some();
     let mut desired = ToServe::default();
-    for (deployment, route) in state.active_routes_of_domain(domain) {
+    let owners: BTreeSet<_> = state.active_routes_of_domain(domain).map(|(name, _)| name).collect();
+    let routes = owners.into_iter().flat_map(|name| {
+        let own = state.list_served_routes(name).filter(|route| route.domain == domain);
+        own.map(move |route| (name, route))
+    });
+    for (deployment, route) in routes {
         let finder = assignment::BackendFinder::new(state, deployment);
         let entrance = assignment::Entrance::from_route(route);
         let backends = finder.find(&entrance, &route.service, route.port).into_iter();

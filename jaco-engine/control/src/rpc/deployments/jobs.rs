@@ -1,5 +1,7 @@
 //! Handles the running jobs that an apply has changed: reports that the rollout waits for them, or interrupts them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::Diagnostic,
@@ -25,17 +27,36 @@ fn list_awaited<'a>(
         .map(|replica| &replica.id)
 }
 
+/// Lists the jobs that keep the rollout from updating other services, each with these services.
+fn list_blocking<'a>(
+    state: &'a State,
+    deployment: &'a DeploymentName,
+) -> BTreeMap<&'a ReplicaId, BTreeSet<&'a str>> {
+    let mut jobs = BTreeMap::<_, BTreeSet<_>>::new();
+    for (job, held) in state.list_blocking_jobs(deployment) {
+        jobs.entry(&job.id).or_default().insert(held.id.service.as_str());
+    }
+    jobs
+}
+
 /// Returns a warning for each job that the rollout waits for.
 pub(super) fn warn_about_waits<'a>(
     state: &'a State,
     deployment: &'a DeploymentName,
 ) -> impl Iterator<Item = Diagnostic> {
-    list_awaited(state, deployment).map(|job| {
+    let awaited = list_awaited(state, deployment).map(|job| {
         let outcome = match state.active_service(deployment, &job.service) {
             Some(_) => "its new version waits for it",
             None => "is removed when it ends",
         };
-        let message = format!("the job {job} is still running, and {outcome}");
+        format!("the job {job} is still running, and {outcome}")
+    });
+    let blocking = list_blocking(state, deployment).into_iter().map(|(job, services)| {
+        let services = Vec::from_iter(services).join(", ");
+        format!("the update of {services} waits for the job {job}, which depends on it")
+    });
+
+    awaited.chain(blocking).map(|message| {
         Diagnostic::of_data(
             message,
             Some("to stop it now, apply again with `--allow job-interrupted`".to_owned()),
@@ -56,7 +77,9 @@ pub(super) async fn interrupt(
             Some(_) => Action::Advance { replica: job.clone() },
             None => Action::Remove { replica: job.clone() },
         };
-        let actions: Vec<_> = list_awaited(&state, deployment).map(stop).collect();
+        let mut jobs: BTreeSet<_> = list_awaited(&state, deployment).collect();
+        jobs.extend(list_blocking(&state, deployment).into_keys());
+        let actions: Vec<_> = jobs.into_iter().map(stop).collect();
         if actions.is_empty() {
             return Ok(());
         }

@@ -11,6 +11,7 @@ pub(super) mod registries;
 mod summary;
 mod tags;
 mod unregistered;
+mod waiting;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -96,6 +97,7 @@ impl images_server::Images for ImageService {
             None => images.load(&incoming, pieces).await?,
         }
         let spread = members::spread(&self.0, &membership, &incoming.name, &image.platform).await?;
+        waiting::retry_replicas(&membership, &name.to_string()).await;
         Ok(Response::new(spread))
     }
 

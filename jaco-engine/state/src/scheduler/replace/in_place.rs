@@ -175,7 +175,7 @@ impl<'a> Steps<'_, 'a> {
             // It may still serve. Its state is known when its node is back.
             return NextStep::Skip;
         }
-        if !self.delay_is_over(pass) {
+        if !self.may_take_step(pass) {
             return NextStep::Wait;
         }
         if let Some(refusal) = pass.blocks.refuse(pass.state, self.service, replica.node) {

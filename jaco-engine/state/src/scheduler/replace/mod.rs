@@ -184,8 +184,16 @@ impl<'a> Steps<'_, 'a> {
         }
     }
 
-    /// Returns whether the delay between two steps is over.
-    fn delay_is_over(&mut self, pass: &mut Pass<'_>) -> bool {
+    /// Returns whether the delay between two steps is over, and no job needs the old replicas.
+    fn may_take_step(&mut self, pass: &mut Pass<'_>) -> bool {
+        let is_held = |old: &OutgoingReplica<'_>| {
+            !old.lost && !old.forced && pass.state.find_blocking_job(old.replica).is_some()
+        };
+        if self.service.outgoing.iter().any(is_held) {
+            self.waiting = true;
+            return false;
+        }
+
         let last = active_rollout(self.service.deployment)
             .filter(|_| self.service.rolled)
             .and_then(|r| r.last_step.get(self.service.name).copied());

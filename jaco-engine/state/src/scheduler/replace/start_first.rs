@@ -46,7 +46,7 @@ impl<'a> Steps<'_, 'a> {
         if may_replace
             && replacements > 0
             && self.unplaced.is_none()
-            && (!self.keeps_outdated(current + created) || self.delay_is_over(pass))
+            && (!self.keeps_outdated(current + created) || self.may_take_step(pass))
         {
             created += self.create_replacements(pass, replacements);
         }
