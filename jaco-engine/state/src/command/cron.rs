@@ -255,6 +255,19 @@ pub(super) fn update_schedules(
     }
 }
 
+/// Forgets the runs that are dated after `at`, because a clock was ahead. Their schedules would wait
+/// for that date. Only an operator can know that the clock is right now, and that no run repeats.
+pub(super) fn rewind_schedules(
+    row: &mut Deployment,
+    at: Timestamp,
+    concerned: impl Fn(&ServiceName) -> bool,
+) {
+    for (_, history) in row.ticks.iter_mut().filter(|(service, _)| concerned(service)) {
+        history.last = history.last.min(at);
+        history.runs.retain(|run| run.tick <= at);
+    }
+}
+
 impl Row for StartScheduledRun {
     type Message = pb::Tick;
     fn write(&self) -> pb::Tick {

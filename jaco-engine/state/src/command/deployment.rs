@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jaco_model::{
     convert::{InvalidMessage, parse},
     model::{
-        AuditKind, Deployment, DeploymentName, DeploymentPhase, Digest, NetworkName, NetworkSpec,
-        RevisionOrigin, RolloutPhase, RouteDefinition, Sealed, ServiceDefinition, ServiceName,
-        VolumeName, VolumeSpec,
+        AuditKind, Deployment, DeploymentName, DeploymentPhase, Digest, Feature, NetworkName,
+        NetworkSpec, RevisionOrigin, RolloutPhase, RouteDefinition, Sealed, ServiceDefinition,
+        ServiceName, VolumeName, VolumeSpec,
     },
     pb,
 };
@@ -109,6 +109,16 @@ impl ApplyDefinition {
             rollout.reason = None;
         }
         let resumed = row != *deployment;
+
+        // The files now are what an automatic rollback has restored, so nothing is left to report.
+        if let Some(rollout) = row.rollout.as_mut()
+            && rollout.phase == RolloutPhase::Failed
+            && rollout.failures.is_empty()
+            && tx.view().supports(Feature::ProblemRecords)
+        {
+            rollout.reason = None;
+        }
+
         tx.put_deployment(row);
         let renewed = generation::renew_failed(tx, &self.deployment, |_| true);
         if resumed || renewed > 0 {

@@ -61,7 +61,7 @@ pub(crate) use join::add_member;
 pub use join::{AdmitNode, IssueJoinToken};
 pub use key::{ReserveKey, RotateKey};
 pub use modes::UpdateMode;
-pub use monitoring::UpdateMonitoring;
+pub use monitoring::{ProblemChange, UpdateMonitoring};
 pub use node::{LabelNode, RemoveNode, SetAvailability, UpdateNode};
 pub use reconcile::{Action, Reconcile, RolloutEnd};
 pub use restart::RestartDeployment;

@@ -4,7 +4,9 @@ use ipnet::IpNet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ApiError,
-    model::{AuditType, DeploymentName, Drill, DrillResult, DrillStage, PreviewSpec, Timestamp},
+    model::{
+        AuditType, DeploymentName, Drill, DrillResult, DrillStage, Feature, PreviewSpec, Timestamp,
+    },
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -43,7 +45,12 @@ impl UpdateMode {
         match self {
             Self::Maintain(name, allowed) => {
                 content::find_deployment(tx.view(), name)?;
-                tx.edit_mode(name, |mode| mode.maintenance.clone_from(allowed));
+                let is_dated = allowed.is_some() && tx.view().supports(Feature::ProblemRecords);
+                let since = is_dated.then(|| tx.view().maintenance_since(name).unwrap_or(tx.at()));
+                tx.edit_mode(name, |mode| {
+                    mode.maintenance.clone_from(allowed);
+                    mode.maintenance_since = since;
+                });
 
                 let audit_type = match allowed {
                     Some(_) => AuditType::MaintenanceOn,

@@ -93,6 +93,9 @@ fn update(tx: &mut Transaction<'_>, old: Replica, part: &ReplicaReport) {
     if new.observed.container.is_some() && new.observed.container != old.observed.container {
         data_loss::note_start(tx, &new);
     }
+    if new.is_completed() && !old.is_completed() {
+        super::monitoring::note_completed_task(tx, &new);
+    }
     tx.put_replica(new);
 }
 

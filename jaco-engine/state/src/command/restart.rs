@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use jaco_model::{
     convert::{InvalidMessage, parse},
-    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, ServiceName},
+    model::{AuditKind, Deployment, DeploymentName, DeploymentPhase, Feature, ServiceName},
     pb,
 };
 
-use super::{Outcome, content, generation, rejection::Rejection};
+use super::{Outcome, content, cron, generation, rejection::Rejection};
 use crate::state::{StoredRevision, Transaction, payload, row::Row};
 
 /// Recreates the containers of the current revision.
@@ -36,7 +36,11 @@ impl RestartDeployment {
             |name: &ServiceName| self.services.is_empty() || self.services.contains(name);
         let services: Vec<_> =
             revision.services.keys().filter(|s| concerned(s)).map(ToString::to_string).collect();
-        let number = roll(tx, &deployment, concerned)?;
+        let mut row = Deployment::clone(&deployment);
+        if tx.view().supports(Feature::ProblemRecords) {
+            cron::rewind_schedules(&mut row, tx.at(), concerned);
+        }
+        let number = roll(tx, &row, concerned)?;
         tx.audit(
             AuditKind::Restart,
             payload([

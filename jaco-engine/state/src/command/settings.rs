@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
-    model::{AccessSettings, AuditKind, BackupSettings, InvalidSetting, Settings},
+    model::{
+        AccessSettings, AuditKind, BackupSettings, InvalidSetting, MonitoringSettings, Settings,
+    },
     pb,
 };
 
@@ -36,6 +38,9 @@ impl SetSetting {
             tx.put_backup_settings(before.backup_settings().with(key, value).map_err(invalid)?);
         } else if AccessSettings::KEYS.contains(&key) {
             tx.put_access_settings(before.access_settings().with(key, value).map_err(invalid)?);
+        } else if MonitoringSettings::KEYS.contains(&key) {
+            let new = before.monitoring().settings.with(key, value).map_err(invalid)?;
+            tx.edit_monitoring().settings = new;
         } else {
             let new = before.settings().with(key, value).map_err(invalid)?;
             if new != **before.settings() {

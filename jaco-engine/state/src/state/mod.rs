@@ -9,6 +9,7 @@ mod certificates;
 mod compare;
 mod compat;
 
+mod entrances;
 mod failed_replicas;
 mod fence;
 mod gaps;
@@ -50,13 +51,16 @@ use jaco_model::model::{
 pub use addresses::AddressCount;
 pub use certificates::{Issuance, Published};
 
+pub use entrances::ServedEntrance;
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};
 pub(crate) use modes::DeploymentMode;
 pub use modes::PreviewLease;
-pub use monitoring::{MonitoringState, StoredTarget};
+pub use monitoring::{
+    EntranceFailure, FailingEntrance, MonitoringState, OpenProblem, StoredTarget, WrongClock,
+};
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
 pub(crate) use revision::RevisionContent;

@@ -19,6 +19,9 @@ pub(crate) struct DeploymentMode {
     pub(crate) preview: Option<PreviewLease>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) drill: Option<Drill>,
+    /// The beginning of the maintenance, unless an earlier release has begun it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) maintenance_since: Option<Timestamp>,
 }
 
 /// The claim of a preview to its name. It lasts as long as the preview or any of its volumes exists.
@@ -34,6 +37,11 @@ impl State {
     /// Returns the clients that still reach a deployment in maintenance, or `None` if it is not in maintenance.
     pub fn maintenance(&self, deployment: &DeploymentName) -> Option<&Vec<IpNet>> {
         self.modes.find(deployment)?.maintenance.as_ref()
+    }
+
+    /// Returns the beginning of a deployment's maintenance, if it is known.
+    pub(crate) fn maintenance_since(&self, deployment: &DeploymentName) -> Option<Timestamp> {
+        self.modes.find(deployment)?.maintenance_since
     }
 
     /// Returns the lease of a deployment that is a preview.

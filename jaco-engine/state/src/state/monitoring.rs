@@ -1,10 +1,13 @@
-//! The targets of notifications, and what they have been told.
+//! The problems on record, the targets of notifications, and what they have been told.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use jaco_model::{
     convert::InvalidMessage,
-    model::{ClusterProblem, NodeId, Notification, NotificationKind, Sealed, Timestamp},
+    model::{
+        ClusterProblem, DeploymentName, MonitoringSettings, NodeId, NodeName, NotificationFilter,
+        NotificationKind, QueuedMessage, Sealed, ServiceName, Timestamp,
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +15,10 @@ use super::{
     State,
     row::{Row, from_json, json},
 };
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 /// The part of monitoring that must outlive a leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +29,87 @@ pub struct MonitoringState {
     pub announced: BTreeMap<String, ClusterProblem>,
     /// The nodes whose disks are nearly full, with the time of their report and its text.
     pub filling_disks: BTreeMap<NodeId, (Timestamp, String)>,
+
+    // The following fields stay empty, and are not stored, while a node of 0.1.2 is a member.
+    /// The problems that have been observed and not closed, by id.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open: BTreeMap<String, OpenProblem>,
+    /// The last problems that were closed, the oldest first.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub closed: VecDeque<ClusterProblem>,
+    /// The times until which problems send no messages, by id.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub silences: BTreeMap<String, Timestamp>,
+    /// The routes and published ports that fail their clients, by the id of their problem.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failing_entrances: BTreeMap<String, FailingEntrance>,
+    /// The nodes whose clocks are wrong.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub wrong_clocks: BTreeMap<NodeId, WrongClock>,
+    /// The time of the last revision of each deployment that needs no message any more. It is kept
+    /// only while a target wants messages about deploys.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub notified_deploys: BTreeMap<DeploymentName, Timestamp>,
+    /// The times at which scheduled services have last succeeded in a run that an operator started.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub manual_runs: BTreeMap<DeploymentName, BTreeMap<ServiceName, Timestamp>>,
+    /// The settings for messages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub settings: MonitoringSettings,
+}
+
+impl MonitoringState {
+    /// Returns a problem that has not been closed. Before an upgrade from 0.1.2 is finished, only
+    /// the announced ones are on record.
+    #[must_use]
+    pub fn find_open(&self, id: &str) -> Option<&ClusterProblem> {
+        self.open.get(id).map(|record| &record.problem).or_else(|| self.announced.get(id))
+    }
+
+    /// Returns whether a target gets messages about deploys.
+    #[must_use]
+    pub fn wants_deploys(&self) -> bool {
+        self.targets.values().any(|target| target.filter.deploys)
+    }
+}
+
+/// The record of a problem that has not been closed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OpenProblem {
+    /// The problem, without its effects and remedies.
+    pub problem: ClusterProblem,
+    /// The id of the problem from which it follows. An effect is not kept after its end.
+    pub origin: Option<String>,
+}
+
+/// A route or a published port that fails its clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailingEntrance {
+    /// The time of the first failure.
+    pub since: Timestamp,
+    /// What the leader has seen when it recorded this.
+    pub failure: EntranceFailure,
+}
+
+/// The way in which a route or a published port fails.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the variants explain their fields")]
+pub enum EntranceFailure {
+    /// Of `all` requests or connections, `failed` have failed, mostly with errors.
+    Errors { failed: u64, all: u64 },
+    /// The same, but mostly without a response.
+    Timeouts { failed: u64, all: u64 },
+    /// The route's check keeps failing on a node.
+    Check { node: NodeName, reason: String },
+}
+
+/// The clock of a node that is probably wrong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrongClock {
+    /// The milliseconds by which it is ahead; negative if it is behind.
+    pub offset_ms: i64,
+    /// True if that is compared with its own past, because no other clock can be trusted.
+    pub has_jumped: bool,
 }
 
 /// A target of notifications.
@@ -34,13 +122,26 @@ pub struct StoredTarget {
     /// Its channel as JSON.
     pub channel: Sealed,
     /// The messages that it has not accepted yet, the oldest first.
-    pub outbox: VecDeque<Notification>,
+    pub outbox: VecDeque<QueuedMessage>,
     /// The time since which deliveries fail, and the last reason.
     pub failure: Option<(Timestamp, String)>,
+    /// Selects its messages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub filter: NotificationFilter,
 }
 
 impl State {
-    /// Returns the notifications and the filling disks.
+    /// Returns the name by which messages refer to the cluster.
+    #[must_use]
+    pub fn cluster_name(&self) -> String {
+        let name = &self.monitoring.settings.cluster_name;
+        match self.nodes().next() {
+            Some(oldest) if name.is_empty() => oldest.name.to_string(),
+            _ => name.clone(),
+        }
+    }
+
+    /// Returns the problems on record and the notifications.
     pub fn monitoring(&self) -> &MonitoringState {
         &self.monitoring
     }

@@ -93,7 +93,12 @@ fn full() -> State {
     let preview = Some(super::PreviewLease { of: name("base"), expires_at: Timestamp(9) });
     s.state.modes.put(
         name("shop"),
-        Arc::new(super::DeploymentMode { drill, maintenance: Some(Vec::new()), preview }),
+        Arc::new(super::DeploymentMode {
+            drill,
+            maintenance: Some(Vec::new()),
+            maintenance_since: Some(Timestamp(7)),
+            preview,
+        }),
     );
     let cause = jaco_model::model::DeletionCause::Expired;
     let tombstone = super::Tombstone { node: name("a"), directory: "c1".to_owned(), cause };

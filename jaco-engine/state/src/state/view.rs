@@ -52,7 +52,7 @@ impl State {
     pub fn setting_entries(&self) -> std::collections::BTreeMap<&'static str, String> {
         let newer =
             self.backup_settings.entries().into_iter().chain(self.access_settings.entries());
-        newer.chain(self.settings.entries()).collect()
+        newer.chain(self.monitoring.settings.entries()).chain(self.settings.entries()).collect()
     }
     /// Members in order of their numbers.
     pub fn nodes(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {

@@ -18,7 +18,7 @@ const MAX_EVENTS_OF_REMOVED: usize = 200;
 const MAX_REQUEST_OUTCOMES: usize = 1024;
 
 impl Transaction<'_> {
-    /// Returns the notifications and the filling disks for a change.
+    /// Returns the problems on record and the notifications for a change.
     pub(crate) fn edit_monitoring(&mut self) -> &mut crate::state::MonitoringState {
         Arc::make_mut(&mut self.state.monitoring)
     }

@@ -63,7 +63,7 @@ impl State {
         self.used_volume(name).filter(|record| is_awaited && !record.confirmed)
     }
 
-    /// Returns a volume whose restore a replica waits for.
+    /// Returns the main volume among those whose restore a replica waits for.
     pub fn find_awaited_volume(&self, replica: &Replica) -> Option<&VolumeRef> {
         let is_own = |id: &String| {
             id.split_once('/')
@@ -75,12 +75,11 @@ impl State {
             placeholder.is_some_and(|record| record.volume.node == replica.node)
                 && self.mounts_volume(replica, name)
         };
-        self.backup_statuses()
-            .filter(|status| !status.awaited_by.is_empty())
-            .find(|status| {
-                status.awaited_by.iter().any(is_own) || mounts_placeholder(&status.volume.name)
-            })
-            .map(|status| &status.volume)
+        let awaited = self.backup_statuses().filter(|status| !status.awaited_by.is_empty());
+        let own = awaited.filter(|status| {
+            status.awaited_by.iter().any(is_own) || mounts_placeholder(&status.volume.name)
+        });
+        self.choose_main_volume(own.map(|status| &status.volume))
     }
 
     /// Lists the images with which the owners of volumes write to them, each with the platform of a node.

@@ -1,6 +1,10 @@
 //! Says which data is lost, and which applications wait for theirs.
 
-use jaco_model::model::{DeploymentName, Timestamp, VolumeKind, VolumeRef};
+use std::cmp::Reverse;
+
+use jaco_model::model::{
+    DeploymentName, Feature, OperatorAction, Remedy, Timestamp, VolumeKind, VolumeName, VolumeRef,
+};
 
 use super::{StorageCondition, VolumeRecord};
 use crate::state::State;
@@ -14,6 +18,61 @@ impl State {
         };
         self.is_awaited_volume(&volume.name)
             || self.used_volume(&volume.name).is_some_and(is_out_of_reach)
+    }
+
+    /// Returns the volume that stands for a group in messages: a named one, and among those the one
+    /// with the largest backup. The others are often scripts or caches.
+    pub fn choose_main_volume<'a>(
+        &self,
+        volumes: impl IntoIterator<Item = &'a VolumeRef>,
+    ) -> Option<&'a VolumeRef> {
+        volumes.into_iter().min_by_key(|volume| self.rank_volume(volume))
+    }
+
+    /// Returns a key by which the most important volume sorts first.
+    pub(crate) fn rank_volume(&self, volume: &VolumeRef) -> impl Ord + use<> {
+        // A volume that was given up has no record, so its id must tell its kind.
+        let key = volume.id.split_once('/').map_or("", |(_deployment, key)| key);
+        let is_named = VolumeName::new(key).is_ok();
+        let is_anonymous = key.contains(':');
+        let bytes = self.backup_status(&volume.name).map_or(0, |status| status.bytes);
+        let services =
+            self.active_revision(&volume.deployment).into_iter().flat_map(|own| &own.services);
+        let mut written = services.flat_map(|(_, service)| service.schedule.written_data());
+        let is_written = written.any(|name| name == volume.name);
+        (!is_written, !is_named, !is_anonymous, Reverse(bytes))
+    }
+
+    /// Lists the ways to give a volume data again that was given up or has vanished, the one that
+    /// loses the least first.
+    pub(crate) fn list_recoveries(&self, volume: &VolumeRef) -> Vec<Remedy> {
+        let id = volume.volume_id();
+        let mut remedies = Vec::new();
+
+        let found = self.volume_records_named(&volume.name).find(|record| record.has_data());
+        if let Some(node) = found.map(|record| self.node_name(record.volume.node)) {
+            let effect = format!("uses the volume that {node} has");
+            remedies.push(Remedy::new(OperatorAction::Adopt { volume: id.clone(), node }, effect));
+        }
+
+        let backed_up_at = self.backup_status(&volume.name).and_then(|status| status.taken_at);
+        if let Some(copy) = self.find_newest_copy(&volume.name)
+            && let Some(taken_at) = copy.taken_at.filter(|at| Some(*at) >= backed_up_at)
+            && self.supports(Feature::DataLineage)
+        {
+            let effect = format!("uses the copy on {}, from {taken_at}", copy.node);
+            remedies.push(Remedy::new(OperatorAction::Promote { volume: id.clone() }, effect));
+        }
+        if let Some(taken_at) = backed_up_at {
+            let effect = format!("uses the last backup, from {taken_at}");
+            remedies.push(Remedy::new(OperatorAction::Restore { volume: id.clone() }, effect));
+        }
+
+        if found.is_none() {
+            let effect = "gives up its data, and starts empty";
+            remedies.push(Remedy::new(OperatorAction::Forget { volume: id }, effect));
+        }
+        remedies
     }
 
     /// Lists the volumes of a deployment that its services use or wait for, and that a restore can
