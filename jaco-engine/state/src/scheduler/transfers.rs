@@ -8,8 +8,10 @@ use jaco_model::model::{
     VolumeCopy, VolumeRef, VolumeTransfer,
 };
 
-use super::backups::{find_next_backup, plan_backup};
-use super::filter::{PlacementRequirements, find_expulsion, find_refusal};
+use super::{
+    backups::{find_next_backup, plan_backup},
+    filter::{PlacementRequirements, find_expulsion, find_refusal},
+};
 use crate::{
     command::RemoveCopy,
     state::{DataGroup, State, unbind_from_paths},
@@ -85,7 +87,7 @@ pub fn refuse_new_target(state: &State, group: &DataGroup<'_>, node: &Node) -> O
 }
 
 /// Lists the other nodes, the best first: those with a standing copy, and then those with the least
-/// data and the fewest replicas.
+/// data and the fewest replicas. Nodes that are running out of disk space come last.
 pub fn rank_targets<'a>(state: &'a State, volumes: &[VolumeRef], from: NodeId) -> Vec<&'a Node> {
     let mut nodes: Vec<_> =
         state.nodes().map(|node| &**node).filter(|node| node.id != from).collect();
@@ -93,7 +95,8 @@ pub fn rank_targets<'a>(state: &'a State, volumes: &[VolumeRef], from: NodeId) -
         let lacks_copy = state.standing_copies(volumes).all(|copy| copy.node != node.name);
         let copy_count = state.copies().filter(|copy| copy.node == node.name).count();
         let volume_count = state.volumes().filter(|volume| volume.node == node.id).count();
-        (lacks_copy, copy_count + volume_count, state.load(node.id))
+        let is_filling = state.monitoring().filling_disks.contains_key(&node.id);
+        (is_filling, lacks_copy, copy_count + volume_count, state.load(node.id))
     });
     nodes
 }

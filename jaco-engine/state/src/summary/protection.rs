@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, ProtectionGap,
-    ProtectionLimit, Replica, StopCause, Timestamp, VolumeBackupStatus, VolumeCopy, VolumeExposure,
-    VolumeRef, WriterStatus,
+    CopyRole, ExpectedLoss, FailoverPolicy, Feature, Node, NodeCondition, OperatorAction,
+    ProtectionGap, ProtectionLimit, Remedy, Replica, StopCause, Timestamp, VolumeBackupStatus,
+    VolumeCopy, VolumeExposure, VolumeRef, WriterStatus,
 };
 
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
     scheduler::failover::{
         find_automatic_policy, find_missing, measure_loss, plan_failover, refuse_older_data,
     },
-    state::State,
+    state::{State, StorageCondition},
 };
 
 /// Lists the volumes of services that are less protected than their owner may expect, have failing
@@ -124,15 +124,54 @@ pub(super) fn measure_lag(state: &State, copy: &VolumeCopy, now: Timestamp) -> O
     copy.taken_at.filter(|_| is_falling_behind).map(|taken_at| now.since(taken_at))
 }
 
+/// The way in which a replica gets its data without its node.
+#[derive(Default)]
+struct RecoveryAdvice {
+    /// What the cluster does by itself, or why it does not.
+    outlook: Option<String>,
+    remedy: Option<Remedy>,
+}
+
 /// Explains how a replica can get its data without its node, if that node is down.
 pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) -> Option<String> {
+    let RecoveryAdvice { outlook, remedy } = advise_recovery(state, replica, node)?;
+    let parts = outlook.into_iter().chain(remedy.map(|remedy| remedy.to_string()));
+    parts.reduce(|outlook, remedy| format!("{outlook}; {remedy}"))
+}
+
+/// Lists the actions that would end a replica's wait for its data.
+pub(super) fn list_recoveries(state: &State, replica: &Replica) -> Vec<Remedy> {
+    if let Some(node) = state.node(replica.node).filter(|node| !node.condition.holds_replicas()) {
+        let advice = advise_recovery(state, replica, node).unwrap_or_default();
+        return Vec::from_iter(advice.remedy);
+    }
+
+    let missing = state.local_volumes_on(replica.node).filter(|record| {
+        record.condition == StorageCondition::Missing
+            && state.mounts_volume(replica, &record.volume.name)
+    });
+    let missing: Vec<_> = missing.map(|record| state.volume_ref(record)).collect();
+    let lost = state.find_awaited_volume(replica).or_else(|| state.choose_main_volume(&missing));
+
+    // A recovery that is under way needs no advice.
+    let is_recovering = |volume: &VolumeRef| {
+        state
+            .transfers()
+            .any(|own| own.kind.is_recovery() && own.is_undecided() && own.volumes.contains(volume))
+    };
+    lost.filter(|volume| !is_recovering(volume))
+        .map(|volume| state.list_recoveries(volume))
+        .unwrap_or_default()
+}
+
+fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<RecoveryAdvice> {
     let is_down = node.condition == NodeCondition::Down;
     if !is_down && !state.supports(Feature::StandbyStatus) {
         return None;
     }
-
     if leaves_without_data(state, replica, node) {
-        return Some("it is disposable, so it is about to start empty on another node".to_owned());
+        let outlook = "it is disposable, so it is about to start empty on another node";
+        return Some(RecoveryAdvice { outlook: Some(outlook.to_owned()), remedy: None });
     }
 
     // A standing copy is usually newer than a backup.
@@ -140,30 +179,28 @@ pub(super) fn suggest_recovery(state: &State, replica: &Replica, node: &Node) ->
     if let Some(copy) =
         copies.find(|copy| plan_failover(state, copy, "", node.condition_since).is_ok())
     {
-        return Some(suggest_failover(state, copy, node));
+        return advise_failover(state, copy, node);
     }
     if !is_down {
         return None;
     }
 
-    let mut backed_up = state
-        .backup_statuses()
-        .filter(|status| status.taken_at.is_some())
-        .map(|status| &status.volume);
-    let volume = backed_up.find(|volume| state.mounts_volume(replica, &volume.name))?;
+    let statuses = state.backup_statuses().filter(|status| status.taken_at.is_some());
+    let backed_up = statuses.map(|status| &status.volume);
+    let volume = state
+        .choose_main_volume(backed_up.filter(|own| state.mounts_volume(replica, &own.name)))?;
+    let taken_at = state.backup_status(&volume.name)?.taken_at?;
 
-    if state.supports(Feature::ApplicationRecovery) {
-        let deployment = &volume.deployment;
-        return Some(format!(
-            "`jaco volume restore {deployment} --lost` starts it on its last backup"
-        ));
-    }
-
-    let id = &volume.id;
-    if state.backup_policy(volume).is_dump {
-        return Some(format!("`jaco volume export {id} --dump` returns its last dump"));
-    }
-    Some(format!("`jaco volume restore {id}` starts it on its last backup"))
+    let action = if state.supports(Feature::ApplicationRecovery) {
+        OperatorAction::RestoreLost { deployment: volume.deployment.clone() }
+    } else if state.backup_policy(volume).is_dump {
+        let outlook = format!("`jaco volume export {} --dump` returns its last dump", volume.id);
+        return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
+    } else {
+        OperatorAction::Restore { volume: volume.volume_id() }
+    };
+    let effect = format!("starts it on its last backup, and loses the writes since {taken_at}");
+    Some(RecoveryAdvice { outlook: None, remedy: Some(Remedy::new(action, effect)) })
 }
 
 /// Explains what happens to a replica that its node holds, because a volume that fails over has
@@ -174,7 +211,8 @@ pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<
     let copy =
         state.copies().filter(is_held).find(|copy| state.writes_to(replica, &copy.volumes))?;
     let source = state.find_copy_source(copy)?;
-    let id = &find_missing(state, &copy.volumes)?.id;
+    let missing = find_missing(state, &copy.volumes)?;
+    let id = &missing.id;
     let node = &source.name;
 
     let policy = find_automatic_policy(state, copy, source, copy.attempted_at);
@@ -189,19 +227,25 @@ pub(super) fn describe_missing_data(state: &State, replica: &Replica) -> Option<
         }
         (Err(reason), _) => format!("it cannot fail over: {reason}"),
     };
-    Some(format!(
-        "volume {id} no longer exists on {node}; {outlook}; `jaco volume promote {id}` starts it \
-         on its copy now, and `jaco volume restore {id}` on a backup"
-    ))
+    let volume = missing.volume_id();
+    let promote = OperatorAction::Promote { volume: volume.clone() };
+    let mut text = format!(
+        "volume {id} no longer exists on {node}; {outlook}; `{promote}` starts it on its copy now"
+    );
+    if state.backup_status(&missing.name).is_some_and(|status| status.taken_at.is_some()) {
+        text.push_str(&format!(", and `{}` on a backup", OperatorAction::Restore { volume }));
+    }
+    Some(text)
 }
 
 /// Says when the services of a lost node start on a copy, or how an operator makes them.
-fn suggest_failover(state: &State, copy: &VolumeCopy, source: &Node) -> String {
-    let id = &copy.volumes[0].id;
+fn advise_failover(state: &State, copy: &VolumeCopy, source: &Node) -> Option<RecoveryAdvice> {
+    let volume = state.choose_main_volume(&copy.volumes)?.volume_id();
     let to = &copy.node;
     let now = source.condition_since;
     if let Some(FailoverPolicy { after, .. }) = find_automatic_policy(state, copy, source, now) {
-        return format!("it fails over to {to} after {after}");
+        let outlook = format!("it fails over to {to} after {after}");
+        return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
     }
 
     let writers = state.writer_status(copy);
@@ -214,10 +258,9 @@ fn suggest_failover(state: &State, copy: &VolumeCopy, source: &Node) -> String {
     } else {
         "with all writes that its node can still send".to_owned()
     };
-    let remedy = format!("`jaco volume promote {id}` starts it on {to}, {effect}");
-
-    match refuse_older_data(state, copy, source, now) {
-        Some(reason) => format!("it does not fail over, because {reason}; {remedy}"),
-        None => remedy,
-    }
+    let remedy =
+        Remedy::new(OperatorAction::Promote { volume }, format!("starts it on {to}, {effect}"));
+    let refusal = refuse_older_data(state, copy, source, now);
+    let outlook = refusal.map(|reason| format!("it does not fail over, because {reason}"));
+    Some(RecoveryAdvice { outlook, remedy: Some(remedy) })
 }

@@ -3,8 +3,8 @@
 use jaco_model::{
     error::ErrorCode,
     model::{
-        DeploymentPhase, Health, Intent, Reason, Replica, ReplicaState, ReplicaStatus,
-        RolloutPhase, ServiceDefinition,
+        DeploymentPhase, Health, Intent, OperatorAction, Reason, Replica, ReplicaState,
+        ReplicaStatus, RolloutPhase, ServiceDefinition,
     },
 };
 
@@ -134,8 +134,8 @@ fn pending(state: &State, replica: &Replica) -> (ReplicaState, Option<Reason>) {
         // A new host with the name of a lost one knows only that it lacks the volume.
         let deployment = &replica.id.deployment;
         if reason.code == Some(ErrorCode::VolumeMissing) && state.awaits_recovery(deployment) {
-            reason.message +=
-                &format!("; `jaco volume restore {deployment} --lost` brings it back");
+            let restore = OperatorAction::RestoreLost { deployment: deployment.clone() };
+            reason.message += &format!("; `{restore}` brings it back");
         }
         return (ReplicaState::Pending, Some(reason));
     }
@@ -161,6 +161,9 @@ fn being_replaced(state: &State, replica: &Replica) -> Option<String> {
         return Some(format!(
             "revision {to} waits for this job to end; `jaco apply --allow job-interrupted` stops it"
         ));
+    }
+    if let Some(job) = state.find_blocking_job(replica) {
+        return Some(format!("revision {to} waits for the job {}, which depends on it", job.id));
     }
     Some(match replica.preparation.as_ref().map(|p| &p.result) {
         Some(None) => {

@@ -5,8 +5,8 @@ pub(super) mod writers;
 use std::sync::Arc;
 
 use jaco_model::model::{
-    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, Replica, VolumeRef,
-    file_volume_name, path_below, unnamed_file_path, volume_location,
+    AssignedVolumes, ContainerSpec, Feature, Intent, Mount, MountSource, OperatorAction, Replica,
+    VolumeRef, file_volume_name, path_below, unnamed_file_path, volume_location,
 };
 
 use crate::state::{State, VolumeRecord, host_path_name, is_host_path};
@@ -110,29 +110,10 @@ pub(super) fn assign_volumes(
 
 /// Describes what the services of a volume that was given up wait for, with the ways to go on.
 pub(super) fn describe_awaited(state: &State, volume: &VolumeRef) -> String {
-    let id = &volume.id;
-    if let Some(found) = state.volume_records_named(&volume.name).find(|record| record.has_data()) {
-        let node = state.node_name(found.volume.node);
-        return format!(
-            "a decision: {node} has a volume {id}, which `jaco volume adopt {id} --node {node}` \
-             selects; `jaco volume restore {id}` uses the last backup instead"
-        );
-    }
-
-    let backed_up_at = state.backup_status(&volume.name).and_then(|status| status.taken_at);
-    if let Some(copy) = state.find_newest_copy(&volume.name)
-        && state.supports(Feature::DataLineage)
-        && copy.taken_at >= backed_up_at
-    {
-        return format!(
-            "its lost data: run `jaco volume promote {id}` for the copy on {}, \
-             `jaco volume restore {id}` for the last backup, or `jaco volume forget {id}` to \
-             start empty",
-            copy.node
-        );
-    }
-
-    format!(
-        "its lost data: run `jaco volume restore {id}`, or `jaco volume forget {id}` to start empty"
-    )
+    let remedies = state.list_recoveries(volume);
+    let is_found =
+        remedies.iter().any(|remedy| matches!(remedy.action, OperatorAction::Adopt { .. }));
+    let awaited = if is_found { "a decision" } else { "its lost data" };
+    let advice: Vec<_> = remedies.iter().map(ToString::to_string).collect();
+    format!("{awaited}: {}", advice.join("; "))
 }

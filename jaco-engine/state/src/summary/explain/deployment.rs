@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use jaco_model::model::{
-    DeploymentStatus, Explanation, ExplanationSubject, Hidden, Placement, Replica, ReplicaId,
-    ReplicaState, ReplicaStatus, RouteSpec, ServiceStatus, Timestamp, units,
+    DeploymentStatus, Explanation, ExplanationSubject, Hidden, OperatorAction, Placement,
+    ProblemSubject, Remedy, Replica, ReplicaId, ReplicaState, ReplicaStatus, RouteSpec,
+    ServiceStatus, Timestamp, units,
 };
 
 use super::{MAX_LINES, append_reason, begin_explanation, format_recent};
@@ -107,11 +108,25 @@ impl DeploymentExplainer<'_> {
         let address = format!("{}{}", route.domain, route.path);
         explanation.subject = ExplanationSubject::Route { address }.to_string();
 
+        let subject = ProblemSubject::from_route(&route.domain, &route.path);
+        if self.state.monitoring().failing_entrances.contains_key(&subject.to_string()) {
+            explanation.state = format!("failing, although its service is {}", explanation.state);
+        }
+
         let target = match &route.options.redirect_to {
+            _ if self.state.is_closed_to_clients(name) => {
+                explanation.state = "in maintenance".to_owned();
+                "shows the maintenance page".to_owned()
+            }
             Some(redirect) => format!("redirects it to {}", redirect.url),
             None => format!("forwards it to port {} of {name}/{}", route.port, route.service),
         };
         explanation.placement.insert(0, format!("every node {target}"));
+
+        if self.state.maintenance(name).is_some() {
+            let end = OperatorAction::EndMaintenance { deployment: name.clone() };
+            explanation.next.push(Remedy::new(end, "lets clients in again").to_string());
+        }
 
         if let Some(row) = summary::certificate(self.state, &route.domain) {
             if let Some(reason) = row.reason {
@@ -173,8 +188,11 @@ impl DeploymentExplainer<'_> {
         match replica.state {
             ReplicaState::Failed => Some(format!(
                 "{id} is retried only as its restart policy allows; \
-                 `jaco restart {}/{}` tries it now",
-                id.deployment, id.service
+                 `{}` tries it now",
+                OperatorAction::Restart {
+                    deployment: id.deployment.clone(),
+                    service: Some(id.service.clone())
+                }
             )),
             ReplicaState::Degraded => Some(format!(
                 "{id} gets no traffic until it runs and is healthy; it has had {}",

@@ -1,14 +1,17 @@
-//! Explains deployments, services, replicas, routes and volumes in sentences.
+//! Explains deployments, services, replicas, routes, volumes and nodes in sentences.
 
 mod deployment;
+mod node;
 mod volume;
 
 use std::fmt::Display;
 
-use jaco_model::model::{DeploymentName, Explanation, ExplanationSubject, Timestamp, units};
+use jaco_model::model::{
+    ClusterProblem, DeploymentName, Explanation, ExplanationSubject, ProblemSubject, ServiceName,
+    Timestamp, units,
+};
 
-use self::{deployment::DeploymentExplainer, volume::explain_volume};
-use super::problems::{Symptom, find_symptoms, fold_symptoms};
+use self::{deployment::DeploymentExplainer, node::explain_node, volume::explain_volume};
 use crate::{state::State, summary};
 
 /// The number of events that an explanation lists, and of the reasons why its replicas wait.
@@ -16,14 +19,15 @@ const MAX_LINES: usize = 8;
 
 /// Explains everything that has this name and belongs to a visible deployment.
 ///
-/// A route may be given as a URL.
+/// A route may be given as a URL. Each explanation ends with the remedies of the `problems` that
+/// concern its subject.
 pub fn explain(
     state: &State,
     name: &str,
+    problems: &[ClusterProblem],
     now: Timestamp,
     is_visible: impl Fn(&DeploymentName) -> bool,
 ) -> Vec<Explanation> {
-    let problems = fold_symptoms(find_symptoms(state, now), &is_visible);
     let mut all = Vec::new();
 
     for deployment in summary::deployments(state) {
@@ -32,10 +36,7 @@ pub fn explain(
         }
 
         let explainer = DeploymentExplainer { state, deployment: &deployment, now };
-        for mut explanation in explainer.explain_matches(name) {
-            explanation.next.extend(list_advice(&problems, &deployment.name));
-            all.push(explanation);
-        }
+        all.extend(explainer.explain_matches(name));
     }
 
     // Volumes are listed apart from deployments, because they may outlive them.
@@ -45,17 +46,57 @@ pub fn explain(
         }
     }
 
+    let node = state.nodes().find(|node| node.name == name);
+    all.extend(node.map(|node| explain_node(state, node, now, &is_visible)));
+
+    for explanation in &mut all {
+        let Some(subject) = explanation.about() else { continue };
+        for problem in problems.iter().filter(|problem| is_about(problem, &subject)) {
+            explanation.next.extend(list_advice(problem));
+        }
+    }
     all
 }
 
-/// Lists the commands to run for the problems that affect a deployment.
-fn list_advice(problems: &[Symptom], deployment: &DeploymentName) -> Vec<String> {
-    problems
-        .iter()
-        .map(|symptom| &symptom.problem)
-        .filter(|problem| problem.deployments.contains(deployment))
-        .map(|problem| format!("{}: run `{}`", problem.title, problem.command))
-        .collect()
+/// Returns whether a problem, or one of its effects, concerns what is explained.
+fn is_about(problem: &ClusterProblem, subject: &ExplanationSubject) -> bool {
+    use ProblemSubject as Subject;
+
+    let of_service = |deployment: &DeploymentName, service: &ServiceName| {
+        vec![
+            Subject::Service { deployment: deployment.clone(), service: service.clone() },
+            Subject::Schedule { deployment: deployment.clone(), service: service.clone() },
+        ]
+    };
+    let subjects = match subject {
+        ExplanationSubject::Deployment(name) => return problem.deployments.contains(name),
+        ExplanationSubject::Service { deployment, service } => of_service(deployment, service),
+        ExplanationSubject::Replica(id) => of_service(&id.deployment, &id.service),
+        ExplanationSubject::Route { address } => {
+            let (domain, path) = address.split_at(address.find('/').unwrap_or(address.len()));
+            vec![
+                Subject::from_route(domain, path),
+                Subject::Certificate { domain: domain.to_owned() },
+            ]
+        }
+        ExplanationSubject::Volume(id) => vec![Subject::Volume(id.clone())],
+        ExplanationSubject::Node(node) => {
+            [Subject::Node, Subject::Disk, Subject::Clock, Subject::Drain]
+                .map(|of| of(node.clone()))
+                .into()
+        }
+        _ => Vec::new(),
+    };
+    subjects.iter().any(|subject| problem.concerns(subject))
+}
+
+fn list_advice(problem: &ClusterProblem) -> Vec<String> {
+    if problem.recovered_at.is_some() {
+        return Vec::new();
+    }
+    let first = format!("{}: run `{}`", problem.title, problem.command);
+    let others = problem.remedies.iter().skip(1).map(ToString::to_string);
+    std::iter::once(first).chain(others).collect()
 }
 
 fn begin_explanation(subject: &ExplanationSubject, state: String) -> Explanation {

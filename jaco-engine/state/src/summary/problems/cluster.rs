@@ -1,9 +1,9 @@
-//! Finds the problems of nodes, certificates and notification targets.
+//! Finds the problems of certificates and notification targets.
 
 use std::time::Duration;
 
 use jaco_model::model::{
-    CertificatePhase, CertificateSummary, Node, NodeCondition, ProblemKind, ProblemSubject,
+    CertificatePhase, CertificateSummary, OperatorAction, ProblemKind, ProblemSubject,
     ServedCertificate, Timestamp,
 };
 
@@ -12,63 +12,6 @@ use crate::{state::State, summary};
 
 /// A certificate is about to expire within this time, or within a sixth of a shorter life.
 const EXPIRY_WARNING: Duration = Duration::from_hours(14 * 24);
-
-/// Returns the subject of a node's problem if the node cannot run replicas.
-pub(super) fn identify_outage(node: &Node) -> Option<ProblemSubject> {
-    match node.condition {
-        NodeCondition::Ready | NodeCondition::Joining => None,
-        _ => Some(ProblemSubject::Node(node.name.clone())),
-    }
-}
-
-pub(super) fn check_nodes(state: &State) -> Vec<Symptom> {
-    let mut found = Vec::new();
-    for node in state.nodes() {
-        found.extend(check_outage(state, node));
-        found.extend(check_disk(state, node));
-    }
-    found
-}
-
-fn check_outage(state: &State, node: &Node) -> Option<Symptom> {
-    const NO_RESPONSE: &str = "it does not respond; check the host, its network and jacod";
-
-    let subject = identify_outage(node)?;
-
-    // An empty, drained node is down for maintenance.
-    if node.is_being_emptied() && state.load(node.id) == 0 {
-        return None;
-    }
-
-    let name = &node.name;
-    let describe =
-        |title| Symptom::new(ProblemKind::NodeDown, subject, title, node.condition_since);
-    let symptom = if node.condition == NodeCondition::Down {
-        describe(format!("{name} is down"))
-            .with_advice(NO_RESPONSE, format!("jaco node inspect {name}"))
-    } else {
-        let cause = node.reason.as_deref().unwrap_or(NO_RESPONSE);
-        describe(format!("{name} cannot run containers"))
-            .with_advice(cause, format!("jaco doctor --node {name}"))
-    };
-    Some(symptom.critical_if(true))
-}
-
-/// Reports a disk that is filling as a warning, and a full disk as critical.
-fn check_disk(state: &State, node: &Node) -> Option<Symptom> {
-    let filling = state.monitoring().filling_disks.get(&node.id);
-    let why_full = node.reason.as_ref().filter(|_| node.is_ready_without_space());
-
-    let cause = why_full.or(filling.map(|(_, cause)| cause))?;
-    let since = filling.map_or(node.condition_since, |(since, _)| *since);
-
-    let subject = ProblemSubject::Disk(node.name.clone());
-    let title = format!("{} is running out of disk space", node.name);
-    let symptom = Symptom::new(ProblemKind::DiskFilling, subject, title, since)
-        .with_advice(cause, "jaco image prune")
-        .critical_if(why_full.is_some());
-    Some(symptom)
-}
 
 pub(super) fn check_certificates(state: &State, now: Timestamp) -> Vec<Symptom> {
     let certificates = summary::certificates(state);
@@ -108,11 +51,11 @@ fn check_certificate(
     let symptom = match row.phase {
         CertificatePhase::Imported | CertificatePhase::Missing => symptom.with_advice(
             reason.unwrap_or("imported certificates are not renewed"),
-            format!("jaco cert import '{domain}' --cert FILE --key FILE"),
+            OperatorAction::ImportCertificate { domain: domain.to_owned() },
         ),
         _ => symptom.with_advice(
             reason.unwrap_or("it has not been renewed"),
-            format!("jaco cert renew '{domain}'"),
+            OperatorAction::RenewCertificate { domain: domain.to_owned() },
         ),
     };
     Some(symptom.affecting(&row.deployments))
@@ -132,8 +75,10 @@ pub(super) fn check_targets(state: &State) -> Vec<Symptom> {
 
         let subject = ProblemSubject::NotificationTarget { name: name.clone() };
         let title = format!("Notifications do not reach {name}");
-        let symptom = Symptom::new(ProblemKind::Notification, subject, title, since)
-            .with_advice("the last delivery has failed", format!("jaco notify test {name}"));
+        let symptom = Symptom::new(ProblemKind::Notification, subject, title, since).with_advice(
+            "the last delivery has failed",
+            OperatorAction::TestNotification { target: name.clone() },
+        );
         found.push(symptom);
     }
     found

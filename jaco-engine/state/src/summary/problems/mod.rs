@@ -1,33 +1,54 @@
-//! Finds what is wrong with a cluster. Planned work, such as a rollout or a drain, is no problem.
+//! Finds what is wrong with a cluster.
+//!
+//! [`find_symptoms`] lists what the state shows now. [`consult_records`] adds what the records of
+//! open problems know, and [`fold_symptoms`] groups effects under their causes. The
+//! [`ProblemTracker`] keeps the records. Planned work may explain a symptom, but does not hide it.
 
+mod clocks;
 mod cluster;
-mod hold;
+mod entrances;
+mod nodes;
+mod records;
 mod replicas;
+mod rollouts;
+mod schedules;
 mod services;
+#[cfg(test)]
+mod tests;
+mod tracker;
 mod volumes;
 
-use std::collections::BTreeSet;
+use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
-pub use hold::ProblemHold;
+pub use clocks::ClockHistory;
 use jaco_model::model::{
-    ClusterProblem, DeploymentName, ProblemKind, ProblemSubject, Replica, Sealed, Timestamp,
+    ClusterProblem, DeploymentName, ProblemKind, ProblemSubject, Remedy, Replica, Sealed,
+    Timestamp, is_deceptive,
 };
+pub use records::{consult_records, list_ended};
+pub use tracker::ProblemTracker;
 
 use crate::state::State;
 
 /// The number of effects that a problem lists before it only counts the others.
 const MAX_EFFECTS: usize = 10;
+/// The number of remedies that a problem lists.
+const MAX_REMEDIES: usize = 6;
 
 /// A problem that may be an effect of another.
 #[derive(Debug, Clone)]
 pub struct Symptom {
-    /// The problem.
+    /// The problem. Its remedies have not been checked yet.
     pub problem: ClusterProblem,
     /// The last output of the container that has failed.
     pub output: Option<Sealed>,
     subject: ProblemSubject,
     /// The subject of the problem from which it follows. That problem follows from no other.
     origin: Option<ProblemSubject>,
+    /// The time for which it must last to be a problem, because ordinary work looks the same.
+    grace: Duration,
+    /// True if it is listed, but sends no message.
+    is_quiet: bool,
 }
 
 impl Symptom {
@@ -44,15 +65,40 @@ impl Symptom {
         problem.id = subject.to_string();
         problem.title = title;
         problem.since = since;
-
-        Self { problem, output: None, subject, origin: None }
+        Self::from_problem(problem, subject)
     }
 
-    /// Adds its cause, and the command to run next.
+    fn from_problem(problem: ClusterProblem, subject: ProblemSubject) -> Self {
+        Self {
+            problem,
+            output: None,
+            subject,
+            origin: None,
+            grace: Duration::ZERO,
+            is_quiet: false,
+        }
+    }
+
+    /// Adds its cause, and the first remedy.
     #[must_use]
-    pub fn with_advice(mut self, cause: impl ToString, command: impl ToString) -> Self {
-        self.problem.cause = cause.to_string();
-        self.problem.command = command.to_string();
+    pub fn with_advice(mut self, cause: impl ToString, remedy: impl Into<Remedy>) -> Self {
+        // A cause may quote a container.
+        self.problem.cause = cause.to_string().replace(is_deceptive, " ");
+        self.with_remedies([remedy.into()])
+    }
+
+    /// Adds further remedies.
+    #[must_use]
+    pub fn with_remedies(mut self, remedies: impl IntoIterator<Item = Remedy>) -> Self {
+        for remedy in remedies {
+            if self.problem.remedies.iter().all(|known| known.action != remedy.action) {
+                self.problem.remedies.push(remedy);
+            }
+        }
+        self.problem.remedies.truncate(MAX_REMEDIES);
+
+        let first = self.problem.remedies.first();
+        self.problem.command = first.map(|remedy| remedy.command.clone()).unwrap_or_default();
         self
     }
 
@@ -73,8 +119,22 @@ impl Symptom {
         Self { origin, ..self }
     }
 
+    fn with_grace(self, grace: Duration) -> Self {
+        Self { grace, ..self }
+    }
+
     fn with_output(self, replica: Option<&Replica>) -> Self {
         Self { output: replica.and_then(|replica| replica.log_tail.clone()), ..self }
+    }
+
+    /// Returns whether its subject has not recovered.
+    fn is_failing(&self) -> bool {
+        self.problem.recovered_at.is_none()
+    }
+
+    /// Returns whether it makes its subject unavailable now.
+    fn is_outage(&self) -> bool {
+        self.problem.is_critical && self.is_failing()
     }
 
     /// Returns the subject that an effect of this symptom must name as its origin.
@@ -83,14 +143,19 @@ impl Symptom {
     }
 
     /// Adds the symptoms that follow from this one to its problem.
-    fn absorb_effects(&mut self, effects: &[Symptom]) {
+    fn absorb_effects(mut self, effects: &[Symptom]) -> Self {
+        let mut recoveries = Vec::new();
         let problem = &mut self.problem;
-        for effect in effects {
-            if effect.origin.as_ref() == Some(&self.subject) {
-                problem.is_critical |= effect.problem.is_critical;
-                problem.deployments.extend(effect.problem.deployments.iter().cloned());
-                problem.effects.push(effect.problem.title.clone());
-            }
+        for effect in effects.iter().filter(|effect| effect.origin.as_ref() == Some(&self.subject))
+        {
+            problem.is_critical |= effect.problem.is_critical;
+            problem.deployments.extend(effect.problem.deployments.iter().cloned());
+            problem.effects.push(effect.problem.title.clone());
+            problem.effect_ids.insert(effect.problem.id.clone());
+
+            let remedies = effect.problem.remedies.iter();
+            recoveries
+                .extend(remedies.filter(|remedy| nodes::is_recovery(&remedy.action)).cloned());
         }
 
         // "and 1 more" would take the same room as the effect itself.
@@ -99,14 +164,18 @@ impl Symptom {
             problem.effects.truncate(MAX_EFFECTS);
             problem.effects.push(format!("and {surplus} more"));
         }
+
+        self.with_remedies(recoveries)
     }
 }
 
-/// Lists everything that is wrong, including the effects of other problems.
+/// Lists everything that looks wrong, including the effects of other problems.
 #[must_use]
 pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
-    let mut all = cluster::check_nodes(state);
-    all.extend(services::check_deployments(state, now));
+    let of_deployments = services::check_deployments(state, now);
+    let mut all = nodes::check_nodes(state, &of_deployments, now);
+    all.extend(of_deployments);
+    all.extend(clocks::check_clocks(state, now));
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
     all.extend(volumes::check_volumes(state, now));
@@ -117,6 +186,14 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
         let mut affected = symptom.problem.deployments.iter().peekable();
         affected.peek().is_none() || affected.any(|name| !state.is_drill(name))
     });
+
+    // Nobody depends on a preview, so its problems are never critical.
+    for Symptom { problem, .. } in &mut all {
+        let is_preview = |name| state.preview(name).is_some();
+        problem.is_preview =
+            !problem.deployments.is_empty() && problem.deployments.iter().all(is_preview);
+        problem.is_critical &= !problem.is_preview;
+    }
     all
 }
 
@@ -133,20 +210,25 @@ pub fn fold_symptoms(
         concerns_cluster || !problem.deployments.is_empty()
     });
 
-    // Critical effects come first, so that a shortened list keeps them.
-    all.sort_by_key(|symptom| !symptom.problem.is_critical);
+    // An effect that has recovered needs nobody's attention.
+    all.retain(|symptom| symptom.is_failing() || symptom.origin.is_none());
 
-    // An effect whose origin is hidden or over counts as a cause.
-    let subjects: BTreeSet<_> = all.iter().map(|symptom| symptom.subject.clone()).collect();
+    // Urgent effects come first, so that a shortened list keeps them.
+    let urgency = |symptom: &Symptom| {
+        let problem = &symptom.problem;
+        Reverse((symptom.is_failing(), !problem.is_preview, problem.is_critical))
+    };
+    all.sort_by_key(urgency);
+
+    // An effect whose origin is hidden or has recovered counts as a cause.
+    let failing = all.iter().filter(|symptom| symptom.is_failing());
+    let subjects: BTreeSet<_> = failing.map(|symptom| symptom.subject.clone()).collect();
     let is_effect =
         |symptom: &Symptom| symptom.origin.as_ref().is_some_and(|origin| subjects.contains(origin));
-    let (effects, mut causes): (Vec<_>, Vec<_>) = all.into_iter().partition(is_effect);
-
-    for cause in &mut causes {
-        cause.absorb_effects(&effects);
-    }
+    let (effects, causes): (Vec<_>, Vec<_>) = all.into_iter().partition(is_effect);
 
     // An effect may have made its cause critical.
-    causes.sort_by_key(|symptom| !symptom.problem.is_critical);
+    let mut causes: Vec<_> = causes.into_iter().map(|own| own.absorb_effects(&effects)).collect();
+    causes.sort_by_key(urgency);
     causes
 }

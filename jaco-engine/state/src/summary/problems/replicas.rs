@@ -15,10 +15,12 @@ use crate::{
 const MIN_CRASHES: u32 = 3;
 const CRASH_INTERVAL: Duration = Duration::from_mins(5);
 /// The time that a replica may take to start.
-const START_GRACE: Duration = Duration::from_mins(5);
+pub(super) const START_GRACE: Duration = Duration::from_mins(5);
+/// The time for which a replica must run after its last crash to count as recovered.
+const RECOVERY_TIME: Duration = Duration::from_secs(15);
 
 /// The way in which a service fails.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ServiceFault {
     Unplaced,
     NodeLost,
@@ -29,12 +31,16 @@ pub(super) enum ServiceFault {
     Unhealthy,
     CrashLoop,
     Crashed,
+    /// It has no healthy replica, although nothing has failed.
+    Down,
 }
 
 impl ServiceFault {
     pub(super) fn kind(self) -> ProblemKind {
         match self {
-            Self::Unplaced | Self::NodeLost | Self::CannotStart => ProblemKind::ServiceBlocked,
+            Self::Unplaced | Self::NodeLost | Self::CannotStart | Self::Down => {
+                ProblemKind::ServiceBlocked
+            }
             Self::JobFailed | Self::LastRunFailed => ProblemKind::RunFailed,
             Self::Failed | Self::Unhealthy | Self::CrashLoop | Self::Crashed => {
                 ProblemKind::CrashLoop
@@ -53,6 +59,7 @@ impl ServiceFault {
             Self::Unhealthy => "is unhealthy",
             Self::CrashLoop => "keeps crashing",
             Self::Crashed => "has crashed",
+            Self::Down => "has no healthy replica",
         }
     }
 }
@@ -62,6 +69,14 @@ pub(super) struct ServiceDiagnosis {
     pub(super) fault: ServiceFault,
     pub(super) since: Timestamp,
     pub(super) cause: String,
+    /// The time since which a replica in a crash loop has kept running.
+    pub(super) recovered_at: Option<Timestamp>,
+}
+
+impl ServiceDiagnosis {
+    pub(super) fn new(fault: ServiceFault, since: Timestamp, cause: String) -> Self {
+        Self { fault, since, cause, recovered_at: None }
+    }
 }
 
 /// The latest series of failures of a container.
@@ -75,7 +90,9 @@ struct CrashSeries {
 
 impl CrashSeries {
     fn is_loop(&self, now: Timestamp) -> bool {
-        self.count >= MIN_CRASHES && now.since(self.last) < CRASH_INTERVAL
+        // A clock that was ahead has dated crashes in the future.
+        let distance = now.since(self.last).max(self.last.since(now));
+        self.count >= MIN_CRASHES && distance < CRASH_INTERVAL
     }
 }
 
@@ -108,13 +125,8 @@ impl<'a> ReplicaCheck<'a> {
         Self { state, crashes, now }
     }
 
-    /// Returns what is wrong with a replica of a deployment that was last applied at `applied_at`.
-    pub(super) fn diagnose(
-        &self,
-        replica: &Replica,
-        deployment: &Deployment,
-        applied_at: Timestamp,
-    ) -> Option<ServiceDiagnosis> {
+    /// Returns what is wrong with a replica.
+    pub(super) fn diagnose(&self, replica: &Replica) -> Option<ServiceDiagnosis> {
         let state = self.state;
         let node = state.node(replica.node)?;
         let crashes = self.crashes.get(&(&replica.id, replica.generation));
@@ -122,7 +134,7 @@ impl<'a> ReplicaCheck<'a> {
 
         // A replica in a crash loop runs for a moment between its crashes.
         let is_healthy = replica.is_running() && crash_loop.is_none();
-        if node.condition.holds_replicas() && (is_healthy || self.is_planned(replica, deployment)) {
+        if node.condition.holds_replicas() && is_healthy {
             return None;
         }
 
@@ -152,7 +164,7 @@ impl<'a> ReplicaCheck<'a> {
 
         let since = match fault {
             ServiceFault::NodeLost => node.condition_since,
-            ServiceFault::CannotStart => replica.created_at.max(applied_at),
+            ServiceFault::CannotStart => status.since,
             _ => crashes.map_or(status.since, |series| series.first),
         };
 
@@ -163,12 +175,25 @@ impl<'a> ReplicaCheck<'a> {
         };
         let cause = last_crash.or(status.reason.map(|reason| reason.message)).unwrap_or_default();
 
-        Some(ServiceDiagnosis { fault, since, cause })
+        let running_since = replica.running_since.filter(|_| replica.is_running());
+        let has_recovered = |since: &Timestamp| {
+            fault == ServiceFault::CrashLoop && self.now.since(*since) >= RECOVERY_TIME
+        };
+        Some(ServiceDiagnosis {
+            fault,
+            since,
+            cause,
+            recovered_at: running_since.filter(has_recovered),
+        })
     }
 
-    /// Returns whether a rollout or a transfer holds the replica. They report their own failures.
-    fn is_planned(&self, replica: &Replica, deployment: &Deployment) -> bool {
-        let is_rolled_out = is_rolling_out(deployment) && replica.revision == deployment.revision;
-        is_rolled_out || self.state.holding_transfer(replica).is_some()
+    /// Returns whether a running rollout has created the replica, or a transfer holds it. They
+    /// report their own failures.
+    pub(super) fn is_planned(&self, replica: &Replica, deployment: &Deployment) -> bool {
+        let rollout = deployment.rollout.as_ref().filter(|_| is_rolling_out(deployment));
+        let is_on_trial = rollout.is_some_and(|rollout| replica.created_at >= rollout.started_at);
+        let is_available =
+            self.state.node(replica.node).is_some_and(|node| node.condition.holds_replicas());
+        is_available && (is_on_trial || self.state.holding_transfer(replica).is_some())
     }
 }

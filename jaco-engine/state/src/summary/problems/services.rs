@@ -1,65 +1,69 @@
-//! Finds the problems of rollouts, services and routes.
+//! Finds the problems of deployments, and among them those of services.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{
-    Deployment, DeploymentPhase, DeploymentStatus, Intent, ProblemKind, ProblemSubject, Replica,
-    RevisionOrigin, Rollout, RolloutPhase, ServiceName, ServiceStatus, Timestamp,
+    Deployment, DeploymentPhase, DeploymentStatus, Feature, Intent, Mode, Node, OperatorAction,
+    ProblemKind, ProblemSubject, Remedy, Replica, ServiceName, ServiceStatus, Timestamp,
 };
 
 use super::{
     Symptom,
-    cluster::identify_outage,
-    replicas::{ReplicaCheck, ServiceDiagnosis, ServiceFault},
+    nodes::identify_outage,
+    replicas::{ReplicaCheck, START_GRACE, ServiceDiagnosis, ServiceFault},
 };
 use crate::{
     state::State,
-    summary::{self, cron::last_failure, listeners::why_closed},
+    summary::{self, protection::list_recoveries},
 };
 
-/// The time for which a rollout that was rolled back stays a problem.
-const ROLLBACK_NOTICE: Duration = Duration::from_hours(24);
 /// The time by which a service may fail before the outage that has caused it is noticed.
 const DETECTION_DELAY: Duration = Duration::from_secs(10);
+/// The time for which planned work may leave a service without a healthy replica.
+const OUTAGE_GRACE: Duration = Duration::from_secs(45);
 
-type ServiceSymptoms<'a> = BTreeMap<&'a ServiceName, Symptom>;
+pub(super) type ServiceSymptoms<'a> = BTreeMap<&'a ServiceName, Symptom>;
 
-struct DeploymentCheck<'a> {
-    state: &'a State,
-    row: &'a Deployment,
+/// Examines one running deployment.
+pub(super) struct DeploymentCheck<'a> {
+    pub(super) state: &'a State,
+    pub(super) row: &'a Deployment,
     replicas: &'a ReplicaCheck<'a>,
     applied_at: Timestamp,
-    now: Timestamp,
+    pub(super) now: Timestamp,
 }
 
 pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
     let replicas = ReplicaCheck::new(state, now);
+    let entrances = state.list_served_entrances();
 
     let mut found = Vec::new();
     for row in state.deployments().filter(|row| row.phase == DeploymentPhase::Running) {
         let revision = state.active_revision(&row.name);
         let applied_at = revision.map_or(row.created_at, |revision| revision.at);
-        found.extend(DeploymentCheck { state, row, replicas: &replicas, applied_at, now }.run());
+        let check = DeploymentCheck { state, row, replicas: &replicas, applied_at, now };
+
+        let status = summary::deployment::status(state, row);
+        let services = check.check_services(&status);
+
+        found.extend(check.check_rollout());
+        for (subject, entrance) in entrances.iter().filter(|(_, own)| *own.deployment == row.name) {
+            found.extend(check.check_entrance(subject, entrance, &services));
+        }
+        found.extend(check.check_ports());
+        found.extend(check.check_maintenance());
+        found.extend(check.check_stored_settings());
+        found.extend(status.services.iter().filter_map(|service| check.check_schedule(service)));
+        found.extend(services.into_values());
     }
     found
 }
 
-fn has_failed(rollout: &Rollout) -> bool {
-    matches!(rollout.phase, RolloutPhase::Paused | RolloutPhase::Failed)
-}
-
 impl DeploymentCheck<'_> {
-    fn run(&self) -> Vec<Symptom> {
-        let status = summary::deployment::status(self.state, self.row);
-        let services = self.check_services(&status);
-
-        let mut found = Vec::new();
-        found.extend(self.check_rollout());
-        found.extend(self.check_routes(&status, &services));
-        found.extend(self.check_ports());
-        found.extend(self.check_stored_settings());
-        found.extend(services.into_values());
-        found
+    /// Returns the beginning of a problem that the state does not date. Its record keeps the time at
+    /// which it was first seen. Without records, the last apply has to stand in.
+    pub(super) fn first_sight(&self) -> Timestamp {
+        if self.state.supports(Feature::ProblemRecords) { self.now } else { self.applied_at }
     }
 
     /// Returns a symptom for each service that fails, with the origin of its failure.
@@ -91,7 +95,7 @@ impl DeploymentCheck<'_> {
         // explains the later failures of the others.
         let latest = deepest.problem.since.after(DETECTION_DELAY);
         let earlier_outage = all.values().find(|other| {
-            other.origin.is_some() && other.problem.is_critical && other.problem.since <= latest
+            other.origin.is_some() && other.is_outage() && other.problem.since <= latest
         });
         earlier_outage.unwrap_or(deepest).root()
     }
@@ -102,7 +106,7 @@ impl DeploymentCheck<'_> {
         mut name: &'a ServiceName,
         all: &ServiceSymptoms<'_>,
     ) -> &'a ServiceName {
-        let is_down = |name: &ServiceName| all.get(name).is_some_and(|s| s.problem.is_critical);
+        let is_down = |name: &ServiceName| all.get(name).is_some_and(Symptom::is_outage);
 
         // The limit ends a cycle.
         for _ in 0..all.len() {
@@ -112,49 +116,6 @@ impl DeploymentCheck<'_> {
             name = next;
         }
         name
-    }
-
-    /// Reports the routes whose services are down, as effects of those services' problems.
-    fn check_routes(
-        &self,
-        status: &DeploymentStatus,
-        services: &ServiceSymptoms<'_>,
-    ) -> Vec<Symptom> {
-        // Neither a maintenance page nor a redirect needs a replica.
-        if self.state.maintenance(&self.row.name).is_some() {
-            return Vec::new();
-        }
-        let routes = status.routes.iter().filter(|route| route.options.redirect_to.is_none());
-
-        let mut found = Vec::new();
-        for route in routes {
-            let cause = services.get(&route.service).filter(|cause| cause.problem.is_critical);
-            let Some(cause) = cause else { continue };
-
-            let address = format!("{}{}", route.domain, route.path.trim_end_matches('/'));
-            let title = format!("{address} has no healthy replica");
-            let subject = ProblemSubject::Route { address };
-            let symptom = Symptom::new(ProblemKind::RouteDown, subject, title, cause.problem.since)
-                .with_advice(&cause.problem.title, &cause.problem.command)
-                .with_origin(Some(cause.root()))
-                .affecting([&self.row.name])
-                .critical_if(true);
-            found.push(symptom);
-        }
-        found
-    }
-
-    fn check_ports(&self) -> Option<Symptom> {
-        let name = &self.row.name;
-        let cause = why_closed(self.state, self.row)?;
-
-        let subject = ProblemSubject::Ports(name.clone());
-        let title = format!("A port of {name} is closed");
-        let symptom = Symptom::new(ProblemKind::RouteDown, subject, title, self.applied_at)
-            .with_advice(cause, "jaco doctor")
-            .affecting([name])
-            .critical_if(true);
-        Some(symptom)
     }
 
     /// Reports the settings that have no effect because they cannot be read. One may have asked for backups.
@@ -173,152 +134,194 @@ impl DeploymentCheck<'_> {
         let subject = ProblemSubject::StoredSettings(name.clone());
         let title = format!("A stored setting of {name} cannot be read");
         let symptom = Symptom::new(ProblemKind::Other, subject, title, self.applied_at)
-            .with_advice(causes.join("; "), "jaco apply")
+            .with_advice(causes.join("; "), OperatorAction::Explain { name: name.to_string() })
+            .with_remedies(self.suggest_apply("stores it again"))
             .affecting([name]);
         Some(symptom)
     }
 
-    fn check_rollout(&self) -> Option<Symptom> {
-        let name = &self.row.name;
-        let rollout =
-            self.row.rollout.as_ref().filter(|rollout| rollout.to == self.row.revision)?;
-        let cause = rollout.reason.as_ref()?;
-        let origin = self.state.active_revision(name)?.origin;
-
-        let describe = |revision: u64, verdict: &str, command: String| {
-            let subject = ProblemSubject::Rollout(name.clone());
-            let title = format!("Revision {revision} of {name} {verdict}");
-            Symptom::new(ProblemKind::RolloutFailed, subject, title, self.applied_at)
-                .with_advice(cause, command)
-                .with_output(self.find_replica_with_output(revision))
-                .affecting([name])
-        };
-
-        if has_failed(rollout) {
-            return Some(describe(rollout.to, "has failed", format!("jaco rollback {name}")));
-        }
-
-        // An automatic rollback is a rollout away from the revision that has failed.
-        let is_recent = self.now.since(self.applied_at) < ROLLBACK_NOTICE;
-        if matches!(origin, RevisionOrigin::AutoRollback(_)) && is_recent {
-            let command = format!("jaco logs {name} --since 1d");
-            return Some(describe(rollout.from, "was rolled back", command));
-        }
-
-        None
-    }
-
-    /// Finds a replica of a revision whose last output is known, even if it has been removed.
-    fn find_replica_with_output(&self, revision: u64) -> Option<&Replica> {
-        let name = &self.row.name;
-        let replicas = self.state.failed_replicas_of(name).chain(self.state.replicas_of(name));
-        replicas
-            .map(|replica| &**replica)
-            .find(|replica| replica.revision == revision && replica.log_tail.is_some())
-    }
-
     fn check_service(&self, service: &ServiceStatus) -> Option<Symptom> {
+        // Planned work does not hide a problem that has begun before it.
+        let id = self.identify(service).to_string();
+        let recorded = self.state.monitoring().find_open(&id);
+        let is_known = recorded.is_some_and(|own| own.recovered_at.or(own.ended_at).is_none());
+
+        let of_replicas = self.check_replicas(service, is_known);
+        let is_failing = of_replicas.as_ref().is_some_and(Symptom::is_failing);
         self.check_last_run(service)
-            .or_else(|| self.check_replicas(service))
-            .or_else(|| self.check_placement(service))
+            .or_else(|| if is_failing { None } else { self.check_placement(service, is_known) })
+            .or(of_replicas)
+            .or_else(|| self.check_availability(service))
     }
 
-    fn check_last_run(&self, service: &ServiceStatus) -> Option<Symptom> {
-        let run = last_failure(service.cron.as_ref()?)?;
-        let replica = run.replica.as_ref().and_then(|id| self.state.replica(id));
-
-        let diagnosis = ServiceDiagnosis {
-            fault: ServiceFault::LastRunFailed,
-            since: run.ended_at.unwrap_or(run.tick),
-            cause: run.reason.clone().unwrap_or_default(),
-        };
-        Some(self.describe(service, diagnosis).with_output(replica.map(|replica| &**replica)))
-    }
-
-    fn check_replicas(&self, service: &ServiceStatus) -> Option<Symptom> {
-        let mut symptoms = Vec::new();
-        for replica in self.state.replicas_of_service(&self.row.name, &service.name) {
+    fn list_wanted<'a>(&'a self, service: &'a ServiceStatus) -> impl Iterator<Item = &'a Replica> {
+        let replicas = self.state.replicas_of_service(&self.row.name, &service.name);
+        replicas.map(|replica| &**replica).filter(|replica| {
             let is_ended_run = replica.tick.is_some() && replica.has_ended();
-            if replica.intent != Intent::Run || replica.is_completed() || is_ended_run {
+            replica.intent == Intent::Run && !replica.is_completed() && !is_ended_run
+        })
+    }
+
+    fn check_replicas(&self, service: &ServiceStatus, is_known: bool) -> Option<Symptom> {
+        let mut symptoms = Vec::new();
+        for replica in self.list_wanted(service) {
+            if !is_known && self.replicas.is_planned(replica, self.row) {
                 continue;
             }
-
-            if let Some(diagnosis) = self.replicas.diagnose(replica, self.row, self.applied_at) {
-                let symptom = self
-                    .describe(service, diagnosis)
-                    .with_origin(self.find_origin(replica))
-                    .with_output(Some(replica));
-                symptoms.push(symptom);
+            if let Some(diagnosis) = self.replicas.diagnose(replica) {
+                let symptom = self.describe(service, diagnosis, Some(replica));
+                symptoms.push(symptom.with_origin(self.find_origin(replica)));
             }
         }
 
-        // One replica stands for the service: preferably one that no other problem explains, and
-        // then one that has output.
-        symptoms
-            .into_iter()
-            .min_by_key(|symptom| (symptom.origin.is_some(), symptom.output.is_none()))
+        // One replica stands for the service: preferably one that still fails, then one that no
+        // other problem explains, and then one that has output.
+        symptoms.into_iter().min_by_key(|symptom| {
+            (!symptom.is_failing(), symptom.origin.is_some(), symptom.output.is_none())
+        })
     }
 
-    /// Returns the outage of its node or the failed rollout that explains a replica's failure.
+    /// Returns the problem of its node, or the failed rollout, that explains a replica's failure.
     fn find_origin(&self, replica: &Replica) -> Option<ProblemSubject> {
-        if let Some(outage) = self.state.node(replica.node).and_then(|node| identify_outage(node)) {
-            return Some(outage);
-        }
-
-        let rollout = self.row.rollout.as_ref()?;
-        if rollout.to == replica.revision && has_failed(rollout) {
-            return Some(ProblemSubject::Rollout(self.row.name.clone()));
-        }
-
-        None
+        let node = self.state.node(replica.node)?;
+        let full_disk =
+            node.is_ready_without_space().then(|| ProblemSubject::Disk(node.name.clone()));
+        identify_outage(node).or_else(|| self.find_failed_rollout(replica)).or(full_disk)
     }
 
-    fn check_placement(&self, service: &ServiceStatus) -> Option<Symptom> {
+    fn check_placement(&self, service: &ServiceStatus, is_known: bool) -> Option<Symptom> {
         let cause = self.row.unplaced.get(&service.name)?;
         if service.running >= service.desired {
             return None;
         }
 
         // A drain may leave too few nodes, which is planned as long as the service still runs.
-        if service.running > 0 && self.state.nodes().any(|node| node.is_being_emptied()) {
+        let drained = self.find_drained_node(service);
+        if service.running > 0 && drained.is_some() && !is_known {
             return None;
         }
 
         // A node that was already down when the deployment was applied did not cause this.
-        let origin = self
-            .state
-            .nodes()
-            .filter(|node| node.condition_since >= self.applied_at)
-            .find_map(|node| identify_outage(node));
-
-        let diagnosis = ServiceDiagnosis {
-            fault: ServiceFault::Unplaced,
-            since: self.applied_at,
-            cause: cause.clone(),
+        let mut changed = self.state.nodes().filter(|node| node.condition_since >= self.applied_at);
+        let origin = match drained {
+            Some(node) => Some(ProblemSubject::Drain(node.name.clone())),
+            None => changed.find_map(|node| identify_outage(node)),
         };
-        Some(self.describe(service, diagnosis).with_origin(origin))
+
+        let diagnosis =
+            ServiceDiagnosis::new(ServiceFault::Unplaced, self.first_sight(), cause.clone());
+        Some(self.describe(service, diagnosis, None).with_origin(origin))
     }
 
-    fn describe(&self, service: &ServiceStatus, diagnosis: ServiceDiagnosis) -> Symptom {
+    /// Returns a drained node that could take a service: the one with its data, if it has any.
+    fn find_drained_node(&self, service: &ServiceStatus) -> Option<&Node> {
+        let schedule = &self.state.active_service(&self.row.name, &service.name)?.schedule;
+        let home = schedule.local_volumes().find_map(|name| self.state.volume(name));
+        let mut drained = self.state.nodes().filter(|node| node.is_being_emptied());
+        drained.find(|node| home.is_none_or(|volume| volume.node == node.id)).map(|node| &**node)
+    }
+
+    /// Reports a service that has no healthy replica for a while, whatever the reason is.
+    fn check_availability(&self, service: &ServiceStatus) -> Option<Symptom> {
+        let name = &self.row.name;
+        let is_job = self.state.active_service(name, &service.name)?.schedule.mode == Mode::Job;
+        if is_job || service.desired == 0 || service.running > 0 {
+            return None;
+        }
+
+        let replica = self.list_wanted(service).next();
+        let reason = replica.and_then(|own| summary::replica(self.state, own).reason);
+        let cause = reason.map(|reason| reason.message).or_else(|| service.reason.clone());
+        let diagnosis =
+            ServiceDiagnosis::new(ServiceFault::Down, self.now, cause.unwrap_or_default());
+        let mut symptom = self.describe(service, diagnosis, replica).with_grace(OUTAGE_GRACE);
+
+        // Nobody misses a service that has never run, and its first start may be slow.
+        let is_first_start = self.state.is_being_added(name, &service.name)
+            || (self.row.rollout.is_none() && self.now.since(self.row.created_at) < START_GRACE);
+        let id = &symptom.problem.id;
+        let has_failed = self
+            .state
+            .monitoring()
+            .find_open(id)
+            .is_some_and(|own| own.kind == ProblemKind::CrashLoop);
+        symptom.is_quiet = is_first_start && !has_failed;
+        Some(symptom)
+    }
+
+    fn identify(&self, service: &ServiceStatus) -> ProblemSubject {
+        ProblemSubject::Service { deployment: self.row.name.clone(), service: service.name.clone() }
+    }
+
+    /// Describes the problem of a service, for which a `replica` may stand.
+    pub(super) fn describe(
+        &self,
+        service: &ServiceStatus,
+        diagnosis: ServiceDiagnosis,
+        replica: Option<&Replica>,
+    ) -> Symptom {
         let deployment = &self.row.name;
         let id = format!("{deployment}/{}", service.name);
         let kind = diagnosis.fault.kind();
 
         // A blocked service has written no logs.
-        let command = if kind == ProblemKind::ServiceBlocked {
-            format!("jaco explain {id}")
+        let inspection = if kind == ProblemKind::ServiceBlocked {
+            OperatorAction::Explain { name: id.clone() }
         } else {
-            format!("jaco logs {id} --tail 100")
+            OperatorAction::ShowLogs {
+                deployment: deployment.clone(),
+                service: Some(service.name.clone()),
+            }
         };
 
-        let subject = ProblemSubject::Service {
-            deployment: deployment.clone(),
-            service: service.name.clone(),
-        };
         let title = format!("{id} {}", diagnosis.fault.verdict());
-        Symptom::new(kind, subject, title, diagnosis.since)
-            .with_advice(diagnosis.cause, command)
-            .affecting([deployment])
-            .critical_if(service.running == 0 && service.cron.is_none())
+        let mut symptom = Symptom::new(kind, self.identify(service), title, diagnosis.since)
+            .with_advice(&diagnosis.cause, inspection)
+            .with_remedies(self.list_remedies(&service.name, &diagnosis, replica))
+            .with_output(replica)
+            .affecting([deployment]);
+        symptom.problem.recovered_at = diagnosis.recovered_at;
+
+        // A replica in a crash loop counts as running for a moment after each start.
+        let is_looping =
+            diagnosis.fault == ServiceFault::CrashLoop && replica.is_some_and(Replica::is_running);
+        symptom.critical_if(service.running == u32::from(is_looping) && service.cron.is_none())
+    }
+
+    /// Lists the changes that may end the problem of a service.
+    fn list_remedies(
+        &self,
+        service: &ServiceName,
+        diagnosis: &ServiceDiagnosis,
+        replica: Option<&Replica>,
+    ) -> Vec<Remedy> {
+        use ServiceFault as Fault;
+
+        let recoveries = replica.map(|own| list_recoveries(self.state, own)).unwrap_or_default();
+        if !recoveries.is_empty() || diagnosis.recovered_at.is_some() {
+            return recoveries;
+        }
+
+        let deployment = self.row.name.clone();
+        let restart = OperatorAction::Restart {
+            deployment: deployment.clone(),
+            service: Some(service.clone()),
+        };
+        let retry = match diagnosis.fault {
+            Fault::NodeLost | Fault::Down => return Vec::new(),
+            Fault::LastRunFailed => {
+                let run = OperatorAction::Run { deployment, service: service.clone() };
+                return vec![Remedy::new(run, "runs it now, which ends this if it succeeds")];
+            }
+            Fault::JobFailed => Some(Remedy::new(restart, "runs it again")),
+            Fault::Failed => Some(Remedy::new(restart, "tries again now")),
+            Fault::Unhealthy => Some(Remedy::new(restart, "helps if the application hangs")),
+            // Its node keeps trying anyway.
+            Fault::CrashLoop | Fault::Crashed | Fault::CannotStart | Fault::Unplaced => None,
+        };
+
+        let rollback = self.blame_update(Some(service), diagnosis.since);
+        let apply = self.suggest_apply("applies your corrected files");
+        [rollback, retry, apply].into_iter().flatten().collect()
     }
 }

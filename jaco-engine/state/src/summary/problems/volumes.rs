@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, CronSchedule, ExpectedLoss, NodeName, ProblemKind, ProblemSubject, Timestamp,
-    Timetable, TransferKind, VolumeCopy, VolumeRef,
+    CopyRole, CronSchedule, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject,
+    Remedy, Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
 };
 
-use super::{Symptom, cluster::identify_outage};
+use super::{Symptom, nodes::identify_outage};
 use crate::{
     scheduler::backups::has_better_place,
     state::{State, VolumeRecord},
@@ -20,21 +20,28 @@ const BACKUP_START_GRACE: Duration = Duration::from_hours(1);
 const BACKUP_RUN_GRACE: Duration = Duration::from_hours(24);
 /// The shortest time after its interval at which a standing copy is overdue.
 const COPY_GRACE: Duration = Duration::from_mins(15);
+/// The time for which the update of a copy may fail. An update of its service interrupts it, and the
+/// next attempt follows within about a minute.
+const COPY_RETRY_GRACE: Duration = Duration::from_mins(3);
 /// The time for which a failover is reported that has left no data behind to remove.
 const VANISHED_REPORT_TIME: Duration = Duration::from_hours(24);
 
 pub(super) fn check_volumes(state: &State, now: Timestamp) -> Vec<Symptom> {
     let mut found: Vec<Symptom> = Vec::new();
 
-    for record in state.volume_records().filter(|record| !record.spare) {
-        let volume = state.volume_ref(record);
+    // The first volume with a cause stands for the others.
+    let records = state.volume_records().filter(|record| !record.spare);
+    let mut records: Vec<_> = records.map(|record| (state.volume_ref(record), record)).collect();
+    records.sort_by_cached_key(|(volume, _)| state.rank_volume(volume));
+
+    for (volume, record) in records {
         let copy = state.copies().find(|copy| {
             copy.role == CopyRole::Standing && copy.find_volume(&volume.name).is_some()
         });
 
         let symptom = check_backup(state, &volume, now)
+            .or_else(|| check_standby(state, &volume, copy, now))
             .or_else(|| check_copy(&volume, copy?))
-            .or_else(|| check_standby(state, &volume, now))
             .or_else(|| check_place(state, record, now));
         let Some(symptom) = symptom else { continue };
 
@@ -66,7 +73,7 @@ pub(super) fn check_drills(state: &State) -> impl Iterator<Item = Symptom> {
 
         let subject = ProblemSubject::Drill(name.clone());
         let symptom = Symptom::new(ProblemKind::Backup, subject, title, result.ended_at);
-        let command = format!("jaco protect --drill {name}");
+        let command = OperatorAction::Drill { deployment: name.clone() };
         Some(symptom.affecting([name]).with_advice(result.error.as_ref()?, command))
     })
 }
@@ -85,7 +92,7 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
 
     let describe = |verdict: &str, since, cause: &str| {
         let title = format!("The backup of {} {verdict}", volume.id);
-        let command = format!("jaco volume backup {} --wait", quote(&volume.id));
+        let command = OperatorAction::BackUp { volume: volume.volume_id() };
         describe_volume(volume, title, since).with_advice(cause, command)
     };
 
@@ -130,36 +137,42 @@ fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<S
 
     let title = format!("{} has both {} and its only backups", own.name, volume.id);
     let cause = "no other node is ready and meets the placement constraints of its services";
-    Some(describe_volume(volume, title, status.attempted_at).with_advice(cause, "jaco protect"))
-}
-
-/// Makes the id of a volume, which may contain a path, safe to paste into a shell.
-fn quote(id: &str) -> String {
-    if id.chars().all(|c| c.is_alphanumeric() || "/._-:".contains(c)) {
-        id.to_owned()
-    } else {
-        format!("'{}'", id.replace('\'', r"'\''"))
-    }
+    Some(
+        describe_volume(volume, title, status.attempted_at)
+            .with_advice(cause, OperatorAction::ShowProtection),
+    )
 }
 
 fn check_copy(volume: &VolumeRef, copy: &VolumeCopy) -> Option<Symptom> {
-    let (verdict, cause) = match (&copy.error, &copy.reason) {
-        (_, Some(loss)) if copy.taken_at.is_none() => ("has vanished", loss),
-        (Some(error), _) => ("has failed", error),
+    let (verdict, cause, grace) = match (&copy.error, &copy.reason) {
+        (_, Some(loss)) if copy.taken_at.is_none() => ("has vanished", loss, Duration::ZERO),
+        (Some(error), _) => ("has failed", error, COPY_RETRY_GRACE),
         _ => return None,
     };
     let title = format!("The copy of {} {verdict}", volume.id);
     let since = copy.taken_at.unwrap_or(copy.attempted_at);
 
-    Some(describe_volume(volume, title, since).with_advice(cause, "jaco volume copies"))
+    let symptom = describe_volume(volume, title, since).with_grace(grace);
+    Some(symptom.with_advice(cause, OperatorAction::ListCopies))
 }
 
-/// Reports a standing copy that protects less than its owner has asked for, although no update has
-/// failed.
-fn check_standby(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
+/// Reports a standing copy that protects less than its owner has asked for. If the update of the
+/// `standing` copy has failed, that is the cause.
+fn check_standby(
+    state: &State,
+    volume: &VolumeRef,
+    standing: Option<&VolumeCopy>,
+    now: Timestamp,
+) -> Option<Symptom> {
+    let symptom = check_lag(state, volume, now)?;
+    let failure = standing.and_then(|copy| check_copy(volume, copy));
+    Some(failure.map_or(symptom, |failure| failure.with_grace(Duration::ZERO)))
+}
+
+fn check_lag(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Symptom> {
     let copy = find_newest_copy(state, volume)?;
     let taken_at = copy.taken_at?;
-    let command = "jaco volume copies";
+    let command = OperatorAction::ListCopies;
     if let Some(obstacle) = find_failover_obstacle(state, volume, Some(copy), now) {
         let title = format!("{} cannot fail over", volume.id);
         return Some(describe_volume(volume, title, taken_at).with_advice(obstacle, command));
@@ -210,19 +223,26 @@ fn describe_failover(
     from: &NodeName,
     since: Timestamp,
 ) -> Option<Symptom> {
-    let first = volumes.first()?;
+    let main = state.choose_main_volume(volumes)?;
     let failover = state.transfer(id).filter(|transfer| transfer.kind == TransferKind::Failover);
     let loss = failover.and_then(|transfer| transfer.reason.clone());
     let cause = loss.unwrap_or_else(|| format!("its last writes are in the diverged copy {id}"));
 
     let subject = ProblemSubject::Failover(id.into());
     let title = if state.copy(id).is_some_and(|copy| copy.reason.is_some()) {
-        format!("{from} has writes that {} lacks", first.id)
+        format!("{from} has writes that {} lacks", main.id)
     } else {
-        format!("{} has failed over from {from}", first.id)
+        format!("{} has failed over from {from}", main.id)
     };
+
+    // The copy exists once the node has returned.
+    let removal = state.copy(id).map(|_| {
+        let effect = "ends this and gives up those writes; export what you need first";
+        Remedy::new(OperatorAction::RemoveCopy { copy: id.into() }, effect)
+    });
     let symptom = Symptom::new(ProblemKind::Failover, subject, title, since)
-        .with_advice(cause, "jaco volume copies")
-        .affecting([&first.deployment]);
+        .with_advice(cause, OperatorAction::ListCopies)
+        .with_remedies(removal)
+        .affecting([&main.deployment]);
     Some(symptom)
 }

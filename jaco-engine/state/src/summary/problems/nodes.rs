@@ -1,0 +1,140 @@
+//! Finds the problems of nodes: outages, full disks, and drains that wait for an operator.
+
+use std::time::Duration;
+
+use jaco_model::model::{
+    Node, NodeCondition, OperatorAction, ProblemKind, ProblemSubject, Remedy, Timestamp,
+};
+
+use super::Symptom;
+use crate::{scheduler::drain, state::State};
+
+/// The time for which a drain may be blocked, for example by a task that is about to end.
+const DRAIN_GRACE: Duration = Duration::from_mins(10);
+
+/// Returns the subject of a node's problem if the node cannot run replicas.
+pub(super) fn identify_outage(node: &Node) -> Option<ProblemSubject> {
+    match node.condition {
+        NodeCondition::Ready | NodeCondition::Joining => None,
+        _ => Some(ProblemSubject::Node(node.name.clone())),
+    }
+}
+
+/// Returns whether an action gets a service going without the node that has its data.
+pub(super) fn is_recovery(action: &OperatorAction) -> bool {
+    matches!(action, OperatorAction::Promote { .. } | OperatorAction::RestoreLost { .. })
+}
+
+/// Lists the problems of all nodes. `others` are the symptoms that may follow from them.
+pub(super) fn check_nodes(state: &State, others: &[Symptom], now: Timestamp) -> Vec<Symptom> {
+    let mut found = Vec::new();
+    for node in state.nodes() {
+        found.extend(check_outage(state, node));
+        found.extend(check_disk(state, node));
+        found.extend(check_drain(state, node, others, now));
+    }
+    found
+}
+
+fn check_outage(state: &State, node: &Node) -> Option<Symptom> {
+    const NO_RESPONSE: &str = "it does not respond; check the host, its network and jacod";
+
+    let subject = identify_outage(node)?;
+
+    // An empty, drained node is down for maintenance.
+    if node.is_being_emptied() && state.load(node.id) == 0 {
+        return None;
+    }
+
+    let name = &node.name;
+    let reason = node.reason.as_deref().unwrap_or(NO_RESPONSE);
+    let describe = |title| {
+        Symptom::new(ProblemKind::NodeDown, subject, title, node.condition_since).critical_if(true)
+    };
+    if node.condition != NodeCondition::Down {
+        let doctor = OperatorAction::Diagnose { node: Some(name.clone()) };
+        return Some(describe(format!("{name} cannot run containers")).with_advice(reason, doctor));
+    }
+
+    let cause = if state.is_former_member(node.id) { reason } else { NO_RESPONSE };
+    let symptom = describe(format!("{name} is down"))
+        .with_advice(cause, OperatorAction::InspectNode { node: name.clone() });
+
+    // As long as the node has data that is in use, its effects know better remedies.
+    if state.local_volumes_on(node.id).next().is_some() {
+        return Some(symptom);
+    }
+    let effect = "removes a host that is gone for good, with any copies and backups on it";
+    Some(
+        symptom.with_remedies([Remedy::new(
+            OperatorAction::AbandonNode { node: name.clone() },
+            effect,
+        )]),
+    )
+}
+
+/// Reports a disk that is filling as a warning, and a full disk as critical.
+fn check_disk(state: &State, node: &Node) -> Option<Symptom> {
+    let filling = state.monitoring().filling_disks.get(&node.id);
+    let why_full = node.reason.as_ref().filter(|_| node.is_ready_without_space());
+
+    let cause = why_full.or(filling.map(|(_, cause)| cause))?;
+    let since = filling.map_or(node.condition_since, |(since, _)| *since);
+
+    let name = &node.name;
+    let prune = OperatorAction::PruneImages { node: name.clone() };
+    let mut remedies = Vec::new();
+    if state.copies().any(|copy| copy.node == *name) {
+        remedies.push(Remedy::new(OperatorAction::ListCopies, "lists the copies that take space"));
+    }
+    let volumes: Vec<_> =
+        state.local_volumes_on(node.id).map(|own| state.volume_ref(own)).collect();
+    if let Some(main) = state.choose_main_volume(&volumes) {
+        let effect =
+            "stops its services briefly, and frees the space once the previous copy is removed";
+        remedies.push(Remedy::new(OperatorAction::Move { volume: main.volume_id() }, effect));
+    }
+
+    let subject = ProblemSubject::Disk(name.clone());
+    let title = format!("{name} is running out of disk space");
+    let symptom = Symptom::new(ProblemKind::DiskFilling, subject, title, since)
+        .with_advice(cause, Remedy::new(prune, "removes the images that nothing needs"))
+        .with_remedies(remedies)
+        .critical_if(why_full.is_some());
+    Some(symptom)
+}
+
+fn check_drain(state: &State, node: &Node, others: &[Symptom], now: Timestamp) -> Option<Symptom> {
+    if !node.is_being_emptied() {
+        return None;
+    }
+
+    let name = &node.name;
+    let subject = ProblemSubject::Drain(name.clone());
+    let uncordon = OperatorAction::Uncordon { node: name.clone() };
+
+    let effects = others.iter().filter(|other| other.origin.as_ref() == Some(&subject));
+    if let Some(since) = effects.map(|effect| effect.problem.since).min() {
+        let title = format!("{name} is drained, and services wait for it");
+        let symptom = Symptom::new(ProblemKind::Drain, subject, title, since);
+        let remedy = Remedy::new(uncordon, "lets them start there again");
+        return Some(symptom.with_advice("no other node can take them", remedy));
+    }
+
+    let is_moving_data = state.transfers().any(|own| own.from == *name && own.is_undecided());
+    if state.load(node.id) == 0 || !node.condition.holds_replicas() || is_moving_data {
+        return None;
+    }
+    drain::obstacles(state, node.id).first()?;
+
+    let inspect = OperatorAction::InspectNode { node: name.clone() };
+    let title = format!("The drain of {name} does not finish");
+    let symptom = Symptom::new(ProblemKind::Drain, subject, title, now)
+        .with_advice(
+            "some replicas cannot leave it",
+            Remedy::new(inspect, "lists them, with the reasons"),
+        )
+        .with_remedies([Remedy::new(uncordon, "cancels the drain")])
+        .with_grace(DRAIN_GRACE);
+    Some(symptom)
+}

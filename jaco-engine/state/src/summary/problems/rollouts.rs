@@ -1,0 +1,173 @@
+//! Finds the problem of a deployment's last rollout, and decides whether to advise a rollback.
+
+use std::time::Duration;
+
+use jaco_model::{
+    error::ErrorCode,
+    model::{
+        Intent, Mode, OperatorAction, ProblemKind, ProblemSubject, Remedy, Replica, RevisionOrigin,
+        Rollout, RolloutPhase, ServiceName, Timestamp,
+    },
+};
+
+use super::{Symptom, services::DeploymentCheck};
+use crate::state::{StoredService, was_rolled_back};
+
+/// The time for which a rollout that was rolled back stays a problem.
+const ROLLBACK_NOTICE: Duration = Duration::from_hours(24);
+/// The time after a rollout within which a new problem is put down to it.
+const SUSPICION_TIME: Duration = Duration::from_mins(10);
+
+fn has_failed(rollout: &Rollout) -> bool {
+    matches!(rollout.phase, RolloutPhase::Paused | RolloutPhase::Failed)
+}
+
+impl DeploymentCheck<'_> {
+    /// Returns the last rollout if it has changed the revision. A restart has not, so its failure is
+    /// that of its services.
+    fn find_update(&self) -> Option<&Rollout> {
+        let rollout = self.row.rollout.as_ref()?;
+        (rollout.to == self.row.revision && rollout.from != rollout.to).then_some(rollout)
+    }
+
+    fn is_restored(&self) -> bool {
+        let applied = self.state.revision_before_scaling(&self.row.name, self.row.revision);
+        applied.is_some_and(|own| matches!(own.origin, RevisionOrigin::AutoRollback(_)))
+    }
+
+    pub(super) fn check_rollout(&self) -> Option<Symptom> {
+        let name = &self.row.name;
+        let rollout = self.find_update()?;
+        // The code of an error is for scripts.
+        let cause =
+            rollout.reason.as_ref()?.replace(&format!("{}: ", ErrorCode::ContainerExited), "");
+
+        let describe = |revision: u64, verdict: &str, since: Timestamp| {
+            let subject = ProblemSubject::Rollout(name.clone());
+            let title = format!("Revision {revision} of {name} {verdict}");
+            let logs = OperatorAction::ShowLogs { deployment: name.clone(), service: None };
+            Symptom::new(ProblemKind::RolloutFailed, subject, title, since)
+                .with_advice(&cause, logs)
+                .with_output(self.find_replica_with_output(revision))
+                .affecting([name])
+        };
+
+        // An automatic rollback is a rollout away from the revision that has failed.
+        if self.is_restored() {
+            let began = rollout.started_at;
+            if self.now.since(began).max(began.since(self.now)) >= ROLLBACK_NOTICE {
+                return None;
+            }
+            let effect = "ends this, once your files are corrected or reverted";
+            return Some(
+                describe(rollout.from, "was rolled back", began)
+                    .with_remedies(self.suggest_apply(effect)),
+            );
+        }
+
+        // The revision may have come to run after all.
+        let is_settled = |replica: &Replica| {
+            self.state.is_current(replica) && (replica.is_running() || replica.is_completed())
+        };
+        let replicas = self.state.replicas_of(name);
+        let mut wanted = replicas.filter(|own| own.intent == Intent::Run && own.tick.is_none());
+        if !has_failed(rollout)
+            || wanted.all(|own| is_settled(own) || self.state.task(&own.id).is_some())
+        {
+            return None;
+        }
+
+        let symptom =
+            describe(rollout.to, "has failed", rollout.ended_at.unwrap_or(self.first_sight()))
+                .with_remedies(self.suggest_rollback(rollout))
+                .with_remedies(self.suggest_apply("tries again, with your corrected files"));
+        Some(symptom)
+    }
+
+    /// Returns the subject of the failed rollout that has created a replica, if there is one.
+    pub(super) fn find_failed_rollout(&self, replica: &Replica) -> Option<ProblemSubject> {
+        let rollout = self.find_update()?;
+        let has_created = if self.is_restored() {
+            rollout.phase == RolloutPhase::RollingBack && replica.revision == rollout.from
+        } else {
+            has_failed(rollout) && replica.revision == rollout.to
+        };
+        has_created.then(|| ProblemSubject::Rollout(self.row.name.clone()))
+    }
+
+    /// Finds a replica of a revision whose last output is known, even if it has been removed.
+    fn find_replica_with_output(&self, revision: u64) -> Option<&Replica> {
+        let name = &self.row.name;
+        let replicas = self.state.failed_replicas_of(name).chain(self.state.replicas_of(name));
+        replicas
+            .map(|replica| &**replica)
+            .find(|replica| replica.revision == revision && replica.log_tail.is_some())
+    }
+
+    /// Advises to apply the files again. A preview is applied under another name.
+    pub(super) fn suggest_apply(&self, effect: &str) -> Option<Remedy> {
+        if self.state.preview(&self.row.name).is_some() {
+            return None;
+        }
+
+        // An image that no node has may be one that only a build delivers.
+        let builds =
+            self.state.replicas_of(&self.row.name).any(|own| own.observed.pull_failures > 0);
+        Some(Remedy::new(
+            OperatorAction::Apply { deployment: self.row.name.clone(), builds },
+            effect,
+        ))
+    }
+
+    /// Advises a rollback for a problem that has begun just after an update. If the problem is that of
+    /// one `service`, the update must have changed it.
+    pub(super) fn blame_update(
+        &self,
+        service: Option<&ServiceName>,
+        since: Timestamp,
+    ) -> Option<Remedy> {
+        let rollout = self.find_update()?;
+        let end = rollout.ended_at.unwrap_or(self.now).after(SUSPICION_TIME);
+        let is_changed = |name| self.list_changed(rollout).any(|(changed, _)| changed == name);
+        if !(rollout.started_at..end).contains(&since) || !service.is_none_or(is_changed) {
+            return None;
+        }
+        self.suggest_rollback(rollout)
+    }
+
+    /// Advises to restore the revision before an update, unless that may not be able to read the
+    /// data any more: a migration or a database has been updated too.
+    fn suggest_rollback(&self, rollout: &Rollout) -> Option<Remedy> {
+        let deployment = &self.row.name;
+        let applied = self.state.revision_before_scaling(deployment, self.row.revision)?;
+        let may_have_migrated = |(_, new): (_, &StoredService)| {
+            let is_migration = new.schedule.mode == Mode::Job && new.schedule.cron.is_none();
+            is_migration || !new.schedule.written_data().is_empty()
+        };
+        if applied.origin != RevisionOrigin::Apply
+            || rollout.phase == RolloutPhase::Rolling
+            || was_rolled_back(self.state, deployment, rollout.from)
+            || self.list_changed(rollout).any(may_have_migrated)
+        {
+            return None;
+        }
+
+        let revision = self.state.stored_revision(deployment, rollout.from)?.number;
+        let action = OperatorAction::Rollback { deployment: deployment.clone(), revision };
+        Some(Remedy::new(action, "restores the revision that ran before the last update"))
+    }
+
+    /// Lists the services that a rollout has added, or has given another container.
+    fn list_changed(
+        &self,
+        rollout: &Rollout,
+    ) -> impl Iterator<Item = (&ServiceName, &StoredService)> {
+        let name = &self.row.name;
+        let before = self.state.stored_revision(name, rollout.from);
+        let services = self.state.active_revision(name).into_iter().flat_map(|own| &own.services);
+        services.filter(move |(service, new)| {
+            let old = before.and_then(|revision| revision.services.get(*service));
+            old.is_none_or(|old| old.container != new.container)
+        })
+    }
+}

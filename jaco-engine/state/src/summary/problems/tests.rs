@@ -1,0 +1,338 @@
+use std::time::Duration;
+
+use jaco_model::model::{
+    Availability, ClusterProblem, DependencyCondition, Health, NodeCondition, NodeId,
+    NotificationFilter, NotificationKind, Observation, OperatorAction, QueuedMessage, ReplicaState,
+    Span, Timestamp,
+};
+
+use super::{
+    ClockHistory, ProblemTracker, consult_records, find_symptoms, fold_symptoms, list_ended,
+};
+use crate::{
+    command::{Command, RestartDeployment, UpdateMode, UpdateMonitoring},
+    state::StoredTarget,
+    testing::{
+        builders::sealed,
+        world::{World, name, seen, service, stateful},
+    },
+};
+
+const WEB: &str = "shop.web.1";
+
+/// A cluster whose leader tracks its problems, with the target `ops` and a running `shop`.
+struct Watch {
+    world: World,
+    tracker: ProblemTracker,
+    elapsed: Duration,
+}
+
+impl Watch {
+    fn new() -> Self {
+        let world = World::with_current_version(&["a", "b"]);
+        let mut watch = Self { world, tracker: ProblemTracker::default(), elapsed: Duration::ZERO };
+        watch.add_target("ops", |_| ());
+        watch.deploy("shop", "v1");
+        watch
+    }
+
+    fn deploy(&mut self, deployment: &str, version: &str) {
+        self.world.deploy(deployment, &[("web", service(1), version)]);
+        self.settle();
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..3 {
+            self.world.settle(&[]);
+            self.pass(10);
+        }
+    }
+
+    fn add_target(&mut self, target: &str, choose: impl FnOnce(&mut NotificationFilter)) {
+        let mut stored = StoredTarget {
+            kind: NotificationKind::Slack,
+            host: String::new(),
+            channel: sealed(b""),
+            outbox: Default::default(),
+            failure: None,
+            filter: NotificationFilter::default(),
+        };
+        choose(&mut stored.filter);
+        self.world.command(UpdateMonitoring::SetTarget(target.to_owned(), Some(stored)).into());
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            let (state, now) = (self.world.state().clone(), self.world.now());
+            let changes =
+                self.tracker.update(&state, find_symptoms(&state, now), now, self.elapsed);
+            for update in UpdateMonitoring::from_changes(&state, changes) {
+                self.world.command(update.into());
+            }
+            self.world.pass_time(Span::secs(1));
+            self.elapsed += Duration::from_secs(1);
+        }
+    }
+
+    fn fail_check(&mut self, replica: &str) {
+        let failed = seen(ReplicaState::Degraded, "its health check fails");
+        self.world.observe(replica, Observation { health: Health::Unhealthy, ..failed });
+    }
+
+    fn list(&self) -> Vec<ClusterProblem> {
+        let (state, now) = (self.world.state(), self.world.now());
+        let symptoms = consult_records(state, find_symptoms(state, now), now);
+        fold_symptoms(symptoms, |_| true).into_iter().map(|symptom| symptom.problem).collect()
+    }
+
+    fn list_failing(&self) -> Vec<String> {
+        let failing = self.list().into_iter().filter(|problem| problem.recovered_at.is_none());
+        failing.map(|problem| problem.title).collect()
+    }
+
+    /// Lists the messages of a target: `+` and a title, `-` for a resolution, or `deployed`.
+    fn list_messages(&self, target: &str) -> Vec<String> {
+        let outbox = &self.world.state().monitoring().targets[target].outbox;
+        let describe = |message: &QueuedMessage| match message.as_problem() {
+            Some(own) if own.is_resolved => format!("- {}", own.problem.title),
+            Some(own) => format!("+ {}", own.problem.title),
+            None => "deployed".to_owned(),
+        };
+        outbox.iter().map(describe).collect()
+    }
+}
+
+#[test]
+fn neither_a_restart_nor_an_update_hides_or_resolves_an_outage() {
+    for is_restart in [true, false] {
+        let mut watch = Watch::new();
+        watch.fail_check(WEB);
+        watch.pass(70);
+
+        if is_restart {
+            let restart = RestartDeployment { deployment: name("shop"), services: [].into() };
+            watch.world.command(Command::RestartDeployment(restart));
+        } else {
+            watch.world.deploy("shop", &[("web", service(1), "v2")]);
+        }
+        // The new container stays in its start period.
+        for _ in 0..120 {
+            watch.world.settle(&["v1", "v2"]);
+            watch.pass(1);
+            assert_eq!(watch.list_failing().len(), 1, "{:?}", watch.list());
+        }
+        assert_eq!(watch.list_messages("ops"), ["+ shop/web is unhealthy"]);
+
+        watch.settle();
+        watch.pass(70);
+        assert_eq!(watch.list(), []);
+        assert_eq!(watch.list_messages("ops")[1..], ["- shop/web is unhealthy"]);
+    }
+}
+
+#[test]
+fn a_new_crash_loop_does_not_flicker_and_stays_on_record() {
+    let mut watch = Watch::new();
+    let began = watch.world.now();
+    for _ in 0..4 {
+        watch.world.enter(WEB, ReplicaState::Degraded, "killed for lack of memory");
+        watch.pass(5);
+        watch.world.enter(WEB, ReplicaState::Starting, "");
+        for _ in 0..15 {
+            watch.pass(1);
+            assert_eq!(watch.list_failing().len(), 1);
+        }
+    }
+    assert_eq!(watch.list_messages("ops"), ["+ shop/web keeps crashing"]);
+
+    watch.world.enter(WEB, ReplicaState::Running, "");
+    watch.pass(30);
+    assert!(watch.list()[0].recovered_at.is_some());
+    watch.pass(400);
+
+    assert_eq!(watch.list(), []);
+    assert_eq!(watch.list_messages("ops").len(), 2);
+    let ended = list_ended(watch.world.state(), &[], began);
+    let durations = ended.iter().map(|problem| problem.measure_duration(watch.world.now()));
+    assert_eq!(Vec::from_iter(durations), [Duration::from_secs(80)]);
+}
+
+#[test]
+fn brief_planned_stops_do_not_keep_a_problem_open_but_a_long_one_does() {
+    for (stop, expected) in [(5, 2), (100, 1)] {
+        let mut watch = Watch::new();
+        watch.fail_check(WEB);
+        watch.pass(70);
+
+        for _ in 0..5 {
+            watch.world.enter(WEB, ReplicaState::Running, "");
+            watch.pass(10);
+            watch.world.enter(WEB, ReplicaState::Starting, "");
+            watch.pass(stop);
+        }
+        assert_eq!(watch.list_messages("ops").len(), expected, "{:?}", watch.list_messages("ops"));
+    }
+}
+
+#[test]
+fn an_effect_that_has_recovered_is_not_announced() {
+    let mut watch = Watch::new();
+    let mut web = service(1);
+    web.depends_on.insert(name("db"), DependencyCondition::Started);
+    watch.world.deploy("wiki", &[("db", stateful(1, "data"), "db"), ("web", web, "web")]);
+    watch.settle();
+
+    watch.fail_check("wiki.db.1");
+    for _ in 0..8 {
+        watch.world.enter("wiki.web.1", ReplicaState::Running, "");
+        watch.world.enter("wiki.web.1", ReplicaState::Degraded, "no database");
+        watch.pass(10);
+    }
+    for replica in ["wiki.db.1", "wiki.web.1"] {
+        watch.world.enter(replica, ReplicaState::Running, "");
+    }
+    watch.pass(600);
+
+    assert_eq!(watch.list_messages("ops"), ["+ wiki/db is unhealthy", "- wiki/db is unhealthy"]);
+}
+
+#[test]
+fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
+    let mut watch = Watch::new();
+    watch.deploy("shop", "v2");
+    watch.world.deploy("shop", &[("web", service(1), "bad")]);
+    watch.world.settle(&["bad"]);
+    let replica =
+        watch.world.state().replicas().find(|own| own.revision == 3).unwrap().id.to_string();
+    watch.world.enter(&replica, ReplicaState::Failed, "exited with code 1");
+    watch.settle();
+
+    let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
+    assert_eq!(problem.title, "Revision 3 of shop was rolled back");
+    let mut actions = problem.remedies.iter().map(|remedy| &remedy.action);
+    assert!(!actions.any(|action| matches!(action, OperatorAction::Rollback { .. })));
+
+    // The good files change nothing else.
+    watch.deploy("shop", "v2");
+    assert_eq!(watch.list(), []);
+}
+
+#[test]
+fn each_target_gets_only_what_it_has_asked_for() {
+    let mut watch = Watch::new();
+    watch.add_target("blog", |filter| filter.deployments = vec!["blog*".to_owned()]);
+    watch.add_target("pager", |filter| filter.critical_only = true);
+    watch.add_target("chat", |filter| filter.deploys = true);
+    watch.world.deploy("blog", &[("web", service(2), "v1")]);
+    watch.settle();
+
+    watch.fail_check(WEB);
+    watch.fail_check("blog.web.1");
+    watch.pass(70);
+
+    let (blog, shop) = ("+ blog/web is unhealthy", "+ shop/web is unhealthy");
+    assert_eq!(watch.list_messages("ops"), [blog, shop]);
+    assert_eq!(watch.list_messages("blog"), [blog]);
+    assert_eq!(watch.list_messages("pager"), [shop]);
+    assert_eq!(watch.list_messages("chat"), ["deployed", blog, shop]);
+
+    // The pager hears of the blog when it becomes critical, and the others not again.
+    watch.fail_check("blog.web.2");
+    watch.pass(5);
+    assert_eq!(watch.list_messages("pager"), [shop, blog]);
+    assert_eq!(watch.list_messages("ops").len(), 2);
+}
+
+#[test]
+fn a_silenced_problem_stays_listed_and_is_announced_when_the_silence_ends() {
+    let mut watch = Watch::new();
+    watch.fail_check(WEB);
+    let until = watch.world.now().after(Duration::from_secs(200));
+    watch
+        .world
+        .command(UpdateMonitoring::Silence("service/shop/web".to_owned(), Some(until)).into());
+
+    watch.pass(190);
+    assert_eq!(watch.list()[0].silenced_until, Some(until));
+    assert_eq!(watch.list_messages("ops"), [""; 0]);
+
+    watch.pass(20);
+    assert_eq!(watch.list_messages("ops"), ["+ shop/web is unhealthy"]);
+}
+
+#[test]
+fn a_forgotten_maintenance_mode_is_a_problem() {
+    let mut watch = Watch::new();
+    watch.world.command(UpdateMode::Maintain(name("shop"), Some(Vec::new())).into());
+    watch.world.pass_time(Span::secs(3_500));
+    assert_eq!(watch.list(), []);
+
+    watch.world.pass_time(Span::secs(200));
+    assert_eq!(watch.list()[0].command, "jaco maintenance shop off");
+}
+
+#[test]
+fn services_that_wait_for_a_drained_node_send_one_message() {
+    let mut watch = Watch::new();
+    for deployment in ["blog", "wiki"] {
+        watch.world.node_availability("b", Availability::Cordoned, false);
+        watch.world.deploy(deployment, &[("db", stateful(1, deployment), "db")]);
+        watch.settle();
+    }
+    watch.world.node_availability("b", Availability::Active, false);
+    watch.pass(600);
+
+    let began = watch.world.now();
+    watch.world.node_availability("a", Availability::Draining, true);
+    watch.settle();
+    watch.pass(70);
+
+    assert_eq!(watch.list_messages("ops"), ["+ a is drained, and services wait for it"]);
+    let problem = &watch.list()[0];
+    assert!(problem.since >= began && problem.effects.len() == 2, "{problem:?}");
+    assert_eq!(problem.command, "jaco node uncordon a");
+}
+
+#[test]
+fn a_cluster_with_an_older_node_gets_messages_but_no_records() {
+    let mut watch = Watch::new();
+    watch.world.set_node("b", |node| "0.1.2".clone_into(&mut node.facts.version));
+    watch.world.node_condition("b", NodeCondition::Down);
+    watch.pass(70);
+    assert!(watch.world.state().monitoring().open.is_empty());
+
+    watch.world.node_condition("b", NodeCondition::Ready);
+    watch.settle();
+    watch.pass(70);
+    assert_eq!(watch.list_messages("ops"), ["+ b is down", "- b is down"]);
+}
+
+#[test]
+fn the_clock_that_has_jumped_is_blamed_until_it_is_corrected() {
+    const JUMP_MS: i64 = 20 * 86_400_000;
+
+    for (jumps, expected) in [
+        ([0, JUMP_MS], vec!["The clock of b is 20d ahead of the others"]),
+        ([JUMP_MS, 0], vec!["The clock of a is 20d ahead of the others"]),
+        ([JUMP_MS, JUMP_MS], vec!["The clock of a has jumped ahead by 20d"]),
+        ([0, 30_000], vec![]),
+    ] {
+        let mut watch = Watch::new();
+        let mut clocks = ClockHistory::default();
+        let mut report = |watch: &mut Watch, jumps: [i64; 2]| {
+            for (node, jump_ms) in ["a", "b"].into_iter().zip(jumps) {
+                let node: NodeId = watch.world.node_id(node);
+                let now = Timestamp(watch.world.now().0 + jump_ms.unsigned_abs());
+                clocks.record(node, now, jump_ms, watch.elapsed);
+            }
+            let changes = clocks.judge(watch.world.state(), watch.elapsed);
+            watch.world.command(UpdateMonitoring::Track(changes).into());
+            watch.pass(20);
+        };
+
+        report(&mut watch, jumps);
+        assert_eq!(watch.list_failing(), expected);
+        report(&mut watch, [0, 0]);
+        assert_eq!(watch.list(), []);
+    }
+}
