@@ -6,7 +6,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
         ContainerSpec, Deployment, DeploymentDefinition, DeploymentName, DeploymentPhase,
-        Placement, Principal, ServiceName,
+        Placement, Principal, ProblemSubject, ServiceName,
     },
 };
 
@@ -116,8 +116,15 @@ pub fn restart(
         services.iter().map(|s| find_service(state, &deployment, s)).collect::<Result<_, _>>()?;
     let restart = RestartDeployment { deployment, services };
     let is_scheduled = |service| state.runs_at_times(&restart.deployment, service);
+    // A restart resumes a schedule that a wrong clock has stopped.
+    let is_stalled = |service: &ServiceName| {
+        let deployment = restart.deployment.clone();
+        let subject = ProblemSubject::Schedule { deployment, service: service.clone() };
+        state.monitoring().find_open(&subject.to_string()).is_some()
+    };
     if let Some(service) = restart.services.first()
         && restart.services.iter().all(is_scheduled)
+        && !restart.services.iter().any(is_stalled)
     {
         let name = format!("{}/{service}", restart.deployment);
         let message = format!("{name} runs on a schedule, and has no container to restart");

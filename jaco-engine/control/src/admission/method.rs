@@ -48,6 +48,8 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.VolumeRecovery", "ListTrash")
         | ("jaco.v1.Protection", "Assess")
         | ("jaco.v1.Monitoring", "Problems" | "Explain" | "History" | "Identify")
+        // The role depends on the action: the handler checks the request.
+        | ("jaco.v1.Troubleshooting", "DryRun")
         | ("jaco.v1.Routes", "Inspect")
         | ("jaco.v1.BackupSchedule", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
@@ -62,6 +64,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         | ("jaco.v1.VolumeTransfers", "Start" | "Cancel" | "Download" | "DownloadDump" | "Upload")
         | ("jaco.v1.VolumeRecovery", "Start" | "ChangeBackup")
         | ("jaco.v1.DeploymentModes", "SetMaintenance" | "ReservePreview")
+        | ("jaco.v1.Troubleshooting", "Silence")
         | ("jaco.v1.Tasks", "Create" | "Stop")
         | ("jaco.v1.Exec", "Run" | "Path" | "CopyOut" | "CopyIn" | "Forward") => {
             of(Need::Operator(Role::Deployer))

@@ -44,7 +44,7 @@ pub use deploy::{delete, open_definition, restart, rollback, scale, set_stopped}
 pub(crate) use drill::{DrillCopy, describe_drill};
 pub use effects::describe_effects;
 pub use file::{delete_file, set_file};
-pub(crate) use gate::{list_exceptions, permit_command};
+pub(crate) use gate::{list_exceptions, permit_command, permit_reapply};
 pub use images::builds::names_one_build;
 pub(crate) use images::builds::{NodeBuild, unpin};
 pub(crate) use images::registries::permit_login;

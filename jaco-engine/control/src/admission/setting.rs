@@ -4,7 +4,7 @@ use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
         AccessSettings, BackupSettings, BackupTarget, Feature, FileId, FileKind, InvalidSetting,
-        Principal, Role, check_expression,
+        MonitoringSettings, Principal, Role, check_expression,
     },
 };
 
@@ -78,6 +78,9 @@ pub fn set(
     } else if AccessSettings::KEYS.contains(&key.as_str()) {
         require(Feature::AccessRules)?;
         state.access_settings().with(&key, &value).map_err(invalid)?;
+    } else if MonitoringSettings::KEYS.contains(&key.as_str()) {
+        require(Feature::ProblemRecords)?;
+        state.monitoring().settings.with(&key, &value).map_err(invalid)?;
     } else {
         state.settings().with(&key, &value).map_err(invalid)?;
     }

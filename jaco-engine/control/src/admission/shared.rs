@@ -90,7 +90,10 @@ pub(super) fn refuse_unknown_to_members(
                 .values()
                 .any(|password| PasswordScheme::from_hash(&password.0).is_some())
     });
+    let has_checks = document.routes.iter().any(|route| route.options.check.is_some())
+        || schedules().any(|schedule| schedule.ignores_requests);
     let needs = [
+        (has_checks, Feature::RequestChecks, "`check` or `watch_requests`"),
         (has_extras, Feature::ExtendedIngress, "all options of these routes"),
         (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),
         (has_contents, Feature::SharedNetworksAndFiles, "files of manifests"),

@@ -9,6 +9,7 @@ mod compat;
 mod driver;
 mod former_hosts;
 mod group;
+mod observations;
 mod propose;
 mod samples;
 mod sessions;

@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use super::observations::NodeObservations;
 use jaco_api::{model::NodeId, pb, sync::LockExt as _};
 use tokio::time::Instant;
 
@@ -71,12 +72,21 @@ pub struct Sessions {
     latest: Arc<Mutex<BTreeMap<NodeId, Session>>>,
     /// The nodes whose daemons have announced a restart.
     restarting: Arc<Mutex<BTreeMap<NodeId, AnnouncedRestart>>>,
+    /// What the heartbeats have said about requests and clocks.
+    observations: Arc<NodeObservations>,
 }
 
 impl Sessions {
     /// Records a heartbeat.
     pub fn heard(&self, node: NodeId, load: pb::NodeLoad) {
         self.lock().insert(node, Session { heard: Instant::now(), load });
+    }
+
+    /// Returns what the heartbeats have said about requests and clocks.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observations(&self) -> &NodeObservations {
+        &self.observations
     }
 
     /// Returns the latest heartbeat of a node.

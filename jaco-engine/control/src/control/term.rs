@@ -121,7 +121,7 @@ fn start_tasks(
     let sampler = Arc::new(sessions.clone());
     let former_hosts = FormerHosts::new();
     let schedule = Schedule::new(propose.clone(), clock.clone()).with_sampler(sampler.clone());
-    tasks.start(schedule.with_former_hosts(former_hosts.clone()));
+    tasks.start(schedule.with_sessions(sessions.clone()).with_former_hosts(former_hosts.clone()));
     if options.state.newest().incarnation() > 0 {
         tasks.start(FormerMembers::new(id, group, former_hosts, clock.clone()));
     }

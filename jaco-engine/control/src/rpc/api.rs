@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::FutureExt as _;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Actor, ClusterId, Identity, NodeId, NodeName, Principal},
+    model::{Actor, ClusterId, Identity, NodeId, NodeName, Principal, Timestamp},
     sync::LockExt as _,
 };
 use tokio::sync::watch;
@@ -20,7 +20,7 @@ use super::{Containers, Doctor, LogSource, OwnImages, OwnMesh, OwnServing, OwnUp
 use crate::{
     admission::{self, Attempts},
     clock::Clock,
-    command::{Command, Outcome},
+    command::{Command, Envelope, Outcome},
     contents::ContentStore,
     control::{LeaderTaskStatuses, Lease},
     pki::JoinSecret,
@@ -80,6 +80,23 @@ impl Membership {
         drop(state);
         // Boxed, because the compiler would examine this future again in every service.
         self.submitter.submit(self.actor(who), request_id, command).boxed().await
+    }
+
+    /// Fails as [`Self::submit`] would fail now, and changes nothing.
+    pub(crate) fn rehearse(
+        &self,
+        who: &Principal,
+        command: Command,
+        at: Timestamp,
+    ) -> Result<(), ApiError> {
+        let state = self.state.newest();
+        admission::permit_command(&state, who, &self.keyring, &command)?;
+
+        let envelope = Envelope { at, actor: self.actor(who), request_id: None, command };
+        match state.apply(state.index() + 1, &envelope).1 {
+            Outcome::Rejected(error) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Returns the caller in the form in which the state records it.

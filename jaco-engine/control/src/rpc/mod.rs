@@ -42,7 +42,12 @@ pub use images::list_unregistered as list_unregistered_images;
 pub use images::{ImagePieces, IncomingImage, MissingParts, OwnImages};
 pub use local_view::{LocalView, UnreportedObservations};
 pub use logs::{LogSource, ReplicaLogLine, ReplicaLogQuery, ReplicaOutput};
-pub use monitoring::{OwnMonitoring, list_symptoms, notifications::open_channel};
+pub use monitoring::{
+    OwnMonitoring,
+    notifications::open_channel,
+    problems::{MissingLeader, find_missing_leader, list_symptoms},
+    remedies::check_remedies_for_message,
+};
 pub use networks::doctor::Doctor;
 pub use networks::mesh::OwnMesh;
 pub use nodes::join::Gate;

@@ -97,6 +97,17 @@ pub(crate) fn permit_command(
     }
 }
 
+/// Checks that a caller could apply the files of the active revision again.
+pub(crate) fn permit_reapply(
+    state: &State,
+    who: &Principal,
+    keyring: &Keyring,
+    deployment: &DeploymentName,
+) -> Result<(), ApiError> {
+    permit_change(who, deployment)?;
+    review_stored(state, who, keyring, (deployment, None), Effect::Activate)
+}
+
 /// Reviews a stored revision, by default the active one. The state machine refuses a revision that does not exist.
 pub(in crate::admission) fn review_stored(
     state: &State,

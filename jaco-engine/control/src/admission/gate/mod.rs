@@ -15,8 +15,8 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(crate) use commands::permit_command;
 pub(super) use commands::review_stored;
+pub(crate) use commands::{permit_command, permit_reapply};
 pub(crate) use exceptions::list_exceptions;
 use jaco_api::{
     error::ApiError,

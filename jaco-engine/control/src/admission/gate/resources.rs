@@ -170,6 +170,7 @@ fn list_in_schedule(schedule: &ServiceDefinition) -> impl Iterator<Item = Resour
         copy_policies: _,
         sealed_dumps: _,
         anonymous_policies: _,
+        ignores_requests: _,
         pages: _,
         image_platforms: _,
         nodes_with_path: _,

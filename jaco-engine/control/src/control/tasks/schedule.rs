@@ -25,6 +25,7 @@ use super::{
 use crate::{
     clock::Clock,
     command::{Command, Reconcile},
+    control::Sessions,
     scheduler::{self, Readings},
     state::State,
 };
@@ -41,6 +42,8 @@ pub(in crate::control) struct Schedule {
     propose: Arc<dyn Propose>,
     clock: Arc<dyn Clock>,
     sampler: Option<Arc<dyn Sampler>>,
+    /// The heartbeats, with the requests by which rollouts are judged.
+    sessions: Sessions,
     lost: LostNodes,
     former_hosts: FormerHosts,
     /// The state of the last pass; `None` before the first pass of a term.
@@ -57,7 +60,19 @@ impl Schedule {
     pub(in crate::control) fn new(propose: Arc<dyn Propose>, clock: Arc<dyn Clock>) -> Self {
         let (sampler, lost, seen, retries, refusals, timers) = Default::default();
         let former_hosts = FormerHosts::new();
-        Self { propose, clock, sampler, lost, former_hosts, seen, retries, refusals, timers }
+        let sessions = Sessions::default();
+        Self {
+            propose,
+            clock,
+            sampler,
+            sessions,
+            lost,
+            former_hosts,
+            seen,
+            retries,
+            refusals,
+            timers,
+        }
     }
 
     /// Lets the scheduler wait for hosts of the former cluster that answer.
@@ -68,6 +83,11 @@ impl Schedule {
     /// Lets the scheduler prefer nodes with less pressure if they are equal otherwise.
     pub(in crate::control) fn with_sampler(self, sampler: Arc<dyn Sampler>) -> Self {
         Self { sampler: Some(sampler), ..self }
+    }
+
+    /// Lets rollouts heed the requests that the nodes report.
+    pub(in crate::control) fn with_sessions(self, sessions: Sessions) -> Self {
+        Self { sessions, ..self }
     }
 
     fn readings(&mut self, state: &State, now: Timestamp) -> Readings {
@@ -160,7 +180,8 @@ impl Task for Schedule {
         let now = self.clock.now();
         let touched = self.touched(&state, now);
         let readings = self.readings(&state, now);
-        let plan = scheduler::plan_with(&state, &touched, now, &readings);
+        let trials = self.sessions.observations().list_trials(&state, now);
+        let plan = scheduler::plan_with_trials(&state, &touched, now, &readings, &trials);
         self.seen = Some(state);
         self.timers.extend(plan.wakes);
         let is_planned = |name: &DeploymentName| plan.batches.iter().any(|b| b.deployment == *name);

@@ -10,23 +10,24 @@ mod writers;
 
 use std::sync::Arc;
 
+use apply::AllowedHazards;
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
     manifest,
+    manifest::Diagnostic,
     model::{DeploymentName, Principal},
     pb::{self, deploy_server},
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, routes::headers::HeaderView, transport::gate::caller};
+use super::{Api, Membership, routes::headers::HeaderView, transport::gate::caller};
 use crate::{
     admission,
     command::{Command, Outcome, RollbackDeployment},
     state::{State, StoredRevision},
     summary,
 };
-use apply::AllowedHazards;
 
 /// Changes and shows deployments.
 pub(crate) struct DeployService(pub(crate) Arc<Api>);
@@ -51,16 +52,10 @@ impl deploy_server::Deploy for DeployService {
         let message = request.into_inner();
         let to = (message.to > 0).then_some(message.to);
         let command = admission::rollback(&state, &who, name(&message.deployment)?, to)?;
+        let hazards = find_hazards(&self.0, &membership, &state, &command).await;
+        AllowedHazards::parse(&message.allow)?.check(&hazards)?;
         let mut warnings = data_warnings(&state, &command);
-        if let Command::RollbackDeployment(RollbackDeployment { deployment, to: Some(to) }) =
-            &command
-        {
-            let mut hazards =
-                admission::find_rollback_hazards(&state, &membership.keyring, deployment, *to);
-            hazards.extend(writers::find_hazards(&self.0, &membership, &state, &command).await);
-            AllowedHazards::parse(&message.allow)?.check(&hazards)?;
-            warnings.extend(hazards.into_iter().map(Into::into));
-        }
+        warnings.extend(hazards.into_iter().map(Into::into));
         match membership.submit(&who, &message.request_id, command).await? {
             Outcome::RolledBack { restored, number } => {
                 Ok(Response::new(pb::RollbackResponse { restored, revision: number, warnings }))
@@ -92,7 +87,7 @@ impl deploy_server::Deploy for DeployService {
         let deployment = name(&message.deployment)?;
         let (membership, state) = self.0.state()?;
         let command = admission::scale(&state, &who, deployment.clone(), &message.replicas)?;
-        let hazards = writers::find_hazards(&self.0, &membership, &state, &command).await;
+        let hazards = find_hazards(&self.0, &membership, &state, &command).await;
         AllowedHazards::parse(&message.allow)?.check_action("scale it", &hazards)?;
         self.change(&who, &message.request_id, &deployment, command).await
     }
@@ -210,6 +205,24 @@ impl DeployService {
         };
         Ok(Response::new(pb::ChangeResponse { revision, changed, warnings }))
     }
+}
+
+/// Finds the hazards of a rollback or a scaling. Other commands have none here.
+pub(super) async fn find_hazards(
+    api: &Api,
+    membership: &Membership,
+    state: &State,
+    command: &Command,
+) -> Vec<Diagnostic> {
+    let mut hazards = match command {
+        Command::RollbackDeployment(RollbackDeployment { deployment, to: Some(to) }) => {
+            admission::find_rollback_hazards(state, &membership.keyring, deployment, *to)
+        }
+        Command::ScaleDeployment(_) => Vec::new(),
+        _ => return Vec::new(),
+    };
+    hazards.extend(writers::find_hazards(api, membership, state, command).await);
+    hazards
 }
 
 fn data_warnings(state: &State, command: &Command) -> Vec<pb::Diagnostic> {

@@ -1,37 +1,25 @@
-//! `jaco.v1.Monitoring` and `jaco.v1.Notifications`.
+//! `jaco.v1.Monitoring`, `jaco.v1.Notifications` and `jaco.v1.Troubleshooting`.
 
+mod dry_run;
 mod history;
 pub(super) mod notifications;
+pub(super) mod problems;
+pub(super) mod remedies;
+mod troubleshooting;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use futures::stream::BoxStream;
+use futures::{future::join_all, stream::BoxStream};
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{
-        Notification, NotificationChannel, ProblemKind, ProblemSubject, Timestamp, UsageHistory,
-    },
+    model::{Notification, NotificationChannel, UsageHistory},
     pb::{self, monitoring_server::Monitoring},
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Membership, transport::gate::caller};
-use crate::{
-    admission::VisibleDeployments,
-    backup::schedule::ScheduleProgress,
-    seal,
-    state::State,
-    summary::{
-        self,
-        problems::{Symptom, find_symptoms, fold_symptoms},
-    },
-};
-
-/// The time after its schedule at which a backup of the cluster is overdue.
-const BACKUP_GRACE: Duration = Duration::from_mins(10);
-/// The time without a lease after which a node reports that it has no leader.
-const LEADER_GRACE: Duration = Duration::from_secs(2);
+use super::{Api, transport::gate::caller};
+use crate::{admission::VisibleDeployments, state::State, summary};
 
 /// What a node has recorded, and its way to the targets of notifications.
 #[async_trait]
@@ -51,60 +39,13 @@ pub trait OwnMonitoring: Send + Sync {
     /// `validation_failed`.
     fn check_channel(&self, channel: &NotificationChannel) -> Result<String, ApiError>;
 
-    /// Sends a message.
+    /// Sends a message in the name of the cluster with this state.
     async fn notify(
         &self,
+        state: &State,
         channel: &NotificationChannel,
         message: &Notification,
     ) -> Result<(), ApiError>;
-}
-
-/// Lists everything that is wrong according to a state.
-pub fn list_symptoms(membership: &Membership, state: &State, now: Timestamp) -> Vec<Symptom> {
-    let mut symptoms = find_symptoms(state, now);
-    if let Some(overdue) = find_overdue_backup(membership, state, now) {
-        symptoms.push(overdue);
-    }
-    symptoms
-}
-
-fn find_overdue_backup(membership: &Membership, state: &State, now: Timestamp) -> Option<Symptom> {
-    let settings = state.backup_settings();
-    settings.schedule.as_ref()?;
-    let due = ScheduleProgress::of(state).first_missing(settings)?;
-    if now.since(due) <= BACKUP_GRACE {
-        return None;
-    }
-
-    let cause = match membership.board.backups().and_then(|task| task.error) {
-        Some(error) => error.message,
-        None => format!("none has succeeded since {due}"),
-    };
-    let symptom = Symptom::new(
-        ProblemKind::Backup,
-        ProblemSubject::ClusterBackup,
-        "The backup of the cluster is overdue".to_owned(),
-        due,
-    );
-    Some(symptom.with_advice(cause, "jaco backup --test-target"))
-}
-
-/// Returns a symptom if this node's lease has ended. The state cannot show that, because the node
-/// no longer receives it.
-fn find_missing_leader(api: &Api, membership: &Membership, now: Timestamp) -> Option<Symptom> {
-    let silence = membership.lease.borrow().fence_at().elapsed();
-    if silence < LEADER_GRACE {
-        return None;
-    }
-
-    let symptom = Symptom::new(
-        ProblemKind::NoLeader,
-        ProblemSubject::Leader,
-        format!("{} reaches no leader", api.node),
-        Timestamp(now.0.saturating_sub(silence.as_millis() as u64)),
-    );
-    let cause = "it is cut off, or most voters are down; what it shows may be outdated";
-    Some(symptom.with_advice(cause, "jaco cluster status").critical_if(true))
 }
 
 pub(crate) struct MonitoringService(pub(crate) Arc<Api>);
@@ -115,44 +56,31 @@ impl Monitoring for MonitoringService {
         &self,
         request: Request<pb::ProblemsRequest>,
     ) -> Result<Response<pb::ProblemsResponse>, Status> {
-        let visible = VisibleDeployments::of(&caller(&request)?);
-        let (membership, state) = self.0.state()?;
-        let now = self.0.clock.now();
-
-        let mut symptoms = list_symptoms(&membership, &state, now);
-        if let Some(no_leader) = find_missing_leader(&self.0, &membership, now) {
-            symptoms.insert(0, no_leader);
-        }
-
-        let mut problems = Vec::new();
-        for Symptom { mut problem, output, .. } in
-            fold_symptoms(symptoms, |name| visible.includes(name))
-        {
-            // A problem is reported even if this node cannot decrypt its output.
-            let output = output
-                .and_then(|sealed| membership.keyring.open(seal::LOG_TAIL, &sealed).ok())
-                .unwrap_or_default();
-            problem.last_output =
-                String::from_utf8_lossy(&output).lines().map(str::to_owned).collect();
-            problems.push(problem.into());
-        }
-        Ok(Response::new(pb::ProblemsResponse { problems }))
+        let who = caller(&request)?;
+        Ok(Response::new(problems::respond(&self.0, &who, request.get_ref()).await?))
     }
 
     async fn explain(
         &self,
         request: Request<pb::ExplainRequest>,
     ) -> Result<Response<pb::ExplainResponse>, Status> {
-        let visible = VisibleDeployments::of(&caller(&request)?);
+        let who = caller(&request)?;
+        let visible = VisibleDeployments::of(&who);
         let name = &request.get_ref().name;
-        let state = self.0.membership()?.subscribe_to_local_view().newest();
 
-        let found =
-            summary::explain(&state, name, self.0.clock.now(), |name| visible.includes(name));
+        let symptoms = problems::list_current(&self.0, &who).await?;
+        let mut problems: Vec<_> = symptoms.into_iter().map(|symptom| symptom.problem).collect();
+        join_all(problems.iter_mut().map(|own| remedies::check_remedies(&self.0, &who, own))).await;
+
+        let state = self.0.membership()?.subscribe_to_local_view().newest();
+        let now = self.0.clock.now();
+        let found = summary::explain(&state, name, &problems, now, |name| visible.includes(name));
         if found.is_empty() {
             let error = ApiError::new(
                 ErrorCode::DeploymentNotFound,
-                format!("no deployment, service, replica, route or volume is called {name:.200}"),
+                format!(
+                    "no deployment, service, replica, route, volume or node is called {name:.200}"
+                ),
             );
             let hint = "names look like shop, shop/web, shop.web.1, shop.example.com or shop/data; \
                         `jaco status` lists them";

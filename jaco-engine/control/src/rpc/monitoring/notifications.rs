@@ -1,11 +1,12 @@
 //! Manages the targets of notifications. They learn of every deployment, and make nodes send requests, so they need an unlimited administrator.
 
+use globset::Glob;
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode, ErrorSubcode},
     model::{
-        Feature, FileName, Notification, NotificationChannel, Principal, ProblemKind,
-        ProblemSubject,
+        Feature, FileName, Notification, NotificationChannel, NotificationFilter, NotificationKind,
+        OperatorAction, Principal, ProblemKind, ProblemSubject,
     },
     pb::{self, notifications_server::Notifications},
 };
@@ -13,15 +14,17 @@ use tonic::{Request, Response, Status};
 
 use super::MonitoringService;
 use crate::{
-    admission::{OUTDATED_NODES_HINT, permit_unlimited},
+    admission::{OUTDATED_NODES_HINT, permit_unlimited, require_feature},
     command::UpdateMonitoring,
     rpc::{Membership, transport::gate::caller},
     seal,
-    state::StoredTarget,
+    state::{State, StoredTarget},
     summary::problems::Symptom,
 };
 
 const MAX_CHANNEL_BYTES: usize = 8 << 10;
+const MAX_GLOBS: usize = 50;
+const MAX_GLOB_BYTES: usize = 200;
 
 type Targets = Result<Response<pb::NotificationTargets>, Status>;
 
@@ -44,6 +47,38 @@ fn authorize<T>(request: Request<T>) -> Result<(Principal, T), Status> {
     Ok((who, request.into_inner()))
 }
 
+/// Refuses a filter that is invalid or has no effect, and a target that some nodes could not store.
+fn check_filter(
+    state: &State,
+    kind: NotificationKind,
+    filter: &NotificationFilter,
+) -> Result<(), ApiError> {
+    let is_filtered = *filter != NotificationFilter::default();
+    if is_filtered || matches!(kind, NotificationKind::Telegram | NotificationKind::Gotify) {
+        require_feature(state, Feature::ProblemRecords, "filters, Telegram or Gotify")?;
+    }
+
+    let invalid = |message: String| ApiError::new(ErrorCode::ValidationFailed, message);
+    if is_filtered && kind == NotificationKind::Heartbeat {
+        return Err(invalid("a heartbeat gets no messages, so it cannot have a filter".to_owned()));
+    }
+    if filter.deployments.len() > MAX_GLOBS {
+        return Err(invalid(format!("a target has at most {MAX_GLOBS} deployment globs")));
+    }
+
+    // A glob that no name can match would lose every message without a word.
+    let is_possible =
+        |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_*?[]{},!".contains(c);
+    for glob in &filter.deployments {
+        let has_valid_length = (1..=MAX_GLOB_BYTES).contains(&glob.len());
+        if !has_valid_length || !glob.chars().all(is_possible) || Glob::new(glob).is_err() {
+            let error = invalid(format!("no deployment can match the glob {glob:.80?}"));
+            return Err(error.with("hint", "write names in lower case, such as shop or 'team-a*'"));
+        }
+    }
+    Ok(())
+}
+
 impl MonitoringService {
     fn list_targets(&self) -> Targets {
         let (_, state) = self.0.state()?;
@@ -54,6 +89,7 @@ impl MonitoringService {
                 host: target.host.clone(),
                 pending: target.outbox.len() as u32,
                 error: target.failure.clone().map(|(_, error)| error),
+                filter: Some(target.filter.clone().into()),
             });
         Ok(Response::new(pb::NotificationTargets { targets: targets.collect() }))
     }
@@ -85,6 +121,8 @@ impl Notifications for MonitoringService {
         channel.secret = request.secret;
         channel.sender = request.sender;
         channel.recipients = request.recipients;
+        let filter = request.filter.unwrap_or_default().into();
+        check_filter(&self.0.state()?.1, channel.kind, &filter)?;
         let json = serde_json::json!(channel).to_string();
         if json.len() > MAX_CHANNEL_BYTES {
             return Err(ApiError::new(
@@ -99,6 +137,7 @@ impl Notifications for MonitoringService {
             channel: self.0.membership()?.keyring.seal(seal::NOTIFICATION, json.as_bytes()),
             outbox: Default::default(),
             failure: None,
+            filter,
         };
         self.change(&who, "", UpdateMonitoring::SetTarget(name.to_string(), Some(target))).await
     }
@@ -124,10 +163,14 @@ impl Notifications for MonitoringService {
             "Test message".to_owned(),
             at,
         )
-        .with_advice(format!("{} has sent it from {}", who.identity, self.0.node), "jaco problems");
+        .with_advice(
+            format!("{} has sent it from {}", who.identity, self.0.node),
+            OperatorAction::ListProblems,
+        );
         self.0
             .monitoring()?
             .notify(
+                &state,
                 &open_channel(&membership, target)?,
                 &Notification { at, is_resolved: false, problem: test.problem },
             )

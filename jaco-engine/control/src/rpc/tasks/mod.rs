@@ -8,7 +8,7 @@ use futures::FutureExt as _;
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    manifest::{self, Source},
+    manifest::{self, Diagnostic, Source},
     model::{ExecCommand, Feature, Principal, ReplicaId},
     pb::{self, tasks_server},
 };
@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     admission::{self, RequestedManifest, StorageFacts, TagMeanings, TaskRequest, TaskSource},
-    command::{Command, Outcome, StopTask},
+    command::{Command, CreateTask, Outcome, StopTask},
     seal,
     state::payload,
 };
@@ -62,11 +62,12 @@ impl tasks_server::Tasks for TaskService {
     }
 }
 
-async fn create(
+/// Returns the command that creates a task, and its warnings.
+pub(super) async fn admit(
     api: &Api,
     who: &Principal,
     message: pb::CreateTaskRequest,
-) -> Result<pb::CreateTaskResponse, ApiError> {
+) -> Result<(CreateTask, Vec<Diagnostic>), ApiError> {
     let allowed = AllowedHazards::parse(&message.allow)?;
     let request = TaskRequest {
         deployment: parse("deployment", &message.deployment)?,
@@ -90,10 +91,22 @@ async fn create(
     let (mut command, warnings) = request.to_command(&state, &membership.keyring, &source)?;
     allowed.check(&warnings)?;
     command.facts = payload(facts(&request.command));
+    Ok((command, warnings))
+}
+
+async fn create(
+    api: &Api,
+    who: &Principal,
+    message: pb::CreateTaskRequest,
+) -> Result<pb::CreateTaskResponse, ApiError> {
+    let request_id = message.request_id.clone();
+    let (command, warnings) = admit(api, who, message).await?;
+
+    let (membership, state) = api.state()?;
     let needed = command.task.planned.schedule.contents().collect();
     contents::require(api, &membership, needed).await?;
     let outcome =
-        membership.submit(who, &message.request_id, Command::CreateTask(Box::new(command))).await?;
+        membership.submit(who, &request_id, Command::CreateTask(Box::new(command))).await?;
     let Outcome::TaskCreated { replica, node } = outcome else {
         return Err(ApiError::new(ErrorCode::Conflict, "another kind of request had the same id"));
     };

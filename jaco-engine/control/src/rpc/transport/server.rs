@@ -15,7 +15,8 @@ use jaco_api::pb::{
     protection_server::ProtectionServer, registries_server::RegistriesServer,
     relay_server::RelayServer, resources_server::ResourcesServer, routes_server::RoutesServer,
     tasks_server::TasksServer, token_server::TokenServer,
-    transfer_progress_server::TransferProgressServer, upgrades_server::UpgradesServer,
+    transfer_progress_server::TransferProgressServer,
+    troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
     volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
     watch_server::WatchServer,
 };
@@ -100,6 +101,9 @@ impl Server {
             )))
             .add_service(MonitoringServer::new(monitoring::MonitoringService(Arc::clone(&api))))
             .add_service(NotificationsServer::new(monitoring::MonitoringService(Arc::clone(&api))))
+            .add_service(TroubleshootingServer::new(monitoring::MonitoringService(Arc::clone(
+                &api,
+            ))))
             .add_service(DeploymentModesServer::new(deployments::modes::ModeService(Arc::clone(
                 &api,
             ))))

@@ -7,7 +7,7 @@ pub(super) mod drills;
 pub(super) mod inventories;
 mod planning;
 mod progress;
-mod protection;
+pub(super) mod protection;
 mod recovery;
 mod restores;
 pub(super) mod transfers;

@@ -24,7 +24,7 @@ fn refuse_volumes() -> ApiError {
 
 impl TransferService {
     /// Plans the transfers of a request. Only those for a node or a deployment have several.
-    pub(super) async fn plan(
+    pub(in crate::rpc) async fn plan(
         &self,
         planner: &TransferPlanner<'_>,
         request: &pb::StartTransfersRequest,

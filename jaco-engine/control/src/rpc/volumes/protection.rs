@@ -112,7 +112,7 @@ impl Protection for TransferService {
 }
 
 /// Returns the deployments that a request names, or else all that the caller may drill.
-fn choose_drilled(
+pub(in crate::rpc) fn choose_drilled(
     state: &State,
     who: &Principal,
     named: &[String],

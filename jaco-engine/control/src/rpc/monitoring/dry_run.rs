@@ -1,0 +1,266 @@
+//! Admits an action as its own call would, and submits nothing.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures::FutureExt;
+use jaco_api::{
+    convert::parse,
+    error::{ApiError, ErrorCode},
+    manifest::Diagnostic,
+    model::{
+        Availability, DeletionCause, Feature, Hazard, NodeName, OperatorAction, Principal, Role,
+        TransferKind, VolumeId, VolumeTransfer,
+    },
+    pb,
+};
+
+use crate::{
+    admission::{self, NodeOption, TransferPlanner, VolumeQuery},
+    command::{Command, StartTransfer, UpdateMode},
+    rpc::{
+        Api, Membership, deployments, nodes,
+        status::outdated,
+        tasks,
+        volumes::{inventories, protection::choose_drilled, transfers::TransferService},
+    },
+    state::State,
+};
+
+/// The effort that a dry run may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DryRunDepth {
+    /// Measures no volumes. That reads whole directories, and pages poll for problems.
+    Quick,
+    Full,
+}
+
+/// The dry runs of one caller.
+pub(super) struct DryRun<'a> {
+    api: &'a Arc<Api>,
+    who: &'a Principal,
+    depth: DryRunDepth,
+    membership: Arc<Membership>,
+    state: Arc<State>,
+}
+
+impl<'a> DryRun<'a> {
+    pub(super) fn new(
+        api: &'a Arc<Api>,
+        who: &'a Principal,
+        depth: DryRunDepth,
+    ) -> Result<Self, ApiError> {
+        let (membership, state) = api.state()?;
+        Ok(Self { api, who, depth, membership, state })
+    }
+
+    /// Returns the warnings of an action, with the hazards that it would have to accept.
+    ///
+    /// # Errors
+    /// The error that the action would get.
+    pub(super) async fn run(&self, action: &OperatorAction) -> Result<Vec<Diagnostic>, ApiError> {
+        if action.is_inspection() {
+            self.permit_inspection(action)?;
+            return Ok(Vec::new());
+        }
+
+        admission::permit_role(self.who, Role::Deployer)?;
+        if outdated::silent_for(&self.membership).is_some() {
+            let message = format!("{} reaches no leader, so nothing can be changed", self.api.node);
+            return Err(ApiError::new(ErrorCode::NoLeader, message));
+        }
+
+        let mut warnings = Vec::new();
+        for command in self.admit(action, &mut warnings).boxed().await? {
+            warnings.extend(admission::data_warnings(&self.state, &command));
+            let hazards =
+                deployments::find_hazards(self.api, &self.membership, &self.state, &command);
+            warnings.extend(hazards.boxed().await);
+            self.membership.rehearse(self.who, command, self.api.clock.now())?;
+        }
+        Ok(warnings)
+    }
+
+    fn permit_inspection(&self, action: &OperatorAction) -> Result<(), ApiError> {
+        match action {
+            OperatorAction::ShowLogs { deployment, .. } => {
+                admission::permit_read(self.who, deployment)
+            }
+            OperatorAction::Diagnose { .. } => admission::diagnose(self.who, true),
+            OperatorAction::TestBackupTarget | OperatorAction::TestNotification { .. } => {
+                admission::permit_unlimited(self.who)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the commands that an action would submit.
+    async fn admit(
+        &self,
+        action: &OperatorAction,
+        warnings: &mut Vec<Diagnostic>,
+    ) -> Result<Vec<Command>, ApiError> {
+        use OperatorAction as Action;
+
+        let state = &*self.state;
+        let who = self.who;
+        let command = match action {
+            Action::Restart { deployment, service } => {
+                let services = Vec::from_iter(service.as_ref().map(ToString::to_string));
+                admission::restart(state, who, deployment.clone(), &services)?
+            }
+            Action::Rollback { deployment, revision } => {
+                admission::rollback(state, who, deployment.clone(), Some(*revision))?
+            }
+            Action::Scale { deployment, service, replicas } => {
+                let counts = BTreeMap::from([(service.to_string(), *replicas)]);
+                admission::scale(state, who, deployment.clone(), &counts)?
+            }
+            Action::Run { deployment, service } => {
+                let request = pb::CreateTaskRequest {
+                    deployment: deployment.to_string(),
+                    service: service.to_string(),
+                    detach: true,
+                    allow: Hazard::ALL.iter().map(ToString::to_string).collect(),
+                    ..Default::default()
+                };
+                let (command, found) = tasks::admit(self.api, who, request).boxed().await?;
+                warnings.extend(found);
+                Command::CreateTask(Box::new(command))
+            }
+            Action::EndMaintenance { deployment } => {
+                admission::permit_change(who, deployment)?;
+                UpdateMode::Maintain(deployment.clone(), None).into()
+            }
+            Action::Drill { deployment } => {
+                admission::permit_role(who, Role::Admin)?;
+                admission::require_feature(state, Feature::ApplicationRecovery, "drills")?;
+                choose_drilled(state, who, &[deployment.to_string()])?;
+                UpdateMode::RequestDrill(deployment.clone()).into()
+            }
+
+            Action::Drain { node } => self.set_availability(node, Availability::Draining, false)?,
+            Action::Uncordon { node } => {
+                self.set_availability(node, Availability::Active, false)?
+            }
+            Action::AbandonNode { node } => {
+                self.set_availability(node, Availability::Leaving, true)?
+            }
+            Action::RenewCertificate { domain } => {
+                admission::renew_certificate(who, parse("domain", domain)?)?
+            }
+
+            Action::RemoveCopy { copy } => {
+                let cause = DeletionCause::Requested;
+                return Ok(Vec::from_iter(admission::remove_copy(
+                    state,
+                    who,
+                    copy.as_str(),
+                    None,
+                    cause,
+                )?));
+            }
+            Action::Adopt { volume, node } => self.adopt(volume, node).await?,
+            Action::Forget { volume } => {
+                let query = VolumeQuery::default();
+                let found = inventories::ask_nodes(self.api, &self.membership, &query).await;
+                let commands = admission::forget_volume(state, who, volume.as_str(), None, &found)?;
+                return Ok(commands.into_iter().map(|(_, command)| command).collect());
+            }
+
+            // The rest of these depends on files or images that only the real call has.
+            Action::Apply { deployment, .. } => {
+                admission::permit_reapply(state, who, &self.membership.keyring, deployment)?;
+                return Ok(Vec::new());
+            }
+            Action::ImportCertificate { .. } | Action::PruneImages { .. } => {
+                admission::permit_unlimited(who)?;
+                return Ok(Vec::new());
+            }
+
+            _ => return self.admit_transfers(action, warnings).boxed().await,
+        };
+        Ok(vec![command])
+    }
+
+    fn set_availability(
+        &self,
+        node: &NodeName,
+        wanted: Availability,
+        force: bool,
+    ) -> Result<Command, ApiError> {
+        let node = nodes::named(&self.state, node.as_str())?;
+        admission::make_available(&self.state, self.who, &node, wanted, force)
+    }
+
+    async fn adopt(&self, volume: &VolumeId, node: &NodeName) -> Result<Command, ApiError> {
+        let node = &*nodes::named(&self.state, node.as_str())?;
+        let query = VolumeQuery::default();
+        let inventory = inventories::ask_node(self.api, &self.membership, node, &query).await?;
+        admission::adopt_volumes(&self.state, self.who, &[volume.to_string()], (node, &inventory))
+    }
+
+    async fn admit_transfers(
+        &self,
+        action: &OperatorAction,
+        warnings: &mut Vec<Diagnostic>,
+    ) -> Result<Vec<Command>, ApiError> {
+        let mut commands = Vec::new();
+        for transfer in self.plan_transfers(action).await? {
+            warnings.extend(admission::review_transfer(&self.state, &transfer));
+            // A repeated request returns the transfer that is running.
+            if self.state.transfer(&transfer.id).is_none() {
+                commands.push(Command::StartTransfer(Box::new(StartTransfer(transfer))));
+            }
+        }
+        Ok(commands)
+    }
+
+    async fn plan_transfers(
+        &self,
+        action: &OperatorAction,
+    ) -> Result<Vec<VolumeTransfer>, ApiError> {
+        use OperatorAction as Action;
+
+        let seed = uuid::Uuid::new_v4().to_string();
+        let planner = TransferPlanner {
+            state: &self.state,
+            who: self.who,
+            seed: &seed,
+            from: None,
+            to: None,
+        };
+        let of_volume = |kind: TransferKind, volume: &VolumeId| pb::StartTransfersRequest {
+            kind: kind.to_string(),
+            volume: Some(volume.to_string()),
+            ..Default::default()
+        };
+
+        let is_quick = self.depth == DryRunDepth::Quick;
+        let request = match action {
+            Action::BackUp { volume } if is_quick => {
+                return Ok(vec![planner.plan_backup(volume.as_str(), self.api.clock.now())?]);
+            }
+            Action::Move { volume } if is_quick => {
+                let mut alternatives =
+                    planner.plan_moves(planner.find(volume.as_str(), NodeOption::From)?)?;
+                alternatives.truncate(1);
+                return Ok(alternatives);
+            }
+            Action::BackUp { volume } => of_volume(TransferKind::Backup, volume),
+            Action::Move { volume } => of_volume(TransferKind::Move, volume),
+            Action::Promote { volume } => of_volume(TransferKind::Failover, volume),
+            Action::Restore { volume } => of_volume(TransferKind::Restore, volume),
+            Action::RestoreLost { deployment } => pb::StartTransfersRequest {
+                kind: TransferKind::Restore.to_string(),
+                deployment: Some(deployment.to_string()),
+                lost: true,
+                ..Default::default()
+            },
+            _ => {
+                let message = format!("this node cannot try `{action}`");
+                return Err(ApiError::new(ErrorCode::VersionMismatch, message));
+            }
+        };
+        TransferService(Arc::clone(self.api)).plan(&planner, &request).await
+    }
+}

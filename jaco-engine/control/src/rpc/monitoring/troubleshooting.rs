@@ -1,0 +1,94 @@
+//! `jaco.v1.Troubleshooting`.
+
+use jaco_api::{
+    error::{ApiError, ErrorCode},
+    model::{Feature, Principal, Span},
+    pb::{self, troubleshooting_server::Troubleshooting},
+};
+use tonic::{Request, Response, Status};
+
+use super::{
+    MonitoringService,
+    dry_run::{DryRun, DryRunDepth},
+    problems::list_symptoms,
+};
+use crate::{
+    admission::{self, VisibleDeployments},
+    command::UpdateMonitoring,
+    rpc::transport::gate::caller,
+    summary::problems::consult_records,
+};
+
+/// A longer silence would be forgotten.
+const MAX_SILENCE: Span = Span::secs(30 * 86_400);
+
+impl MonitoringService {
+    /// Checks that a problem exists, and that the caller may change everything that it is about.
+    fn permit_silence(&self, who: &Principal, id: &str) -> Result<(), ApiError> {
+        let (membership, state) = self.0.state()?;
+        let now = self.0.clock.now();
+        let symptoms = consult_records(&state, list_symptoms(&membership, &state, now), now);
+
+        let visible = VisibleDeployments::of(who);
+        let listed = symptoms.iter().map(|symptom| &symptom.problem).find(|own| own.id == id);
+        let problem = listed.or_else(|| state.monitoring().find_open(id));
+        let problem = problem.filter(|own| {
+            own.deployments.is_empty() || own.deployments.iter().any(|name| visible.includes(name))
+        });
+
+        match problem {
+            Some(problem) if !problem.deployments.is_empty() => {
+                problem.deployments.iter().try_for_each(|name| admission::permit_change(who, name))
+            }
+            Some(_) => admission::permit_unlimited(who),
+            // A silence outlasts its problem, in case that returns.
+            None if state.monitoring().silences.contains_key(id) && who.deployments.is_empty() => {
+                Ok(())
+            }
+            None => {
+                let message = format!("there is no problem with the id {id:.200}");
+                let hint = "`jaco problems` shows the ids, such as node/node2 or service/shop/web";
+                Err(ApiError::new(ErrorCode::ValidationFailed, message).with("hint", hint))
+            }
+        }
+    }
+}
+
+#[tonic::async_trait]
+impl Troubleshooting for MonitoringService {
+    async fn dry_run(
+        &self,
+        request: Request<pb::DryRunRequest>,
+    ) -> Result<Response<pb::DryRunResponse>, Status> {
+        let who = caller(&request)?;
+        let action = request.into_inner().action.unwrap_or_default();
+        let action = action.try_into().map_err(ApiError::from)?;
+
+        let warnings = DryRun::new(&self.0, &who, DryRunDepth::Full)?.run(&action).await?;
+        let warnings = warnings.into_iter().map(Into::into).collect();
+        Ok(Response::new(pb::DryRunResponse { warnings }))
+    }
+
+    async fn silence(
+        &self,
+        request: Request<pb::SilenceRequest>,
+    ) -> Result<Response<pb::SilenceResponse>, Status> {
+        let who = caller(&request)?;
+        let pb::SilenceRequest { problem, duration_ms, request_id } = request.into_inner();
+        let (membership, state) = self.0.state()?;
+        admission::require_feature(&state, Feature::ProblemRecords, "silences")?;
+
+        let duration = Span(duration_ms);
+        if duration > MAX_SILENCE {
+            let error =
+                ApiError::new(ErrorCode::ValidationFailed, "a silence lasts at most 30 days");
+            return Err(error.with("hint", "silence the problem again when it returns").into());
+        }
+        self.permit_silence(&who, &problem)?;
+
+        let until = (duration_ms > 0).then(|| self.0.clock.now().after(duration.to_std()));
+        let change = UpdateMonitoring::Silence(problem, until);
+        membership.submit(&who, &request_id, change.into()).await?;
+        Ok(Response::new(pb::SilenceResponse { until: until.map(|at| at.0) }))
+    }
+}
