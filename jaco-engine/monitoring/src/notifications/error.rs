@@ -19,6 +19,11 @@ pub enum ChannelError {
     /// The sender or a recipient is invalid.
     #[error("{0:?} is not an e-mail address")]
     Address(String),
+    /// Telegram has no chat, several, or an invalid one.
+    #[error(
+        "Telegram needs one chat: its id, such as -1001234567890, or `@` and the name of a channel"
+    )]
+    Chat,
     /// The request has failed.
     #[error("{}", .0.describe())]
     Https(#[from] HttpsError),

@@ -3,7 +3,7 @@
 use std::{error::Error, net::IpAddr};
 
 use jaco_https::reqwest::Url;
-use jaco_model::model::{Notification, NotificationChannel};
+use jaco_model::model::{NotificationChannel, QueuedMessage};
 use lettre::{
     AsyncSmtpTransport, AsyncTransport as _, Message, Tokio1Executor,
     message::{Mailbox, MessageBuilder, header::ContentType},
@@ -23,15 +23,15 @@ pub(super) fn check(channel: &NotificationChannel, server: Url) -> Result<(), Ch
 pub(super) async fn send(
     channel: &NotificationChannel,
     server: Url,
-    message: &Notification,
+    message: &QueuedMessage,
+    text: &MessageText,
 ) -> Result<(), ChannelError> {
-    let MessageText { subject, body } = MessageText::new(message);
     let mail = address_mail(channel)?
-        .subject(format!("[JACO] {subject}"))
+        .subject(format!("[JACO] {}", text.subject))
         // Every attempt has the same id, so that mailboxes can drop a repetition.
         .message_id(Some(format!("<{}@jaco.invalid>", message.id())))
         .header(ContentType::TEXT_PLAIN)
-        .body(body)
+        .body(text.join_body_and_link())
         .map_err(wrap_error)?;
 
     build_transport(server)?.send(mail).await.map_err(wrap_error)?;

@@ -4,7 +4,7 @@ use aws_lc_rs::hmac;
 use base64::prelude::*;
 use http::header::CONTENT_TYPE;
 use jaco_https::reqwest::{Client, RequestBuilder, Url};
-use jaco_model::model::{Notification, NotificationChannel, Timestamp};
+use jaco_model::model::{MessageOrigin, NotificationChannel, QueuedMessage, Timestamp};
 use serde_json::json;
 
 use super::ChannelError;
@@ -18,11 +18,25 @@ pub(super) fn post(
     client: &Client,
     url: Url,
     secret: &str,
-    message: &Notification,
+    message: &QueuedMessage,
+    origin: &MessageOrigin,
     now: Timestamp,
 ) -> Result<RequestBuilder, ChannelError> {
-    let kind = if message.is_resolved { "problem.resolved" } else { "problem.opened" };
-    let body = json!({"type": kind, "timestamp": message.at, "data": message.problem}).to_string();
+    let (kind, at, data) = match message {
+        QueuedMessage::Problem(own) if own.is_resolved => {
+            ("problem.resolved", own.at, json!(own.problem))
+        }
+        QueuedMessage::Problem(own) => ("problem.opened", own.at, json!(own.problem)),
+        QueuedMessage::Deploy(notice) => ("deploy.succeeded", notice.at, json!(notice)),
+    };
+    let body = json!({
+        "type": kind,
+        "timestamp": at,
+        "cluster": origin.cluster,
+        "dashboard_url": origin.dashboard_url,
+        "data": data,
+    });
+    let body = body.to_string();
 
     // Receivers drop repetitions by the id, and refuse replays by the time of the attempt.
     let id = message.id();

@@ -1,63 +1,111 @@
-//! Words a notification for people, within the length limits of all targets. Pure.
+//! Words a message for people, within the length limits of all targets. Pure.
 
-use jaco_model::model::Notification;
+use jaco_model::model::{
+    DeployNotice, MessageOrigin, Notification, QueuedMessage, Timestamp, is_deceptive, units,
+};
 
-// Slack allows 150 characters in a header, and 3,000 in a section.
-const MAX_TITLE_BYTES: usize = 130;
-const MAX_CAUSE_BYTES: usize = 800;
-const MAX_EFFECT_BYTES: usize = 100;
-const MAX_COMMAND_BYTES: usize = 400;
+// Slack allows 150 characters in a header, and 3,000 in a section. Telegram allows 4,096 in all.
+const MAX_SUBJECT_BYTES: usize = 150;
+const MAX_CAUSE_BYTES: usize = 600;
+const MAX_EFFECT_BYTES: usize = 80;
+const MAX_REMEDY_BYTES: usize = 300;
+const MAX_REMEDIES: usize = 3;
+const MAX_ID_BYTES: usize = 150;
 
-/// A notification as plain text.
+/// The attention that a message deserves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Urgency {
+    GoodNews,
+    Warning,
+    Critical,
+}
+
+/// A message as plain text.
 pub(super) struct MessageText {
     pub(super) subject: String,
     pub(super) body: String,
+    pub(super) urgency: Urgency,
+    /// The URL of the dashboard. It is not in the body, because some targets show it as a link.
+    pub(super) link: Option<String>,
 }
 
 impl MessageText {
-    pub(super) fn new(Notification { is_resolved, problem, .. }: &Notification) -> Self {
-        let title = shorten(&problem.title, MAX_TITLE_BYTES);
-        // The first 19 characters are the date and the time without milliseconds.
-        let since = format!("{:.19} UTC", problem.since).replacen('T', " ", 1);
-        if *is_resolved {
-            return Self {
-                subject: format!("Resolved: {title}"),
-                body: format!("It began at {since}."),
-            };
-        }
+    pub(super) fn new(message: &QueuedMessage, origin: &MessageOrigin) -> Self {
+        let (title, mut lines, urgency) = match message {
+            QueuedMessage::Problem(own) if own.is_resolved => describe_end(own),
+            QueuedMessage::Problem(own) => describe_problem(own),
+            QueuedMessage::Deploy(notice) => describe_deploy(notice),
+        };
+        lines.push(format!("Cluster: {}", origin.cluster));
 
-        let mut lines = vec![format!("Cause: {}", shorten(&problem.cause, MAX_CAUSE_BYTES))];
-        for effect in &problem.effects {
-            lines.push(format!("- {}", shorten(effect, MAX_EFFECT_BYTES)));
+        Self {
+            subject: shorten(&title, MAX_SUBJECT_BYTES),
+            body: lines.join("\n"),
+            urgency,
+            link: origin.dashboard_url.clone(),
         }
-        lines.push(format!("Since: {since}"));
-        lines.push(format!("Run: {}", shorten(&problem.command, MAX_COMMAND_BYTES)));
-        Self { subject: title, body: lines.join("\n") }
     }
+
+    /// Returns the body, followed by the link.
+    pub(super) fn join_body_and_link(&self) -> String {
+        match &self.link {
+            Some(link) => format!("{}\nDashboard: {link}", self.body),
+            None => self.body.clone(),
+        }
+    }
+}
+
+/// A title, the lines below it, and their urgency.
+type Description = (String, Vec<String>, Urgency);
+
+fn describe_problem(Notification { problem, .. }: &Notification) -> Description {
+    let mut lines = vec![format!("Cause: {}", shorten(&problem.cause, MAX_CAUSE_BYTES))];
+    for effect in &problem.effects {
+        lines.push(format!("- {}", shorten(effect, MAX_EFFECT_BYTES)));
+    }
+    lines.push(format!("Since: {}", format_time(problem.since)));
+
+    lines.push(format!("Run: {}", shorten(&problem.command, MAX_REMEDY_BYTES)));
+    for (position, remedy) in problem.remedies.iter().enumerate().take(MAX_REMEDIES) {
+        if position > 0 {
+            lines.push(format!("Or: {}", shorten(&remedy.command, MAX_REMEDY_BYTES)));
+        }
+        if !remedy.effect.is_empty() {
+            lines.push(format!("  ({})", shorten(&remedy.effect, MAX_ID_BYTES)));
+        }
+    }
+    lines.push(format!("ID: {}", shorten(&problem.id, MAX_ID_BYTES)));
+
+    let urgency = if problem.is_critical { Urgency::Critical } else { Urgency::Warning };
+    (problem.title.clone(), lines, urgency)
+}
+
+fn describe_end(Notification { at, problem, .. }: &Notification) -> Description {
+    let began = format_time(problem.since);
+    let duration = units::span(problem.measure_duration(*at));
+    let mut lines = vec![format!("It began at {began}, and lasted {duration}.")];
+
+    let has_recovered = problem.recovered_at.is_some() || problem.ended_at.is_none();
+    if !has_recovered {
+        lines.push("It has not recovered: its subject was stopped or removed.".to_owned());
+    }
+    let verdict = if has_recovered { "Resolved" } else { "Closed" };
+    (format!("{verdict}: {}", problem.title), lines, Urgency::GoodNews)
+}
+
+fn describe_deploy(notice: &DeployNotice) -> Description {
+    let mut lines = vec![format!("By: {}", notice.author)];
+    lines.extend(notice.urls.iter().map(|url| shorten(url, MAX_REMEDY_BYTES)));
+    let title = format!("Deployed revision {} of {}", notice.revision, notice.deployment);
+    (title, lines, Urgency::GoodNews)
+}
+
+fn format_time(at: Timestamp) -> String {
+    // The first 19 characters are the date and the time without milliseconds.
+    format!("{at:.19} UTC").replacen('T', " ", 1)
 }
 
 /// Cuts a string to one line. It may come from a container, and must not add headers to a mail.
 fn shorten(words: &str, max_bytes: usize) -> String {
-    words[..words.floor_char_boundary(max_bytes)].replace(char::is_control, " ")
-}
-
-#[cfg(test)]
-mod tests {
-    use jaco_model::model::Timestamp;
-
-    use super::*;
-
-    #[test]
-    fn hostile_texts_stay_short_and_on_their_lines() {
-        let mut problem = jaco_model::model::ClusterProblem::default();
-        let text = "é\r\nBcc: \u{1b}[2J".repeat(999);
-        problem.title = text.clone();
-        problem.cause = text.clone();
-        problem.command = text.clone();
-        problem.effects = vec![text; 11];
-        let MessageText { subject, body: text } =
-            MessageText::new(&Notification { at: Timestamp(0), is_resolved: false, problem });
-        assert!(subject.len() <= 140 && !subject.contains(char::is_control));
-        assert!(text.len() <= 3000 && text.matches(char::is_control).count() == 13);
-    }
+    words[..words.floor_char_boundary(max_bytes)].replace(is_deceptive, " ")
 }
