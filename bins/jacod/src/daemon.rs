@@ -139,6 +139,16 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         let web = node.web_access();
         let names =
             domain.iter().map(ToString::to_string).chain([node.name().to_string()]).collect();
+
+        let mut address = listener.local_addr().map_err(DaemonError::Dashboard)?;
+        if address.ip().is_unspecified() {
+            address.set_ip(node.api_addr().ip());
+        }
+        web.set_url(match &domain {
+            Some(domain) => format!("https://{domain}:{}", address.port()),
+            None => format!("https://{address}"),
+        });
+
         let incoming = web.accept_tls(listener).map_err(DaemonError::Dashboard)?;
         tokio::spawn(
             Dashboard::with_login(names, move |token, visitor| web.connect(token, visitor))

@@ -13,7 +13,6 @@ use jaco_runtime::ContainerRuntime;
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use super::watchdog::Watchdog;
 use super::{
     Node,
     config::{NodeConfig, host_name},
@@ -30,7 +29,7 @@ use super::{
         tls_ports::{HeldPorts, PortReservation},
     },
     metrics::{MetricsListener, NodeObserver, counters::NodeCounters},
-    monitoring::NodeMonitoring,
+    monitoring::{NodeMonitoring, traffic::TrafficSource},
     mounts::MountReader,
     network::{dns_zone::Naming, doctor::NodeDoctor, mesh::Mesh, mesh_api::NodeMesh},
     parts::{NodeParts, OpenStorage},
@@ -40,6 +39,7 @@ use super::{
     status::{host::read_host_facts, readiness::Readiness},
     supervisor::{NodeSupervisor, SupervisorHandle},
     upgrades::{NodeUpgrades, version::VersionHold},
+    watchdog::Watchdog,
 };
 use crate::{
     admission::Attempts,
@@ -89,6 +89,7 @@ pub struct Builder {
     acme: Option<AcmeOptions>,
     certs: Arc<dyn CertStore>,
     reports_load: bool,
+    traffic: Option<Arc<dyn TrafficSource>>,
     auto_repair: bool,
     socket_store: Option<Arc<dyn SocketStore>>,
 }
@@ -119,6 +120,7 @@ impl Builder {
             acme: None,
             certs: Arc::new(MemoryCertStore::default()),
             reports_load: true,
+            traffic: None,
             auto_repair: true,
             socket_store: None,
         }
@@ -209,6 +211,12 @@ impl Builder {
         self.reports_load = false;
         self
     }
+    /// Replaces the requests that the ingress counts, for a simulated host.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn traffic(mut self, source: Option<Arc<dyn TrafficSource>>) -> Self {
+        self.traffic = source;
+        self
+    }
     /// Replaces the mounts of this process, for a simulated host.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) fn mounts(mut self, mounts: MountTable) -> Self {
@@ -262,6 +270,7 @@ impl Builder {
             acme,
             certs,
             reports_load,
+            traffic,
             auto_repair,
             socket_store,
         } = self;
@@ -416,6 +425,7 @@ impl Builder {
                 acme,
                 certs,
                 reports_load,
+                traffic,
                 auto_repair,
                 managed_network,
                 readiness,

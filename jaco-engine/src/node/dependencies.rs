@@ -63,6 +63,8 @@ pub(crate) struct NodeDependencies {
     pub(crate) ingress: Option<IngressOptions>,
     /// Routes, certificates and listeners of the ingress.
     pub(crate) node_ingress: NodeIngress,
+    /// Replaces the ingress as the source of the requests' outcomes.
+    pub(crate) traffic: Option<Arc<dyn super::monitoring::traffic::TrafficSource>>,
     /// Configuration for obtaining certificates.
     pub(crate) acme: Option<AcmeOptions>,
     /// Certificates that outlive the cluster's state.

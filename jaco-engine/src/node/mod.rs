@@ -20,7 +20,7 @@ mod images;
 mod ingress;
 mod membership;
 mod metrics;
-mod monitoring;
+pub(crate) mod monitoring;
 mod mounts;
 mod network;
 mod optional;

@@ -68,6 +68,7 @@ impl AssembledNode {
             membership: parts.membership.subscribe(),
             resolver: Arc::clone(&dependencies.node_ingress.resolver),
             certificate: parts.data_dir.path().join("web.pem"),
+            url: Arc::clone(&parts.dependencies.monitoring.dashboard_url),
         };
         let sockets = dependencies.sockets.clone();
         let until = parts.stop.clone();

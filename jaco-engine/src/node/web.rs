@@ -1,8 +1,14 @@
 //! Supports a web interface in the node's process, without giving it the node's own permissions.
 
-use std::{fs, io, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{
+    fs, io,
+    net::SocketAddr,
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
 
 use futures::{Stream, StreamExt as _};
+use jaco_api::sync::LockExt;
 use jaco_client::{Client, model::Domain};
 use jaco_ingress::tls::Resolver;
 use rustls::{
@@ -33,6 +39,7 @@ pub struct WebAccess {
     /// The file with the self-signed certificate. Browsers do not accept the Ed25519 certificate of
     /// a node.
     pub(super) certificate: PathBuf,
+    pub(super) url: Arc<Mutex<Option<String>>>,
 }
 
 #[derive(Debug)]
@@ -62,6 +69,12 @@ fn parse_certificate(chain: &[u8], key: &[u8]) -> Option<Arc<CertifiedKey>> {
 }
 
 impl WebAccess {
+    /// Sets the URL of the web interface. Notifications link to it while this node is the leader,
+    /// unless the cluster has the setting `dashboard_url`.
+    pub fn set_url(&self, url: String) {
+        *self.url.lock_anyway() = Some(url);
+    }
+
     /// Finds a certificate in the cluster's state. The ingress loads only those that routes use.
     fn find_certificate(&self, name: &str) -> Option<Arc<CertifiedKey>> {
         let membership = self.membership.borrow().clone()?;

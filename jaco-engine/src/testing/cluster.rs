@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 use super::{
-    SimulatedClock, SimulatedDisk, SimulatedNetwork,
+    SimulatedClock, SimulatedDisk, SimulatedNetwork, TrafficSource,
     engine::{EngineChangeObserver, EngineLink, NoObserver},
 };
 use crate::{
@@ -63,6 +63,7 @@ pub struct Host {
     frozen: watch::Sender<bool>,
     peers: Arc<dyn Peers>,
     mounts: MountTable,
+    traffic: Option<Arc<dyn TrafficSource>>,
     process: Option<NodeProcess>,
 }
 
@@ -172,6 +173,7 @@ impl Cluster {
             frozen: watch::Sender::new(false),
             peers: Arc::new(NoStreams),
             mounts: MountTable::from_process(),
+            traffic: None,
             process: None,
             name,
         });
@@ -188,6 +190,13 @@ impl Cluster {
     #[doc(hidden)]
     pub fn set_mounts(&mut self, at: usize, mounts: MountTable) {
         self.hosts[at].mounts = mounts;
+    }
+
+    /// Sets the requests that the nodes which start later on a host report. By default, there are
+    /// none.
+    #[doc(hidden)]
+    pub fn set_traffic(&mut self, at: usize, source: Arc<dyn TrafficSource>) {
+        self.hosts[at].traffic = Some(source);
     }
 
     /// Returns the hosts, in the order in which they were added.
@@ -243,6 +252,7 @@ impl Cluster {
             .transport(self.network.port(host.name.as_str()))
             .peers(Arc::clone(&host.peers))
             .mounts(host.mounts.clone())
+            .traffic(host.traffic.clone())
             .timing(self.timing.clone())
             .unmeasured()
             .start()

@@ -7,3 +7,6 @@ pub mod fuzzing;
 
 pub use cluster::{Cluster, Host};
 pub use jaco_raft::testing::*;
+
+#[doc(hidden)]
+pub use crate::node::monitoring::traffic::{NodeOutcomes, TrafficSource};

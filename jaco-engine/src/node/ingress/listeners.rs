@@ -166,6 +166,9 @@ impl OpenListeners {
         let mut listeners: ListenerErrors = open.map(|name| (name, None)).collect();
         listeners.extend(self.failed.iter().map(|(name, why)| (name.clone(), Some(why.clone()))));
         node_ingress.listeners.send_if_modified(|current| replace_if_different(current, listeners));
+
+        let ports = self.ports.iter().map(|(key, (port, _))| (name_listener(*key), port.clone()));
+        node_ingress.ports.send_replace(ports.collect());
     }
 
     fn record_result<T>(&mut self, name: String, bound: io::Result<T>) -> Option<T> {

@@ -43,7 +43,15 @@ pub(crate) fn build_ingress_config(
         ),
         options: convert_options(&route.spec.options, passwords),
     });
-    IngressConfig { routes: routes.collect(), challenges }
+    let mut routes: Vec<_> = routes.collect();
+
+    // The ingress prefers local replicas, so a new one on another node might get no requests.
+    for route in routes.iter_mut().filter(|own| served.extras.on_trial.contains(&own.deployment)) {
+        for upstream in &mut route.upstreams {
+            upstream.local = false;
+        }
+    }
+    IngressConfig { routes, challenges }
 }
 
 /// Returns the answers to HTTP-01 challenges by token, and the time when the first challenge expires.

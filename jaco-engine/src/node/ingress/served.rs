@@ -8,7 +8,7 @@ use std::{
 };
 
 use jaco_api::model::NodeName;
-use jaco_ingress::{Ingress, Limits, tls::Resolver};
+use jaco_ingress::{Ingress, Limits, l4::Port, tls::Resolver};
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -31,6 +31,8 @@ pub(crate) struct NodeIngress {
     pub(crate) resolver: Arc<Resolver>,
     /// Open and failed listeners.
     pub(crate) listeners: Arc<watch::Sender<ListenerErrors>>,
+    /// The published ports that are open, by the names of their listeners.
+    pub(crate) ports: watch::Sender<BTreeMap<String, Port>>,
     /// Raft index of the state that is served. `None` while nothing is served.
     pub(crate) index: Arc<watch::Sender<Option<u64>>>,
     /// Raft index of the state whose virtual addresses and names are active. `None` while the node manages none.
@@ -49,6 +51,7 @@ impl NodeIngress {
             ingress: Ingress::new(limits),
             resolver: Arc::new(Resolver::serving_nameless_clients()),
             listeners: Arc::new(watch::Sender::new(BTreeMap::new())),
+            ports: watch::Sender::default(),
             index: Arc::new(watch::Sender::new(None)),
             network_index: Arc::new(watch::Sender::new(None)),
             silent_nodes: watch::Sender::default(),

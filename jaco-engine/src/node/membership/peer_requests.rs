@@ -126,6 +126,9 @@ impl NodePeerRequestHandler {
             self.sessions.of(caller).map(|session| session.load)
         };
         self.sessions.heard(caller, load.unwrap_or_default());
+        if claim == Claim::Confirmed || has_known_address {
+            self.sessions.observations().record(caller, beat.traffic, beat.clock);
+        }
         let unconfirmed = claim == Claim::Unconfirmed;
         Ok(PeerAnswer::Heartbeat(pb::HeartbeatReply { unconfirmed, ..reply }))
     }

@@ -18,9 +18,9 @@ use tokio::{
 };
 
 use super::restart::RestartAnnouncement;
-use crate::node::watchdog::LoopProbe;
 use crate::{
     control::{HEARTBEAT, Lease},
+    node::{monitoring::traffic::HeartbeatReporter, watchdog::LoopProbe},
     raft::{Member, Peer, PeerAnswer, PeerQuery},
     rpc::Membership,
 };
@@ -66,6 +66,7 @@ pub(crate) struct HeartbeatSender {
     pub(crate) accepted: watch::Sender<Option<(SocketAddr, SocketAddr)>>,
     pub(crate) end: watch::Sender<Option<MembershipEnd>>,
     pub(crate) restart: RestartAnnouncement,
+    pub(in crate::node) reporter: HeartbeatReporter,
 }
 
 impl HeartbeatSender {
@@ -93,7 +94,9 @@ impl HeartbeatSender {
             let sent = Instant::now();
             let addresses = *self.addresses.borrow_and_update();
             let load = add_confirmations(load.borrow().clone());
-            let heartbeat = PeerQuery::Heartbeat(heartbeat(self.start, addresses, Some(load)));
+            let mut heartbeat = heartbeat(self.start, addresses, Some(load));
+            self.reporter.add_reports(&mut heartbeat);
+            let heartbeat = PeerQuery::Heartbeat(heartbeat);
             let calls =
                 (self.send(failures, heartbeat.clone()), self.call_moved_members(heartbeat));
             let (answer, ()) = tokio::join!(calls.0, calls.1);

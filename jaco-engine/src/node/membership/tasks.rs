@@ -41,6 +41,7 @@ use crate::{
         error::NodeError,
         images::{NodeImageCleaner, OtherNodes, registries::ClusterLogins},
         ingress,
+        monitoring::{QuorumWatch, track_problems, traffic::HeartbeatReporter},
         network::{self, NetworkTasks},
         parts::NodeParts,
         status::{
@@ -180,10 +181,7 @@ impl MemberTasks {
         background.spawn(guide_starts(m(), agent.offline(), catching_up.clone(), dependencies));
         background.spawn(sync_data_keys(m()));
         background.spawn(logins.follow());
-        background.spawn(crate::node::monitoring::send_notifications(
-            m(),
-            Arc::clone(&node.dependencies.clock),
-        ));
+        let reporter = start_monitoring(node, &membership, &background);
         background.spawn(sync_contents(
             Arc::clone(&node.api),
             Arc::clone(&node.dependencies.contents),
@@ -217,6 +215,7 @@ impl MemberTasks {
             accepted,
             end: ended,
             restart: node.restart.clone(),
+            reporter,
         };
         background.spawn(heartbeats.run(load, add_confirmations, node.watchdog.register()));
         let sender = Arc::clone(&assignments);
@@ -301,6 +300,33 @@ impl MemberTasks {
         network::remove(dependencies).await;
         self.agent.shutdown().await;
     }
+}
+
+/// Starts the tasks that find and report problems. Returns the source of the heartbeats' reports.
+fn start_monitoring(
+    node: &NodeParts,
+    membership: &Arc<Membership>,
+    background: &BackgroundTasks,
+) -> HeartbeatReporter {
+    let NodeDependencies { monitoring, clock, node_ingress, traffic, .. } = &node.dependencies;
+    let m = || Arc::clone(membership);
+
+    let sessions = node.consensus.as_ref().map(|c| c.sessions.clone()).unwrap_or_default();
+    background.spawn(track_problems(Arc::clone(&node.api), m(), sessions));
+    background.spawn(Arc::clone(monitoring).send_notifications(m(), Arc::clone(clock)));
+    let watch = QuorumWatch {
+        monitoring: Arc::clone(monitoring),
+        membership: m(),
+        clock: Arc::clone(clock),
+    };
+    background.spawn(watch.run());
+    if node.dependencies.ingress.is_some() {
+        let ingress = node_ingress.ingress.clone();
+        background.spawn(Arc::clone(monitoring).run_checks(m(), ingress, Arc::clone(clock)));
+    }
+
+    let source = traffic.clone().unwrap_or_else(|| Arc::new(node_ingress.clone()));
+    HeartbeatReporter::new(m(), Arc::clone(monitoring), source, Arc::clone(clock))
 }
 
 /// Waits until the runtime agent has removed the unused networks of the cluster.

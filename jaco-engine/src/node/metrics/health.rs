@@ -12,7 +12,7 @@ use crate::{
     state::State,
     summary::{
         self,
-        problems::{Symptom, fold_symptoms},
+        problems::{Symptom, consult_records, fold_symptoms},
     },
 };
 
@@ -43,6 +43,9 @@ fn label_service(deployment: &str, service: &str) -> GaugeLabels {
 fn count_problems(symptoms: Vec<Symptom>) -> GaugeFamily {
     let mut problems = GaugeFamily::new("problems", "Current problems of the cluster");
     for Symptom { problem, .. } in fold_symptoms(symptoms, |_| true) {
+        if problem.recovered_at.is_some() {
+            continue;
+        }
         let owner = match problem.deployments.first() {
             Some(only) if problem.deployments.len() == 1 => only.to_string(),
             _ => String::new(),
@@ -102,7 +105,9 @@ impl NodeObserver {
         let Some(membership) = self.membership.borrow().clone() else { return Vec::new() };
         let state = membership.state.newest();
         let usage = self.monitoring.latest.lock_anyway().clone();
-        list_gauges(&state, list_symptoms(&membership, &state, self.clock.now()), &usage)
+        let now = self.clock.now();
+        let symptoms = consult_records(&state, list_symptoms(&membership, &state, now), now);
+        list_gauges(&state, symptoms, &usage)
     }
 }
 

@@ -71,7 +71,7 @@ pub(super) mod usage {
 
 #[cfg(not(feature = "notifications"))]
 pub(super) mod senders {
-    use jaco_api::model::{Notification, NotificationChannel, Timestamp};
+    use jaco_api::model::{MessageOrigin, NotificationChannel, QueuedMessage, Timestamp};
 
     use crate::node::optional::OptionalPart;
 
@@ -93,7 +93,8 @@ pub(super) mod senders {
 
     pub(crate) async fn send(
         _channel: &NotificationChannel,
-        _message: Option<&Notification>,
+        _message: Option<&QueuedMessage>,
+        _origin: &MessageOrigin,
         _now: Timestamp,
     ) -> Result<(), ChannelError> {
         Err(ChannelError)

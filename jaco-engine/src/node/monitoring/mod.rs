@@ -3,11 +3,15 @@
 
 #[cfg(feature = "log-archive")]
 mod archive;
+mod checks;
 mod disks;
 mod left_out;
 mod notifier;
+mod quorum;
 mod recorder;
 mod sampler;
+mod tracking;
+pub(crate) mod traffic;
 
 use std::{
     collections::BTreeMap,
@@ -19,8 +23,9 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Notification, NotificationChannel, UsageHistory, UsagePoint},
+    model::{MessageOrigin, Notification, NotificationChannel, UsageHistory, UsagePoint},
     pb,
+    sync::LockExt,
 };
 #[cfg(feature = "notifications")]
 use jaco_monitoring::notifications as senders;
@@ -34,8 +39,8 @@ use self::left_out::archive;
 use self::left_out::senders;
 #[cfg(not(feature = "usage-history"))]
 use self::left_out::usage;
-pub(super) use self::notifier::send_notifications;
-use crate::rpc::OwnMonitoring;
+pub(super) use self::{quorum::QuorumWatch, tracking::track_problems};
+use crate::{rpc::OwnMonitoring, state::State};
 
 /// The last measurements, for the metrics.
 #[derive(Debug, Clone, Default)]
@@ -53,6 +58,9 @@ pub(crate) struct NodeMonitoring {
     history: usage::UsageStore,
     archive: archive::NodeLogArchive,
     pub(super) latest: Mutex<LatestUsage>,
+    checks: Mutex<checks::CheckResults>,
+    /// The URL at which this node serves the dashboard, if it does.
+    pub(super) dashboard_url: Arc<Mutex<Option<String>>>,
 }
 
 impl NodeMonitoring {
@@ -62,7 +70,19 @@ impl NodeMonitoring {
             archive: archive::NodeLogArchive::new(directory.join("logs"), archive_bytes),
             directory,
             latest: Mutex::default(),
+            checks: Mutex::default(),
+            dashboard_url: Arc::default(),
         }
+    }
+
+    fn describe_origin(&self, state: &State) -> MessageOrigin {
+        let configured = &state.monitoring().settings.dashboard_url;
+        let dashboard_url = if configured.is_empty() {
+            self.dashboard_url.lock_anyway().clone()
+        } else {
+            Some(configured.clone())
+        };
+        MessageOrigin { cluster: state.cluster_name(), dashboard_url }
     }
 
     /// Returns an engine that archives the output of a container before it removes it.
@@ -100,12 +120,19 @@ impl OwnMonitoring for NodeMonitoring {
 
     async fn notify(
         &self,
+        state: &State,
         channel: &NotificationChannel,
         message: &Notification,
     ) -> Result<(), ApiError> {
-        senders::send(channel, Some(message), message.at).await.map_err(|error| {
-            ApiError::new(ErrorCode::PeerUnreachable, format!("cannot notify the target: {error}"))
+        let origin = self.describe_origin(state);
+        senders::send(channel, Some(&message.clone().into()), &origin, message.at).await.map_err(
+            |error| {
+                ApiError::new(
+                    ErrorCode::PeerUnreachable,
+                    format!("cannot notify the target: {error}"),
+                )
                 .with("hint", "check its address; `jaco notify add` with the same name replaces it")
-        })
+            },
+        )
     }
 }

@@ -1,21 +1,24 @@
-//! Announces problems and delivers the queued messages while this node is the leader.
+//! Delivers the queued messages while this node is the leader.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jaco_api::model::{Actor, NotificationKind};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::senders::{self, ChannelError};
+use super::{
+    NodeMonitoring,
+    senders::{self, ChannelError},
+};
 use crate::{
     clock::Clock,
     command::UpdateMonitoring,
     retry::Backoff,
-    rpc::{Membership, list_symptoms, open_channel},
+    rpc::{Membership, open_channel},
     state::{State, StoredTarget},
-    summary::problems::ProblemHold,
 };
 
+/// The time after which a new leader, or a new target, gets its deliveries.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Chat services accept about one message per second.
 const MESSAGE_INTERVAL: Duration = Duration::from_secs(1);
@@ -24,57 +27,53 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// Watches the cluster's problems. Followers do so too, so that a new leader already knows how long
-/// each problem has lasted.
-pub(in crate::node) async fn send_notifications(
-    membership: Arc<Membership>,
-    clock: Arc<dyn Clock>,
-) {
-    let mut states = membership.state.subscribe();
-    let began = Instant::now();
-    let mut hold = ProblemHold::default();
-    let mut deliveries = BTreeMap::new();
-    loop {
-        let state = states.newest();
-        let targets = &state.monitoring().targets;
-        let is_leader = is_leader(&membership);
+impl NodeMonitoring {
+    /// Runs a delivery for each target while this node leads, so that a slow target delays no other.
+    pub(in crate::node) async fn send_notifications(
+        self: Arc<Self>,
+        membership: Arc<Membership>,
+        clock: Arc<dyn Clock>,
+    ) {
+        let mut states = membership.state.subscribe();
+        let mut deliveries = BTreeMap::new();
 
-        // The leader has one task for each target, so that a slow target delays no other.
-        deliveries.retain(|name, _| is_leader && targets.contains_key(name));
-        if is_leader {
-            for name in targets.keys() {
-                let start = || TargetDelivery::start(&membership, &clock, name);
-                deliveries.entry(name.clone()).or_insert_with(start);
+        loop {
+            let targets = Vec::from_iter(states.newest().monitoring().targets.keys().cloned());
+            let is_leader = is_leader(&membership);
+
+            deliveries.retain(|name, _| is_leader && targets.contains(name));
+            for name in targets.iter().filter(|_| is_leader) {
+                deliveries.entry(name.clone()).or_insert_with(|| {
+                    let delivery = TargetDelivery {
+                        monitoring: Arc::clone(&self),
+                        membership: Arc::clone(&membership),
+                        clock: Arc::clone(&clock),
+                        name: name.clone(),
+                        last_sent: None,
+                    };
+                    AbortOnDropHandle::new(tokio::spawn(delivery.run()))
+                });
             }
-        }
 
-        // A cluster without targets does no periodic work.
-        if targets.is_empty() {
-            hold = ProblemHold::default();
-            drop(state);
-            if states.changed().await.is_err() {
+            // A cluster without targets does no periodic work.
+            if !targets.is_empty() {
+                sleep(CHECK_INTERVAL).await;
+            } else if states.changed().await.is_err() {
                 return;
             }
-            continue;
         }
-
-        let symptoms = list_symptoms(&membership, &state, clock.now());
-        for change in hold.update(state.monitoring(), symptoms, began.elapsed()) {
-            // The next check finds the remaining changes again.
-            if !is_leader || !submit(&membership, change).await {
-                break;
-            }
-        }
-        sleep(CHECK_INTERVAL).await;
     }
 }
 
 /// Sends the messages of one target in order. A message stays queued until the target has accepted
 /// it, so it may arrive twice.
 struct TargetDelivery {
+    monitoring: Arc<NodeMonitoring>,
     membership: Arc<Membership>,
     clock: Arc<dyn Clock>,
     name: String,
+    /// The id of the last message that the target has accepted.
+    last_sent: Option<String>,
 }
 
 /// The result of one round of a delivery.
@@ -86,20 +85,7 @@ enum DeliveryOutcome {
 }
 
 impl TargetDelivery {
-    fn start(
-        membership: &Arc<Membership>,
-        clock: &Arc<dyn Clock>,
-        name: &str,
-    ) -> AbortOnDropHandle<()> {
-        let delivery = Self {
-            membership: Arc::clone(membership),
-            clock: Arc::clone(clock),
-            name: name.to_owned(),
-        };
-        AbortOnDropHandle::new(tokio::spawn(delivery.run()))
-    }
-
-    async fn run(self) {
+    async fn run(mut self) {
         let mut retries = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
             sleep(MESSAGE_INTERVAL).await;
@@ -114,7 +100,7 @@ impl TargetDelivery {
         }
     }
 
-    async fn send_next(&self) -> DeliveryOutcome {
+    async fn send_next(&mut self) -> DeliveryOutcome {
         // This spares an idle cluster the round trip below.
         if !self.has_work(&self.membership.state.newest()) {
             return DeliveryOutcome::Idle;
@@ -136,7 +122,18 @@ impl TargetDelivery {
             }
         };
 
-        let result = senders::send(&channel, target.outbox.front(), self.clock.now()).await;
+        // A message stays queued if the log cannot be written, as on a full disk.
+        let message = target.outbox.front();
+        let id = message.map(|message| message.id());
+        let result = if id.is_some() && id == self.last_sent {
+            Ok(())
+        } else {
+            let origin = self.monitoring.describe_origin(&state);
+            senders::send(&channel, message, &origin, self.clock.now()).await
+        };
+        if result.is_ok() {
+            self.last_sent = id;
+        }
         self.record_attempt(target, result.as_ref().err()).await;
         match result {
             Ok(()) if target.kind == NotificationKind::Heartbeat => DeliveryOutcome::SentHeartbeat,
@@ -170,16 +167,16 @@ impl TargetDelivery {
     }
 }
 
-fn is_leader(membership: &Membership) -> bool {
+pub(super) fn is_leader(membership: &Membership) -> bool {
     membership.raft.status().borrow().is_leader
 }
 
 /// Proposes a change, and returns whether it was applied.
-async fn submit(membership: &Membership, change: UpdateMonitoring) -> bool {
+pub(super) async fn submit(membership: &Membership, change: UpdateMonitoring) -> bool {
     let actor = Actor::system(Some(membership.name.clone()));
     let result = membership.submitter.submit(actor, None, change.into()).await;
     if let Err(error) = &result {
-        tracing::debug!(%error, "cannot update the queue of notifications");
+        tracing::debug!(%error, "cannot update the problems or the notifications");
     }
     result.is_ok()
 }

@@ -25,7 +25,7 @@ const SAMPLE_INTERVAL_MS: u64 = USAGE_RESOLUTIONS[0].0.0;
 /// A timer that fires slightly early must not cause a second sample of the same step.
 const MIN_DELAY_MS: u64 = 1000;
 const SAMPLES_PER_SAVE: u32 = 20;
-const SAMPLES_PER_DISK_CHECK: u32 = 4;
+const SAMPLES_PER_DISK_CHECK: u32 = 2;
 const DISK_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Ends a recording when its task is aborted: it clears the metrics and saves the history.

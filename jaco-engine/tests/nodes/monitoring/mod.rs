@@ -108,7 +108,8 @@ async fn a_crash_is_one_problem_with_its_output_and_its_effects() {
     assert_eq!(other.problems().await.unwrap(), []);
     apply(&client, "shop", "{db: {image: app}}").await;
     wait_for_active(&client, "shop").await;
-    assert_eq!(client.problems().await.unwrap(), []);
+    let problems = client.problems().await.unwrap();
+    assert!(problems.iter().all(|problem| problem.recovered_at.is_some()), "{problems:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,13 +9,23 @@ use serde_json::{Value, json};
 use super::*;
 
 const KEY: [u8; 24] = [7; 24];
+const DASHBOARD: &str = "https://ops.example:7443";
 
 fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
     let header = |name| head.headers[name].to_str().unwrap();
     let json = body.parse::<Value>().unwrap_or_default();
+    let path = match kind {
+        Kind::Telegram => "/hidden/sendMessage",
+        Kind::Gotify => "/hidden/message",
+        _ => "/hidden",
+    };
+    assert!(
+        kind == Kind::Heartbeat || body.contains("production") && body.contains(DASHBOARD),
+        "{body}"
+    );
     assert_eq!(
         (head.uri.path(), head.method == "GET", header("authorization")),
-        ("/hidden", kind == Kind::Heartbeat, "Basic bWU6cHc=")
+        (path, kind == Kind::Heartbeat, "Basic bWU6cHc=")
     );
     assert!(json.is_null() || header("content-type") == "application/json");
     match kind {
@@ -52,9 +62,20 @@ fn check_format(kind: Kind, head: &http::request::Parts, body: &str) {
                 && json["allowed_mentions"] == json!({"parse": []})
         ),
         Kind::Ntfy => assert!(
-            head.uri.query() == Some("title=Test+message&tags=warning&priority=default")
+            head.uri
+                .query()
+                .unwrap()
+                .starts_with("title=Test+message&tags=warning&priority=default&click=")
                 && body.starts_with("Cause: ")
         ),
+        Kind::Telegram => {
+            assert!(json["chat_id"] == "-100" && json["parse_mode"].is_null());
+            assert!(json["text"].as_str().unwrap().starts_with("Test message\nCause: "));
+        }
+        Kind::Gotify => {
+            assert_eq!(head.uri.query(), Some("token=hidden"));
+            assert!(json["title"] == "Test message" && json["priority"] == 5);
+        }
         _ => assert_eq!(body, ""),
     }
 }
@@ -68,13 +89,19 @@ async fn every_target_gets_its_format_and_keeps_its_url_secret() {
     let (sender, mut requests) = tokio::sync::mpsc::unbounded_channel();
     let record = async move |request: Request| {
         let (head, body) = request.into_parts();
-        let status = if head.uri.path() == "/hidden" { StatusCode::OK } else { StatusCode::FOUND };
+        let status =
+            if head.uri.path().ends_with("/old") { StatusCode::FOUND } else { StatusCode::OK };
         sender.send((head, axum::body::to_bytes(body, 4096).await.unwrap())).unwrap();
         (status, [("location", "/hidden")], "hidden")
     };
     tokio::spawn(axum::serve(listener, Router::new().fallback(record)).into_future());
-    for kind in [Kind::Webhook, Kind::Slack, Kind::Discord, Kind::Ntfy, Kind::Heartbeat] {
-        let mut channel = NotificationChannel::new(kind, format!("{url}\r\n"));
+    client.set_setting("cluster_name", "production").await.unwrap();
+    client.set_setting("dashboard_url", DASHBOARD).await.unwrap();
+    let chats = [Kind::Slack, Kind::Discord, Kind::Ntfy, Kind::Telegram, Kind::Gotify];
+    for kind in chats.into_iter().chain([Kind::Webhook, Kind::Heartbeat]) {
+        let query = if kind == Kind::Gotify { "?token=hidden" } else { "" };
+        let mut channel = NotificationChannel::new(kind, format!("{url}{query}\r\n"));
+        channel.recipients.extend((kind == Kind::Telegram).then(|| "-100".to_owned()));
         channel.secret = format!("whsec_{}", BASE64_STANDARD.encode(KEY));
         client.add_notification_target(kind.as_str(), channel).await.unwrap();
         if kind != Kind::Heartbeat {
@@ -118,6 +145,7 @@ async fn wrong_targets_and_limited_administrators_are_refused() {
         (Kind::Slack, "hooks"),
         (Kind::Ntfy, "file:///topic"),
         (Kind::Webhook, "http://127.0.0.1:9"),
+        (Kind::Telegram, "http://127.0.0.1:9/bot1:a"),
         (Kind::Email, "smtp://127.0.0.1:9"),
     ] {
         assert_eq!(
