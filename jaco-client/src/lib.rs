@@ -33,6 +33,7 @@ mod networks;
 mod node;
 mod notifications;
 mod ports;
+mod problems;
 mod protection;
 mod retry;
 mod routes;
@@ -85,6 +86,7 @@ pub use manifest::{
 };
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};
+pub use problems::{ProblemQuery, ProblemReport};
 pub use protection::ProtectOptions;
 pub use ssh::{InvalidSshDestination, SshDestination};
 pub use status_view::StatusView;

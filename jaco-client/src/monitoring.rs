@@ -1,13 +1,11 @@
-//! Reads problems, explanations and the history of usage.
+//! Reads explanations and the history of usage.
 
 use std::time::Duration;
 
 use jaco_api::{
     error::ErrorCode,
     manifest,
-    model::{
-        ClusterProblem, DeploymentName, Difference, Explanation, Principal, Span, UsageHistory,
-    },
+    model::{DeploymentName, Difference, Explanation, Principal, Span, UsageHistory},
     pb::{self, monitoring_client::MonitoringClient},
 };
 use tonic::transport::Channel;
@@ -36,24 +34,13 @@ impl UsageQuery {
     }
 }
 
-fn service(channel: Channel) -> MonitoringClient<Channel> {
+pub(crate) fn service(channel: Channel) -> MonitoringClient<Channel> {
     MonitoringClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
 }
 
 /// # Monitoring
 impl Client {
-    /// Lists the current problems that the caller may see, the most urgent first.
-    ///
-    /// # Errors
-    /// `version_mismatch` when the node does not support the call.
-    pub async fn problems(&self) -> Result<Vec<ClusterProblem>, Error> {
-        let response = self.call(Idempotent::Yes, &pb::ProblemsRequest {}, |c, r| async move {
-            service(c).problems(r).await
-        });
-        Ok(response.await?.problems.into_iter().map(Into::into).collect())
-    }
-
-    /// Explains a deployment, service, replica, route or volume. A name such as `shop/db` may stand for several of them.
+    /// Explains a deployment, service, replica, route, volume or node. A name such as `shop/db` may stand for several of them.
     ///
     /// # Errors
     /// `deployment_not_found` if nothing has this name.

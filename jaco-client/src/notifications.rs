@@ -1,11 +1,12 @@
 //! Manages the targets of notifications.
 
 use jaco_api::{
-    model::{NotificationChannel, NotificationTarget},
+    error::{ApiError, ErrorCode},
+    model::{NotificationChannel, NotificationFilter, NotificationTarget},
     pb::{self, notifications_client::NotificationsClient},
 };
 
-use crate::{Client, Error, call::request_id, retry::Idempotent};
+use crate::{Client, Error, ProblemQuery, call::request_id, retry::Idempotent};
 
 fn select(name: &str) -> pb::NotificationTargetRequest {
     pb::NotificationTargetRequest { name: name.to_owned(), request_id: request_id() }
@@ -18,13 +19,18 @@ impl Client {
     /// Adds a target, or replaces the one with this name.
     ///
     /// # Errors
-    /// `validation_failed` if the name or the channel is invalid.
+    /// `validation_failed` if the name or the channel is invalid; `version_mismatch` if it has a
+    /// filter and a node is older than 0.1.3.
     pub async fn add_notification_target(
         &self,
         name: &str,
         channel: NotificationChannel,
     ) -> Result<(), Error> {
-        let NotificationChannel { kind, url, secret, sender, recipients, .. } = channel;
+        let NotificationChannel { kind, url, secret, sender, recipients, filter, .. } = channel;
+        if filter != NotificationFilter::default() {
+            self.require_filters().await?;
+        }
+
         let request = pb::AddNotificationTargetRequest {
             name: name.to_owned(),
             kind: kind.to_string(),
@@ -32,12 +38,24 @@ impl Client {
             secret,
             sender,
             recipients,
+            filter: Some(filter.into()),
         };
         self.call(Idempotent::Yes, &request, |c, r| async move {
             NotificationsClient::new(c).add(r).await
         })
         .await?;
         Ok(())
+    }
+
+    /// An older node would ignore a filter, and send one team the problems of all others.
+    async fn require_filters(&self) -> Result<(), Error> {
+        let query = ProblemQuery { skip_remedies: true, ..Default::default() };
+        if self.problem_report(&query).await?.keeps_records {
+            return Ok(());
+        }
+        let message = "filters of notifications need 0.1.3 or later on every node";
+        let error = ApiError::new(ErrorCode::VersionMismatch, message);
+        Err(error.with("hint", "`jaco cluster upgrade` upgrades the nodes").into())
     }
 
     /// Lists the targets.

@@ -2,7 +2,10 @@
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    pb::{self, monitoring_server::Monitoring, notifications_server::Notifications},
+    pb::{
+        self, monitoring_server::Monitoring, notifications_server::Notifications,
+        troubleshooting_server::Troubleshooting,
+    },
     sync::LockExt as _,
 };
 use tonic::Request;
@@ -15,6 +18,12 @@ use super::{FakeCluster, services::Answer};
 pub struct MonitoringTables {
     /// The problems.
     pub problems: Vec<pb::ClusterProblem>,
+    /// The problems that have ended.
+    pub ended: Vec<pb::ClusterProblem>,
+    /// The deployments in maintenance mode.
+    pub in_maintenance: Vec<String>,
+    /// The error of every dry run; `None` accepts them.
+    pub refusal: Option<ApiError>,
     /// Explanations, which are found by the last word of their subject.
     pub explanations: Vec<pb::Explanation>,
     /// The usage for every query.
@@ -54,7 +63,15 @@ impl FakeCluster {
 #[tonic::async_trait]
 impl Monitoring for FakeCluster {
     async fn problems(&self, r: Request<pb::ProblemsRequest>) -> Answer<pb::ProblemsResponse> {
-        self.monitor(&r, "problems", |t| pb::ProblemsResponse { problems: t.problems.clone() })
+        let since = r.get_ref().ended_since;
+        let is_wanted =
+            |problem: &&pb::ClusterProblem| since.is_some() && problem.ended_at >= since;
+        self.monitor(&r, "problems", |t| pb::ProblemsResponse {
+            problems: t.problems.clone(),
+            ended: t.ended.iter().filter(is_wanted).cloned().collect(),
+            keeps_records: true,
+            in_maintenance: t.in_maintenance.clone(),
+        })
     }
 
     async fn explain(&self, r: Request<pb::ExplainRequest>) -> Answer<pb::ExplainResponse> {
@@ -85,15 +102,38 @@ impl Monitoring for FakeCluster {
 }
 
 #[tonic::async_trait]
+impl Troubleshooting for FakeCluster {
+    async fn dry_run(&self, r: Request<pb::DryRunRequest>) -> Answer<pb::DryRunResponse> {
+        if let Some(refusal) = self.edit_monitoring(|t| t.refusal.clone()) {
+            return Err(refusal.into());
+        }
+        self.monitor(&r, "dry run", |_| pb::DryRunResponse::default())
+    }
+
+    /// The silence counts from the beginning of the problem, because the fake cluster has no clock.
+    async fn silence(&self, r: Request<pb::SilenceRequest>) -> Answer<pb::SilenceResponse> {
+        let pb::SilenceRequest { problem: id, duration_ms, .. } = r.get_ref();
+        self.monitor(&r, "silence", |t| {
+            let problem = t.problems.iter_mut().find(|problem| problem.id == *id);
+            let until = problem.and_then(|problem| {
+                problem.silenced_until = (*duration_ms > 0).then(|| problem.since + duration_ms);
+                problem.silenced_until
+            });
+            pb::SilenceResponse { until }
+        })
+    }
+}
+
+#[tonic::async_trait]
 impl Notifications for FakeCluster {
     async fn add(
         &self,
         r: Request<pb::AddNotificationTargetRequest>,
     ) -> Answer<pb::NotificationTargets> {
-        let pb::AddNotificationTargetRequest { name, kind, .. } = r.get_ref().clone();
+        let pb::AddNotificationTargetRequest { name, kind, filter, .. } = r.get_ref().clone();
         self.change_targets(&r, "add target", |all| {
             all.retain(|target| target.name != name);
-            all.push(pb::NotificationTarget { name, kind, ..Default::default() });
+            all.push(pb::NotificationTarget { name, kind, filter, ..Default::default() });
         })
     }
 

@@ -14,8 +14,9 @@ use jaco_api::pb::{
     protection_server::ProtectionServer, registries_server::RegistriesServer,
     resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
     token_server::TokenServer, transfer_progress_server::TransferProgressServer,
-    upgrades_server::UpgradesServer, volume_recovery_server::VolumeRecoveryServer,
-    volume_transfers_server::VolumeTransfersServer, watch_server::WatchServer,
+    troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
+    volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
+    watch_server::WatchServer,
 };
 use tokio::{net::UnixListener, sync::mpsc, task::JoinHandle};
 use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
@@ -39,6 +40,7 @@ impl FakeCluster {
             .add_service(TransferProgressServer::new(self.clone()))
             .add_service(MonitoringServer::new(self.clone()))
             .add_service(NotificationsServer::new(self.clone()))
+            .add_service(TroubleshootingServer::new(self.clone()))
             .add_service(TasksServer::new(self.clone()))
             .add_service(ExecServer::new(self.clone()))
             .add_service(FilesServer::new(self.clone()))
