@@ -208,8 +208,8 @@ pub enum Command {
     Top(commands::top::TopArgs),
     /// Open the web dashboard.
     Dashboard(commands::dashboard::DashboardArgs),
-    /// List what is wrong, with causes and next steps.
-    Problems,
+    /// List what is wrong, with causes and remedies.
+    Problems(commands::problems::ProblemsArgs),
     /// Explain where something runs, what it waits for, and what happens next.
     Explain(commands::explain::ExplainArgs),
     /// Send problems to chat, e-mail or a webhook.

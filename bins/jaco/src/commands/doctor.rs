@@ -31,6 +31,7 @@ pub struct DoctorArgs {
 pub async fn run(args: &DoctorArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let reports = client.diagnose(args.node.as_ref(), !args.no_repair).await?;
     out.result(&reports, |out| print(&reports, out))?;
+    super::problems::warn_of_problems(None, client, out).await?;
     crate::resources::backups::warn_of_gaps(|_| true, client, out).await?;
     judge(&reports)
 }

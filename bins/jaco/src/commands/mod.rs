@@ -86,7 +86,7 @@ pub async fn run(
         Command::Logs(args) => logs::run(&args, project, client, out).await,
         Command::Top(args) => top::run(&args, project, client, out).await,
         Command::Dashboard(args) => dashboard::run(&args, client, out).await,
-        Command::Problems => problems::run(client, out).await,
+        Command::Problems(args) => problems::run(args, client, out).await,
         Command::Explain(args) => explain::run(&args, project, client, out).await,
         Command::Notify(command) => notify::run(command, client, out).await,
         Command::Doctor(args) => doctor::run(&args, client, out).await,

@@ -1,8 +1,8 @@
 //! Implements `jaco notify …`.
 
 use base64::prelude::*;
-use clap::{ArgGroup, Args, Subcommand};
-use jaco_api::model::{NotificationChannel, NotificationKind as Kind};
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use jaco_api::model::{NotificationChannel, NotificationFilter, NotificationKind as Kind};
 use jaco_client::Client;
 use serde_json::json;
 
@@ -12,14 +12,17 @@ use crate::{
     output::{Output, table::Table},
 };
 
+const TELEGRAM_API: &str = "https://api.telegram.org";
+
 /// The subcommands of `jaco notify`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Add a target, or replace the one with this name.
-    #[command(after_help = "A URL of - is read from standard input.
+    #[command(after_help = "A URL or token of - is read from standard input.
 
 Examples:
   jaco notify add phone --ntfy https://ntfy.sh/my-secret-topic
+  jaco notify add shop --slack - --deployments 'shop*' --deploys
   jaco notify add ops --email ops@example.com --smtp smtp://user:password@mail.example.com:587")]
     Add(Box<AddTargetArgs>),
     /// List the targets, with their undelivered messages and errors.
@@ -56,6 +59,15 @@ pub struct AddTargetArgs {
     /// Publish to a topic of ntfy.
     #[arg(long, value_name = "URL", group = "kind")]
     ntfy: Option<String>,
+    /// Send through a bot of Telegram: its token, or its URL on a Bot API server.
+    #[arg(long, value_name = "TOKEN", group = "kind", requires = "chat")]
+    telegram: Option<String>,
+    /// Chat of Telegram: its ID, or @ and the name of a channel.
+    #[arg(long, value_name = "CHAT", requires = "telegram", allow_hyphen_values = true)]
+    chat: Option<String>,
+    /// Post to an application of Gotify; the URL ends in `/message?token=…`.
+    #[arg(long, value_name = "URL", group = "kind")]
+    gotify: Option<String>,
     /// Request this URL every 30 seconds, so that another service notices if the cluster is gone.
     #[arg(long, value_name = "URL", group = "kind")]
     heartbeat: Option<String>,
@@ -68,6 +80,43 @@ pub struct AddTargetArgs {
     /// Sender of e-mails (default: the first recipient).
     #[arg(long, value_name = "ADDRESS", requires = "email")]
     from: Option<String>,
+    #[command(flatten)]
+    filter: FilterArgs,
+}
+
+#[derive(Debug, Args)]
+#[group(multiple = true, conflicts_with = "heartbeat")]
+struct FilterArgs {
+    /// Send only what concerns these deployments; globs, separated by commas (default: all, and
+    /// the cluster itself).
+    #[arg(long, alias = "deployment", value_name = "GLOB", value_delimiter = ',')]
+    deployments: Vec<String>,
+    /// Send only problems of at least this severity (default: warning).
+    #[arg(long, value_enum, ignore_case = true)]
+    severity: Option<Severity>,
+    /// Also send the problems of previews.
+    #[arg(long)]
+    previews: bool,
+    /// Also send a message for each successful deploy.
+    #[arg(long)]
+    deploys: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Severity {
+    Warning,
+    Critical,
+}
+
+impl From<FilterArgs> for NotificationFilter {
+    fn from(args: FilterArgs) -> Self {
+        let mut filter = Self::default();
+        filter.deployments = args.deployments;
+        filter.critical_only = args.severity == Some(Severity::Critical);
+        filter.previews = args.previews;
+        filter.deploys = args.deploys;
+        filter
+    }
 }
 
 /// Runs a subcommand.
@@ -97,6 +146,8 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
         (Kind::Slack, args.slack),
         (Kind::Discord, args.discord),
         (Kind::Ntfy, args.ntfy),
+        (Kind::Telegram, args.telegram),
+        (Kind::Gotify, args.gotify),
         (Kind::Heartbeat, args.heartbeat),
         (Kind::Email, args.smtp),
     ];
@@ -110,6 +161,9 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
     if channel.url == "-" {
         channel.url = read_secret("URL", out)?.to_string();
     }
+    if channel.kind == Kind::Telegram && !channel.url.contains("://") {
+        channel.url = format!("{TELEGRAM_API}/bot{}", channel.url.trim());
+    }
 
     let mut secret = None;
     if channel.kind == Kind::Webhook {
@@ -117,7 +171,8 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
         secret = Some(channel.secret.clone());
     }
     channel.sender = args.from.or(args.email.first().cloned()).unwrap_or_default();
-    channel.recipients = args.email;
+    channel.recipients = args.chat.map_or(args.email, |chat| vec![chat]);
+    channel.filter = args.filter.into();
 
     client.add_notification_target(&name, channel).await?;
     out.result(&json!({"name": name, "secret": secret}), |out| {
@@ -132,20 +187,35 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
 async fn list(client: &Client, out: &mut Output) -> Result<(), Error> {
     let targets = client.notification_targets().await?;
     out.result(&targets, |out| {
-        let mut table = Table::new(&["NAME", "KIND", "HOST", "PENDING", "REASON"]);
+        let mut headers = vec!["NAME", "KIND", "HOST", "PENDING", "REASON"];
+        // Scripts may read the columns that 0.1.2 prints.
+        let has_filters = targets.iter().any(|own| own.filter != NotificationFilter::default());
+        headers.extend(has_filters.then_some("FILTER"));
+
+        let mut table = Table::new(&headers);
         for target in &targets {
-            table.row(
-                [
-                    &target.name,
-                    target.kind.as_str(),
-                    &target.host,
-                    &target.pending.to_string(),
-                    target.error.as_deref().unwrap_or_default(),
-                ]
-                .map(Into::into),
-            );
+            let mut fields = vec![
+                target.name.clone(),
+                target.kind.to_string(),
+                target.host.clone(),
+                target.pending.to_string(),
+                target.error.clone().unwrap_or_default(),
+            ];
+            fields.extend(has_filters.then(|| describe_filter(&target.filter)));
+            table.add_row(fields.into_iter().map(Into::into));
         }
         let table = table.render(out);
         out.text(&table)
     })
+}
+
+fn describe_filter(filter: &NotificationFilter) -> String {
+    let options = [
+        (filter.critical_only, "only critical"),
+        (filter.previews, "with previews"),
+        (filter.deploys, "with deploys"),
+    ];
+    let options = options.into_iter().filter_map(|(is_set, text)| is_set.then_some(text));
+    let parts: Vec<_> = filter.deployments.iter().map(String::as_str).chain(options).collect();
+    parts.join(", ")
 }

@@ -10,6 +10,7 @@ use jaco_api::{
 use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
 
+use super::problems;
 use crate::{
     args::{complete, target::Target},
     error::Error,
@@ -78,6 +79,7 @@ pub async fn run(
         out.result(&Snapshot { copies: &copies, ..snapshot(&view) }, |out| {
             print(target, &view, &copies, out)
         })?;
+        problems::warn_of_problems(query.deployment.as_ref(), client, out).await?;
         return backups::warn_of_gaps(|name| view.deployment(name).is_some(), client, out).await;
     }
     client

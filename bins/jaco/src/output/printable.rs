@@ -6,6 +6,7 @@
 use std::fmt::{self, Write as _};
 
 use anstyle::Style;
+use jaco_api::model::is_deceptive;
 
 /// The sequence that ends all colours.
 const RESET: &str = "\u{1b}[0m";
@@ -19,7 +20,7 @@ impl Printable {
     /// Keeps the line breaks of a text.
     #[must_use]
     pub fn from_lines(text: &str) -> Self {
-        Self(text.replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), " "))
+        Self(text.replace(|c: char| is_deceptive(c) && !matches!(c, '\n' | '\t'), " "))
     }
 
     /// Keeps the line breaks and the colours of a text, and ends the colours with it.
@@ -49,7 +50,7 @@ impl Printable {
     pub fn from_document(text: &str) -> Self {
         let mut escaped = String::with_capacity(text.len());
         for c in text.chars() {
-            if c.is_control() && !matches!(c, '\n' | '\t') {
+            if is_deceptive(c) && !matches!(c, '\n' | '\t') {
                 let _ = write!(escaped, "\\u{:04x}", u32::from(c));
             } else {
                 escaped.push(c);
@@ -83,7 +84,7 @@ fn parse_color(sequence: &str) -> Option<&str> {
 /// Makes one line of a string.
 impl<T: AsRef<str> + ?Sized> From<&T> for Printable {
     fn from(text: &T) -> Self {
-        Self(text.as_ref().replace(|c: char| c.is_control() && c != '\t', " "))
+        Self(text.as_ref().replace(|c: char| is_deceptive(c) && c != '\t', " "))
     }
 }
 
@@ -107,6 +108,11 @@ mod tests {
             Printable::from_colored(FORGED).0,
             "a\nb  [2J 1A ]0;title \u{1b}[31mred\u{1b}[0m"
         );
+    }
+
+    #[test]
+    fn text_cannot_change_its_direction() {
+        assert_eq!(Printable::from("ok \u{202e}deliaf").0, "ok  deliaf");
     }
 
     #[test]

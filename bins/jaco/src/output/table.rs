@@ -1,6 +1,7 @@
 //! Builds tables with aligned columns and no lines. They are fitted to a terminal, but never when piped.
 
 use comfy_table::{Cell, Color, ColumnConstraint, Width, presets};
+use jaco_api::model::is_deceptive;
 
 use super::{
     Output, Printable,
@@ -26,9 +27,9 @@ impl<T: Into<String>> From<T> for Field {
     }
 }
 
-/// Replaces control characters, which could move the cursor.
+/// Replaces control characters, which could move the cursor or reverse the text.
 pub(crate) fn one_line(text: &str) -> String {
-    text.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
+    text.trim().chars().map(|c| if is_deceptive(c) { ' ' } else { c }).collect()
 }
 
 impl Field {

@@ -53,7 +53,8 @@ pub(crate) fn show_progress(out: &Output) -> impl FnMut(&VolumeTransfer) + use<>
                 "{}: {} of {}",
                 transfer.phase,
                 style::bytes(transfer.sent_bytes),
-                style::bytes(transfer.total_bytes)
+                // The total is the size of the files, and an archive adds headers.
+                style::bytes(transfer.total_bytes.max(transfer.sent_bytes))
             ));
         }
     }

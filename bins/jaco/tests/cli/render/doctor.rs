@@ -43,7 +43,7 @@ async fn what_is_broken_is_named_with_cause_and_fix() {
     let fake = three();
     insta::assert_snapshot!("doctor", jaco(&fake, &["doctor"]).await);
     insta::assert_snapshot!("doctor_json", jaco(&fake, &["doctor", "node-b", "-o", "json"]).await);
-    assert_eq!(fake.calls(), ["diagnose  true", "diagnose node-b true"]);
+    assert_eq!(fake.calls(), ["diagnose  true", "problems", "diagnose node-b true", "problems"]);
 }
 
 #[tokio::test]
@@ -52,7 +52,7 @@ async fn a_sound_cluster_is_success() {
     fake.edit(|t| t.reports.retain(|report| report.node == "node-a"));
     let text = jaco(&fake, &["doctor", "--no-repair"]).await;
     insta::assert_snapshot!("doctor_sound", text);
-    assert_eq!(fake.calls(), ["diagnose  false"]);
+    assert_eq!(fake.calls(), ["diagnose  false", "problems"]);
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! Tests `problems`, `explain`, `top --since` and `notify`.
 
+use jaco_api::model::{OperatorAction, Remedy};
 use jaco_client::testing::pb;
 
 use super::{jaco, shop};
@@ -10,6 +11,7 @@ async fn problems_explanations_history_and_targets_are_plain_text() {
     assert_eq!(jaco(&fake, &["problems"]).await, "No problems.\n");
     fake.edit_monitoring(|t| {
         t.problems.push(pb::ClusterProblem {
+            id: "service/shop/web".into(),
             kind: "of a newer version".into(),
             title: "shop/web keeps crashing".into(),
             cause: "exited with code 1\nRun: something else".into(),
@@ -52,4 +54,48 @@ async fn problems_explanations_history_and_targets_are_plain_text() {
             &format!("$ jaco {line}\n{}\n", jaco(&fake, &Vec::from_iter(line.split(' '))).await);
     }
     insta::assert_snapshot!("commands", shown);
+}
+
+#[tokio::test]
+async fn remedies_silences_and_ended_problems_are_shown() {
+    let fake = shop();
+    let now = super::NOW.0;
+    let promote = OperatorAction::Promote { volume: "shop/data".into() };
+    let remedies =
+        [OperatorAction::ListCopies.into(), Remedy::new(promote, "loses up to 1m of writes")];
+    fake.edit_monitoring(|t| {
+        t.problems.push(pb::ClusterProblem {
+            id: "node/node-b".into(),
+            title: "node-b is \u{202e}down".into(),
+            cause: "it does not respond".into(),
+            since: now - 90_000,
+            deployments: vec!["shop".into()],
+            remedies: remedies.map(Into::into).into(),
+            ..Default::default()
+        });
+        t.ended.push(pb::ClusterProblem {
+            title: "shop/web keeps crashing".into(),
+            cause: "exited with code 1".into(),
+            since: now - 7_200_000,
+            recovered_at: Some(now - 7_000_000),
+            ended_at: Some(now - 6_900_000),
+            ..Default::default()
+        });
+    });
+
+    let mut shown = String::new();
+    for line in [
+        "problems silence node/node-b --for 2h",
+        "problems --since 1d",
+        "problems unsilence node/node-b",
+        "notify add team --telegram 1:abc --chat -100 --deployments shop*,blog --severity CRITICAL",
+        "notify list",
+    ] {
+        let arguments = Vec::from_iter(line.split(' '));
+        shown += &format!("$ jaco {line}\n{}\n", jaco(&fake, &arguments).await);
+    }
+    insta::assert_snapshot!("remedies", shown);
+
+    let status = jaco(&fake, &["status", "shop"]).await;
+    assert!(status.contains("warning: node-b is  down"), "{status}");
 }
