@@ -70,8 +70,12 @@ async function update() {
   if (!response.ok) throw new Error(response.statusText);
 
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
+  // The page of an error gives way to the real one, which may have a log or no updates.
+  if (page.title !== document.title) return location.reload();
+
   if (!log) morph(main, page.querySelector("main"));
   else if (!isPaused()) appendLines(page);
+  if (log) morph(main.querySelector(".current"), page.querySelector(".current"));
 
   updatedAt = new Date();
   offline.textContent = "";

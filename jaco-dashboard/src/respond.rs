@@ -7,7 +7,7 @@ use jaco_client::{Error, ErrorCode, model::Timestamp};
 
 use crate::{
     Dashboard, actions, gate,
-    html::layout,
+    html::layout::{self, Refresh},
     pages, responses,
     sessions::{BrowserSession, COOKIE_PREFIX, is_same_secret},
     visit::{Fields, Visit, if_supported, refuse},
@@ -86,6 +86,7 @@ impl Dashboard {
         let mut visit = Visit {
             client: session.client.clone(),
             who: None,
+            problems: None,
             page: request.page.to_owned(),
             fields,
             form_key: session.form_key.clone(),
@@ -116,7 +117,11 @@ impl Dashboard {
             tracing::debug!(%peer, identity, page, name, reason, "cannot show a dashboard page");
         }
 
-        let failure = layout::describe_failure(status, &error);
+        let mut failure = layout::describe_failure(status, &error);
+        if is_form {
+            // An update would replace the failure with the form.
+            failure = failure.with_refresh(Refresh::Never);
+        }
         responses::page(status, &layout::render_page(&visit, failure))
     }
 
@@ -132,6 +137,7 @@ impl Dashboard {
         visit.who = if_supported(visit.client.identify().await)?;
 
         if !is_form {
+            visit.read_problems().await?;
             let page = pages::render(visit).await?;
             return Ok(responses::page(StatusCode::OK, &layout::render_page(visit, page)));
         }

@@ -2,9 +2,13 @@
 
 use std::{collections::BTreeMap, fmt::Display, str::FromStr, time::Duration};
 
+use globset::Glob;
 use jaco_client::{
-    ApiError, Client, Error, ErrorCode, UsageQuery,
-    model::{DeploymentName, Principal, ServiceName, Span, Timestamp, UsageHistory},
+    ApiError, Client, Error, ErrorCode, ProblemQuery, ProblemReport, UsageQuery,
+    model::{
+        ClusterProblem, DeploymentName, Principal, ProblemSubject, ServiceName, Span, Timestamp,
+        UsageHistory,
+    },
 };
 
 const DEFAULT_PERIOD: Span = Span::secs(3600);
@@ -100,6 +104,9 @@ pub(crate) struct Visit {
     /// The user, unless the node is too old to say. This decides only which buttons are shown; the
     /// cluster authorizes every call.
     pub(crate) who: Option<Principal>,
+    /// The problems, unless the node is too old to say. Every page needs them, because they tell
+    /// whether the rest of it is current.
+    pub(crate) problems: Option<ProblemReport>,
     pub(crate) page: String,
     pub(crate) fields: Fields,
     pub(crate) form_key: String,
@@ -107,6 +114,45 @@ pub(crate) struct Visit {
 }
 
 impl Visit {
+    /// Reads as much about the problems as the page shows.
+    pub(crate) async fn read_problems(&mut self) -> Result<(), Error> {
+        let mut query = ProblemQuery::default();
+        query.skip_remedies = !matches!(self.page.as_str(), "" | "deployment" | "nodes");
+        if self.page == "timeline" {
+            query.ended_since = Some(self.since()?);
+        }
+        self.problems = if_supported(self.client.problem_report(&query).await)?;
+        Ok(())
+    }
+
+    pub(crate) fn list_problems(&self) -> impl Iterator<Item = &ClusterProblem> {
+        self.problems.iter().flat_map(|report| &report.current)
+    }
+
+    /// Returns the problem that a subject has or follows from, unless it has recovered.
+    pub(crate) fn find_problem(&self, subject: &ProblemSubject) -> Option<&ClusterProblem> {
+        self.list_problems().find(|own| own.recovered_at.is_none() && own.concerns(subject))
+    }
+
+    /// Returns whether the node reaches no leader, so that what it shows may have changed.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.find_problem(&ProblemSubject::Leader).is_some()
+    }
+
+    pub(crate) fn is_in_maintenance(&self, deployment: &DeploymentName) -> bool {
+        self.problems.as_ref().is_some_and(|report| report.in_maintenance.contains(deployment))
+    }
+
+    /// Returns whether the user's token is limited to other deployments. `None` stands for the
+    /// cluster itself.
+    pub(crate) fn is_outside_limit(&self, deployment: Option<&str>) -> bool {
+        let Some(who) = self.who.as_ref().filter(|who| !who.deployments.is_empty()) else {
+            return false;
+        };
+        let mut globs = who.deployments.iter().flat_map(|glob| Glob::new(glob));
+        !deployment.is_some_and(|name| globs.any(|glob| glob.compile_matcher().is_match(name)))
+    }
+
     /// Returns the URL of this page with another value of one field.
     pub(crate) fn link_with(&self, key: &str, value: &str) -> String {
         // `after` belongs to one update of a log, and `form_key` is a secret.

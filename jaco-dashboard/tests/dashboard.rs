@@ -1,4 +1,4 @@
-//! Tests the dashboard against the fake cluster, which responds like a node of 0.1.2.
+//! Tests the dashboard against the fake cluster.
 //!
 //! The tests of permissions need real nodes, and are in `jaco-engine/tests/nodes/monitoring`.
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
@@ -11,7 +11,7 @@ use std::{
 use http::{Request, Response};
 use jaco_client::{
     ApiError, ErrorCode,
-    model::{Actor, AuditEvent, AuditKind, Timestamp},
+    model::{Actor, AuditEvent, AuditKind, OperatorAction as Action, Remedy, Timestamp},
     testing::{FakeCluster, pb},
 };
 use jaco_dashboard::Dashboard;
@@ -92,25 +92,125 @@ async fn the_timeline_shows_a_download_as_a_download() {
 }
 
 #[tokio::test]
-async fn a_problem_offers_the_remedy_for_its_subject() {
+async fn a_problem_offers_a_button_for_each_remedy() {
     let fake = FakeCluster::default();
     let browser = Browser::new(&fake).sign_in().await;
+    let deployment = || "shop".parse().unwrap();
+    let service = || "web".parse().unwrap();
 
-    for (id, kind, link) in [
-        ("service/shop/web", "crash_loop", "./restart?name=shop%2Fweb"),
-        ("service/shop/web", "run_failed", "./run?name=shop%2Fweb"),
-        ("service/shop/web", "service_blocked", "./explain?name=shop%2Fweb"),
-        ("rollout/shop", "rollout_failed", "./revisions?name=shop"),
-        ("volume/shop/data", "backup", "./backup?name=shop%2Fdata"),
-        ("disk/a", "disk_filling", "./nodes?name=a"),
-        ("of/a/later/release", "later", r#"<dd class="tools"><code"#),
+    for (action, link) in [
+        (
+            Action::Restart { deployment: deployment(), service: Some(service()) },
+            "./restart?name=shop%2Fweb",
+        ),
+        (Action::Run { deployment: deployment(), service: service() }, "./run?name=shop%2Fweb"),
+        (Action::Explain { name: "shop/web".into() }, "./explain?name=shop%2Fweb"),
+        (
+            Action::Rollback { deployment: deployment(), revision: 2 },
+            "./rollback?name=shop&amp;to=2",
+        ),
+        (Action::BackUp { volume: "shop/data".into() }, "./backup?name=shop%2Fdata"),
+        (Action::Promote { volume: "shop/data".into() }, "./promote?name=shop%2Fdata"),
+        (Action::EndMaintenance { deployment: deployment() }, "./end-maintenance?name=shop"),
+        (Action::InspectNode { node: "a".parse().unwrap() }, "./nodes?name=a"),
+        (Action::TestBackupTarget, r#"remedy"><code class="command">jaco backup --test-target"#),
     ] {
-        let problem = pb::ClusterProblem { id: id.into(), kind: kind.into(), ..Default::default() };
+        let remedies = vec![Remedy::from(action).into()];
+        let problem = pb::ClusterProblem { remedies, ..Default::default() };
         fake.edit_monitoring(|tables| tables.problems = vec![problem]);
 
         let page = browser.read("").await;
 
-        assert!(page.contains(link), "{id} {kind}: {page}");
+        assert!(page.contains(link), "{link}: {page}");
+    }
+}
+
+#[tokio::test]
+async fn a_problem_from_an_older_node_links_to_its_subject() {
+    let fake = FakeCluster::default();
+    let browser = Browser::new(&fake).sign_in().await;
+
+    for (id, link) in [
+        ("service/shop/web", "./explain?name=shop%2Fweb"),
+        ("rollout/shop", "./revisions?name=shop"),
+        ("volume/shop/data", "./volumes?name=shop%2Fdata"),
+        ("disk/a", "./nodes?name=a"),
+        ("of/a/later/release", r#"<div class="tools"><code"#),
+    ] {
+        let problem = pb::ClusterProblem { id: id.into(), ..Default::default() };
+        fake.edit_monitoring(|tables| tables.problems = vec![problem]);
+
+        let page = browser.read("").await;
+
+        assert!(page.contains(link), "{id}: {page}");
+    }
+}
+
+#[tokio::test]
+async fn every_page_says_that_it_may_be_outdated_without_a_leader() {
+    let fake = FakeCluster::default();
+    let browser = Browser::new(&fake).sign_in().await;
+    let cause = "it reaches 1 of 3 voters".to_owned();
+    let problem = pb::ClusterProblem { id: "cluster/leader".into(), cause, ..Default::default() };
+    fake.edit_monitoring(|tables| tables.problems = vec![problem]);
+
+    for name in ["", "nodes", "volumes", "backups", "routes", "timeline", "uncordon?name=a"] {
+        let page = browser.read(name).await;
+
+        assert!(page.contains("shows the cluster as it was"), "{name}: {page}");
+        assert!(page.contains("1 of 3 voters") && page.contains("outdated"), "{name}: {page}");
+    }
+}
+
+#[tokio::test]
+async fn a_confirmation_shows_what_the_dry_run_refuses() {
+    let fake = FakeCluster::default();
+    let browser = Browser::new(&fake).sign_in().await;
+    assert!(!browser.read("uncordon?name=a").await.contains("disabled"));
+
+    let refusal = ApiError::new(ErrorCode::PermissionDenied, "2 replicas of a cannot move");
+    let refusal = refusal.with("shop.web.1", "it mounts a host directory");
+    fake.edit_monitoring(|tables| tables.refusal = Some(refusal));
+    let page = browser.read("uncordon?name=a").await;
+
+    assert!(page.contains("shop.web.1: it mounts a host directory"), "{page}");
+    assert!(page.contains("disabled") && !page.contains("Client::"), "{page}");
+}
+
+#[tokio::test]
+async fn the_timeline_keeps_an_ended_problem_with_its_duration() {
+    let fake = FakeCluster::default();
+    let now = Timestamp::from_system_time(std::time::SystemTime::now()).0;
+    let problem = pb::ClusterProblem {
+        title: "shop/web keeps crashing".into(),
+        since: now - 600_000,
+        recovered_at: Some(now - 420_000),
+        ended_at: Some(now - 360_000),
+        ..Default::default()
+    };
+    fake.edit_monitoring(|tables| tables.ended = vec![problem]);
+
+    let page = Browser::new(&fake).sign_in().await.read("timeline").await;
+
+    assert!(page.contains("shop/web keeps crashing") && page.contains("lasted 3m"), "{page}");
+}
+
+#[tokio::test]
+async fn a_cause_has_relative_times_and_no_markup_from_a_container() {
+    let fake = FakeCluster::default();
+    let browser = Browser::new(&fake).sign_in().await;
+
+    for (cause, output, shown) in [
+        ("none since 2020-01-01T00:00:00Z; see `this`", None, " ago</time>; see <code>this"),
+        ("exited: no `config`", Some("no `config`"), "<dd>exited: no `config`</dd>"),
+    ] {
+        let last_output = Vec::from_iter(output.map(str::to_owned));
+        let problem = pb::ClusterProblem { cause: cause.into(), last_output, ..Default::default() };
+        fake.edit_monitoring(|tables| tables.problems = vec![problem]);
+
+        let page = browser.read("").await;
+
+        assert!(page.contains(shown), "{page}");
     }
 }
 

@@ -1,13 +1,14 @@
 //! Changes the cluster.
 //!
-//! A GET request says what an action will do, and the form on that page performs it.
+//! A GET request asks the cluster for a dry run and says what the action will do. The form on that
+//! page performs it.
 
 mod perform;
 mod plans;
 
 use jaco_client::{
     Error, ErrorCode, MoveOptions, RestoreOptions,
-    model::{NodeName, Role, Timestamp},
+    model::{NodeName, OperatorAction, Role, Timestamp},
 };
 use maud::{Markup, html};
 
@@ -15,7 +16,7 @@ pub(crate) use self::perform::perform;
 use crate::{
     html::{
         layout::{Page, render_error},
-        prose,
+        prose_with_times,
     },
     visit::{Visit, link, link_to, refuse},
 };
@@ -31,10 +32,12 @@ pub(crate) enum Action {
     BackUp,
     Move,
     Restore,
+    Promote,
+    EndMaintenance,
 }
 
 impl Action {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Restart,
         Self::Scale,
         Self::RollBack,
@@ -44,6 +47,8 @@ impl Action {
         Self::BackUp,
         Self::Move,
         Self::Restore,
+        Self::Promote,
+        Self::EndMaintenance,
     ];
 
     fn from_visit(visit: &Visit) -> Result<Self, Error> {
@@ -62,6 +67,8 @@ impl Action {
             Self::BackUp => "backup",
             Self::Move => "move",
             Self::Restore => "restore",
+            Self::Promote => "promote",
+            Self::EndMaintenance => "end-maintenance",
         }
     }
 
@@ -77,32 +84,75 @@ impl Action {
             Self::BackUp => "Back up",
             Self::Move => "Move",
             Self::Restore => "Restore",
+            Self::Promote => "Promote",
+            Self::EndMaintenance => "End the maintenance of",
         }
     }
 
     /// Returns the label of its buttons.
     fn label(self) -> &'static str {
-        if self == Self::Run { "Run now" } else { self.verb() }
+        match self {
+            Self::Run => "Run now",
+            Self::EndMaintenance => "End maintenance",
+            _ => self.verb(),
+        }
     }
 
     fn required_role(self) -> Role {
         match self {
             Self::Drain | Self::Uncordon => Role::Admin,
             Self::Restart | Self::Scale | Self::RollBack | Self::Run => Role::Deployer,
-            Self::BackUp | Self::Move | Self::Restore => Role::Deployer,
+            Self::BackUp | Self::Move | Self::Restore | Self::Promote => Role::Deployer,
+            Self::EndMaintenance => Role::Deployer,
         }
     }
 
-    fn is_offered(self, visit: &Visit) -> bool {
+    fn is_offered(self, visit: &Visit, name: &str) -> bool {
+        let deployment = (self.required_role() < Role::Admin).then(|| deployment_part(name));
         visit.who.as_ref().is_none_or(|who| who.role >= self.required_role())
+            && !visit.is_outside_limit(deployment)
     }
 
-    /// Shows a link to the action's page, if the user's role allows the action.
+    /// Shows a link to the page that performs a remedy, if the dashboard has one.
+    pub(crate) fn button_for(visit: &Visit, remedy: &OperatorAction) -> Markup {
+        use OperatorAction as Remedy;
+
+        let (action, name) = match remedy {
+            Remedy::Rollback { deployment, revision } => {
+                let fields = [("name", deployment.as_str()), ("to", &revision.to_string())];
+                return Self::RollBack.button_with(visit, &fields);
+            }
+            Remedy::Restart { deployment, service: None } => {
+                (Self::Restart, deployment.to_string())
+            }
+            Remedy::Restart { deployment, service: Some(service) } => {
+                (Self::Restart, format!("{deployment}/{service}"))
+            }
+            Remedy::Scale { deployment, service, .. } => {
+                (Self::Scale, format!("{deployment}/{service}"))
+            }
+            Remedy::Run { deployment, service } => (Self::Run, format!("{deployment}/{service}")),
+            Remedy::EndMaintenance { deployment } => (Self::EndMaintenance, deployment.to_string()),
+            Remedy::Drain { node } => (Self::Drain, node.to_string()),
+            Remedy::Uncordon { node } => (Self::Uncordon, node.to_string()),
+            Remedy::BackUp { volume } => (Self::BackUp, volume.to_string()),
+            Remedy::Move { volume } => (Self::Move, volume.to_string()),
+            Remedy::Restore { volume } => (Self::Restore, volume.to_string()),
+            Remedy::Promote { volume } => (Self::Promote, volume.to_string()),
+            _ => return html! {},
+        };
+        action.button(visit, &name)
+    }
+
+    /// Shows a link to the action's page, if the user's token allows the action.
     pub(crate) fn button(self, visit: &Visit, name: &str) -> Markup {
         self.button_with(visit, &[("name", name)])
     }
 
+    /// Works like [`Action::button`]. The first field is the name.
     pub(crate) fn button_with(self, visit: &Visit, fields: &[(&str, &str)]) -> Markup {
+        let name = fields.first().map_or("", |(_, name)| name);
+
         // A page has many buttons with the same label, which a screen reader must tell apart.
         let mut description = self.label().to_owned();
         for (_, value) in fields {
@@ -111,7 +161,7 @@ impl Action {
         }
 
         html! {
-            @if self.is_offered(visit) {
+            @if self.is_offered(visit, name) {
                 a.button href=(link(self.page(), fields)) aria-label=(description) {
                     (self.label())
                 }
@@ -123,8 +173,8 @@ impl Action {
     fn link_progress(self, name: &str) -> String {
         match self {
             Self::Drain | Self::Uncordon => "./nodes".to_owned(),
-            Self::BackUp | Self::Move | Self::Restore => "./volumes".to_owned(),
-            Self::Restart | Self::Scale | Self::RollBack | Self::Run => {
+            Self::BackUp | Self::Move | Self::Restore | Self::Promote => "./volumes".to_owned(),
+            Self::Restart | Self::Scale | Self::RollBack | Self::Run | Self::EndMaintenance => {
                 link_to("deployment", deployment_part(name))
             }
         }
@@ -153,19 +203,23 @@ fn read_restore_options(visit: &Visit) -> Result<RestoreOptions, Error> {
 /// Shows what an action will do, with the form that confirms it.
 pub(crate) async fn preview(visit: &Visit) -> Result<Page, Error> {
     let action = Action::from_visit(visit)?;
-    if !action.is_offered(visit) {
-        return Err(refuse(ErrorCode::PermissionDenied, "your role does not allow this action"));
+    let name = visit.fields.text("name");
+    if !action.is_offered(visit, name) {
+        return Err(refuse(ErrorCode::PermissionDenied, "your token does not allow this action"));
     }
 
-    let name = visit.fields.text("name");
     let plan = plans::plan(action, visit, name).await?;
+    let heading =
+        if plan.obstacle.is_some() { "This is not possible now" } else { "What will happen" };
 
     let body = html! {
         form.card.stack.confirm method="post" {
-            h2 { "What will happen" }
+            h2 { (heading) }
             @if let Some(error) = &plan.obstacle { (render_error(error)) }
             ul {
-                @for step in &plan.steps { li { (prose(step)) } }
+                @if plan.obstacle.is_none() {
+                    @for step in &plan.steps { li { (prose_with_times(visit.now, step)) } }
+                }
             }
             (plan.details)
 

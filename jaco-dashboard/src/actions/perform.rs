@@ -1,7 +1,7 @@
 //! Carries out a confirmed action.
 
 use jaco_client::{
-    Error, ErrorCode, TaskOptions, VolumeBackupOptions,
+    Error, ErrorCode, PromoteOptions, TaskOptions, VolumeBackupOptions,
     model::{Availability, ServiceName},
 };
 
@@ -62,6 +62,10 @@ async fn call_cluster(action: Action, visit: &Visit, name: &str) -> Result<(), E
             let _transfer =
                 client.volume(name).start_restore(&read_restore_options(visit)?).await?;
         }
+        Action::Promote => {
+            let _transfer = client.volume(name).start_promotion(&PromoteOptions::new()).await?;
+        }
+        Action::EndMaintenance => client.end_maintenance(&name.parse()?).await?,
     }
 
     Ok(())

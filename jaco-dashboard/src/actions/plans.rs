@@ -1,10 +1,10 @@
 //! Describes what an action will do.
 
 use jaco_client::{
-    Error, ErrorCode, StatusQuery,
+    ApiError, Error, ErrorCode, Hazard, PromoteOptions, StatusQuery,
     model::{
-        DeploymentName, Mode, NodeName, ServiceName, ServiceSchedule, UpdateOrder, VolumeRef,
-        VolumeState, VolumeTransfer, units,
+        DeploymentName, Mode, NodeName, OperatorAction, ServiceName, ServiceSchedule, UpdateOrder,
+        VolumeRef, VolumeState, VolumeTransfer, units,
     },
 };
 use maud::{Markup, html};
@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use super::{Action, deployment_part, read_move_options, read_restore_options, read_target_node};
 use crate::{
     html::{chip, current_if, differences},
-    visit::{ServiceSelection, Visit, refuse},
+    visit::{ServiceSelection, Visit, if_supported, refuse},
 };
 
 /// The contents of the page that asks for confirmation.
@@ -22,17 +22,50 @@ pub(super) struct ActionPlan {
     pub(super) details: Markup,
     /// The fields that tie the action to what was shown.
     pub(super) fixed: Vec<(&'static str, String)>,
+    /// The action for a dry run. Transfers are described by dry runs of their own.
+    request: Option<OperatorAction>,
     /// The reason why the action cannot be confirmed as it is.
     pub(super) obstacle: Option<Error>,
 }
 
 impl ActionPlan {
+    fn new(request: OperatorAction) -> Self {
+        Self { request: Some(request), ..Self::default() }
+    }
+
     fn add_step(&mut self, step: impl Into<String>) {
         self.steps.push(step.into());
     }
 }
 
 pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
+    let mut plan = Box::pin(describe(action, visit, name)).await?;
+    let Some(request) = &plan.request else { return Ok(plan) };
+
+    match if_supported(visit.client.dry_run(request).await) {
+        Ok(warnings) => {
+            for warning in warnings.unwrap_or_default() {
+                match Hazard::from_warning(&warning) {
+                    Some(hazard) => plan.obstacle = Some(refuse_hazard(hazard, &warning.message)),
+                    None => plan.steps.push(format!("Note that {}.", warning.message)),
+                }
+            }
+        }
+        Err(error) if error.is_transient() && error.code() != Some(ErrorCode::NoLeader) => {
+            return Err(error);
+        }
+        Err(error) => plan.obstacle = Some(error),
+    }
+    Ok(plan)
+}
+
+/// Data must not be put at risk with one click.
+fn refuse_hazard(hazard: Hazard, description: &str) -> Error {
+    let hint = format!("only the command line accepts this, with `--allow {hazard}`");
+    ApiError::new(ErrorCode::ConfirmationRequired, description).with("hint", hint).into()
+}
+
+async fn describe(action: Action, visit: &Visit, name: &str) -> Result<ActionPlan, Error> {
     let client = &visit.client;
 
     match action {
@@ -40,8 +73,9 @@ pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<Ac
         Action::Scale => Ok(SelectedServices::read(visit, name).await?.plan_scale(name)),
         Action::RollBack => SelectedServices::read(visit, name).await?.plan_rollback(visit).await,
         Action::Run => Ok(SelectedServices::read(visit, name).await?.plan_run(name)),
+        Action::EndMaintenance => Ok(plan_end_of_maintenance(name.parse()?)),
         Action::Drain => Box::pin(plan_drain(visit, &name.parse()?)).await,
-        Action::Uncordon => Ok(plan_uncordon(name)),
+        Action::Uncordon => Ok(plan_uncordon(name.parse()?)),
         Action::BackUp => plan_backup(visit, name).await,
         Action::Move => {
             let dry_run = client.volume(name).plan_move(&read_move_options(visit)?).await;
@@ -51,12 +85,18 @@ pub(super) async fn plan(action: Action, visit: &Visit, name: &str) -> Result<Ac
             let dry_run = client.volume(name).plan_restore(&read_restore_options(visit)?).await;
             plan_transfer(visit, dry_run).await
         }
+        Action::Promote => {
+            let transfer = client.volume(name).plan_promotion(&PromoteOptions::new()).await?;
+            Ok(describe_promotion(&transfer))
+        }
     }
 }
 
 /// The services that an action concerns, in the current revision. There is at least one.
 struct SelectedServices {
     deployment: DeploymentName,
+    /// `None` if all services are selected.
+    service: Option<ServiceName>,
     revision: u64,
     services: Vec<(ServiceName, ServiceSchedule)>,
 }
@@ -76,12 +116,14 @@ impl SelectedServices {
             return Err(refuse(ErrorCode::ServiceNotFound, format!("there is no service {name}")));
         }
 
-        Ok(Self { deployment: selection.deployment, revision: current.revision, services })
+        let ServiceSelection { deployment, service } = selection;
+        Ok(Self { deployment, service, revision: current.revision, services })
     }
 
     /// Returns an empty plan that is valid only for the current revision.
-    fn begin_plan(&self) -> ActionPlan {
-        ActionPlan { fixed: vec![("revision", self.revision.to_string())], ..ActionPlan::default() }
+    fn begin_plan(&self, request: OperatorAction) -> ActionPlan {
+        let fixed = vec![("revision", self.revision.to_string())];
+        ActionPlan { fixed, ..ActionPlan::new(request) }
     }
 
     /// Lists the services that write to volumes.
@@ -91,7 +133,10 @@ impl SelectedServices {
     }
 
     fn plan_restart(&self) -> ActionPlan {
-        let mut plan = self.begin_plan();
+        let mut plan = self.begin_plan(OperatorAction::Restart {
+            deployment: self.deployment.clone(),
+            service: self.service.clone(),
+        });
         for (name, schedule) in &self.services {
             plan.add_step(format!("`{name}` {}.", describe_restart(schedule)));
         }
@@ -99,8 +144,13 @@ impl SelectedServices {
     }
 
     fn plan_scale(&self, name: &str) -> ActionPlan {
-        let (_, schedule) = &self.services[0];
-        let mut plan = self.begin_plan();
+        let (service, schedule) = &self.services[0];
+        // The user has yet to choose the number.
+        let mut plan = self.begin_plan(OperatorAction::Scale {
+            deployment: self.deployment.clone(),
+            service: service.clone(),
+            replicas: schedule.replicas,
+        });
 
         plan.add_step(format!(
             "{name} has {} now. Missing replicas are started and surplus ones are stopped; \
@@ -129,7 +179,8 @@ impl SelectedServices {
         let changes = visit.client.diff_revisions(&self.deployment, self.revision, to).await?;
         let changed: Vec<_> = changes.iter().filter_map(|change| change.service()).collect();
 
-        let mut plan = self.begin_plan();
+        let deployment = self.deployment.clone();
+        let mut plan = self.begin_plan(OperatorAction::Rollback { deployment, revision: to });
         plan.add_step(format!(
             "A new revision restores revision {to} through a rolling update. \
              Your files do not change."
@@ -146,7 +197,10 @@ impl SelectedServices {
     }
 
     fn plan_run(&self, name: &str) -> ActionPlan {
-        let mut plan = self.begin_plan();
+        let mut plan = self.begin_plan(OperatorAction::Run {
+            deployment: self.deployment.clone(),
+            service: self.services[0].0.clone(),
+        });
         plan.add_step(format!(
             "{name} runs once now, with its own command and volumes. Its schedule does not change."
         ));
@@ -176,12 +230,9 @@ async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error>
     )?;
     volumes.retain(|volume| volume.summary.node == *node && volume.state == VolumeState::InUse);
 
-    let mut plan = ActionPlan::default();
+    let mut plan = ActionPlan::new(OperatorAction::Drain { node: node.clone() });
     plan.add_step(format!("{node} takes no new replicas until you uncordon it."));
-    plan.add_step(
-        "These replicas are replaced on other nodes. \
-         If one of them has nowhere to go, nothing changes.",
-    );
+    plan.add_step("These replicas are replaced on other nodes.");
 
     plan.details = html! {
         div {
@@ -199,8 +250,15 @@ async fn plan_drain(visit: &Visit, node: &NodeName) -> Result<ActionPlan, Error>
     Ok(plan)
 }
 
-fn plan_uncordon(node: &str) -> ActionPlan {
-    let mut plan = ActionPlan::default();
+fn plan_end_of_maintenance(deployment: DeploymentName) -> ActionPlan {
+    let step = format!("The clients of {deployment} reach its services again.");
+    let mut plan = ActionPlan::new(OperatorAction::EndMaintenance { deployment });
+    plan.add_step(step);
+    plan
+}
+
+fn plan_uncordon(node: NodeName) -> ActionPlan {
+    let mut plan = ActionPlan::new(OperatorAction::Uncordon { node: node.clone() });
     plan.add_step(format!(
         "{node} takes new replicas again. Replicas that have left it stay where they are."
     ));
@@ -208,10 +266,10 @@ fn plan_uncordon(node: &str) -> ActionPlan {
 }
 
 async fn plan_backup(visit: &Visit, volume: &str) -> Result<ActionPlan, Error> {
-    // A backup has no dry run, so this checks that the user may see the deployment.
+    // A node before 0.1.3 has no dry run, so this checks that the user may see the deployment.
     visit.client.deployment(&deployment_part(volume).parse()?, None, false).await?;
 
-    let mut plan = ActionPlan::default();
+    let mut plan = ActionPlan::new(OperatorAction::BackUp { volume: volume.into() });
     plan.add_step(format!(
         "{volume} is backed up together with the other volumes of its services, \
          or dumped if jaco.yaml has a `dump` command."
@@ -261,6 +319,22 @@ async fn render_node_choice(visit: &Visit, chosen: Option<&NodeName>) -> Result<
             }
         }
     })
+}
+
+fn describe_promotion(transfer: &VolumeTransfer) -> ActionPlan {
+    let volumes = VolumeRef::join(&transfer.volumes);
+    let VolumeTransfer { from, to, .. } = transfer;
+    let mut plan = ActionPlan::default();
+
+    plan.add_step(format!("The copy of {volumes} on {to} replaces the data on {from}."));
+    if let Some(loss) = &transfer.reason {
+        plan.add_step(format!("Note that {loss}."));
+    }
+    for service in &transfer.services {
+        plan.add_step(format!("`{service}` starts on {to}."));
+    }
+    plan.add_step(format!("If {from} returns, its data is kept as a diverged copy."));
+    plan
 }
 
 fn describe_transfer(transfer: &VolumeTransfer) -> ActionPlan {

@@ -6,6 +6,8 @@ use jaco_client::model::{
 };
 use maud::{Markup, html};
 
+use crate::visit::Visit;
+
 /// The colour of a state.
 #[derive(Clone, Copy)]
 pub(crate) enum Tone {
@@ -44,6 +46,11 @@ pub(crate) trait BadgeState {
 
 pub(crate) fn badge(state: &impl BadgeState) -> Markup {
     state.tone().badge(&state.name().replace('_', " "))
+}
+
+/// Shows a state that changes by itself, which a node without a leader cannot know.
+pub(crate) fn current_badge(visit: &Visit, state: &impl BadgeState) -> Markup {
+    if visit.is_outdated() { Tone::Idle.badge("unknown") } else { badge(state) }
 }
 
 impl BadgeState for DeploymentState {

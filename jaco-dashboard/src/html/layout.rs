@@ -1,10 +1,13 @@
 //! The frame around each page, and the pages for errors and for browsers without a session.
 
 use http::StatusCode;
-use jaco_client::{Error, model::Role};
+use jaco_client::{
+    ApiError, Error,
+    model::{ProblemSubject, ReplicaId, Role},
+};
 use maud::{DOCTYPE, Markup, html};
 
-use super::{note, prose};
+use super::{note, prose, time};
 use crate::visit::Visit;
 
 /// The pages in the navigation, with their labels.
@@ -92,12 +95,29 @@ pub(crate) fn render_page(visit: &Visit, page: Page) -> Markup {
         (render_header(visit))
         // The script says here when it cannot update the page.
         p #offline role="status" {}
-        main #main data-refresh=[page.refresh.seconds()] {
+        main #main .outdated[visit.is_outdated()] data-refresh=[page.refresh.seconds()] {
+            (render_missing_leader(visit))
             div.heading { h1 { (page.title) } (page.tools) }
             (page.body)
         }
     };
     render_document(&page.title, &body)
+}
+
+/// Says that the page may be outdated, and why.
+fn render_missing_leader(visit: &Visit) -> Markup {
+    html! {
+        // The element is always there, so that the script updates the others in place.
+        div.current role="status" {
+            @if let Some(problem) = visit.find_problem(&ProblemSubject::Leader) {
+                p.card.well.bad {
+                    @let since = time(visit.now, problem.since);
+                    b { "This page shows the cluster as it was " (since) ". " }
+                    (problem.title) ": " (prose(&problem.cause)) "."
+                }
+            }
+        }
+    }
 }
 
 fn render_header(visit: &Visit) -> Markup {
@@ -132,18 +152,27 @@ fn name_role(role: Role) -> &'static str {
 }
 
 pub(crate) fn render_error(error: &Error) -> Markup {
-    // The code of an API error is for scripts.
-    let message = match error {
-        Error::Api(error) => error.message.clone(),
-        other => other.to_string(),
+    // The code of an API error is for scripts, and the hints of the SDK are for programs.
+    let (message, hint, details) = match error {
+        Error::Api(error) => {
+            let hint = error.details.get("hint").map_or(error.code.hint(), String::as_str);
+            (error.message.clone(), Some(hint), list_obstacles(error))
+        }
+        other => (other.to_string(), None, Vec::new()),
     };
 
     html! {
         div.card.problem.bad role="alert" {
             p { (prose(&message)) }
-            (note(error.hint()))
+            ul { @for (replica, reason) in details { li { (replica) ": " (prose(reason)) } } }
+            (note(hint))
         }
     }
+}
+
+/// Lists the replicas that an error names, each with its reason.
+fn list_obstacles(error: &ApiError) -> Vec<(&String, &String)> {
+    error.details.iter().filter(|(key, _)| key.parse::<ReplicaId>().is_ok()).collect()
 }
 
 pub(crate) fn describe_failure(status: StatusCode, error: &Error) -> Page {
@@ -158,7 +187,9 @@ pub(crate) fn describe_failure(status: StatusCode, error: &Error) -> Page {
         (render_error(error))
         p { a.button href="./" { "Back to the overview" } }
     };
-    Page::fixed(title, body)
+    // The page appears by itself when the cluster is back.
+    let is_temporary = status == StatusCode::SERVICE_UNAVAILABLE;
+    if is_temporary { Page::new(title, body) } else { Page::fixed(title, body) }
 }
 
 pub(crate) fn render_entrance(has_login: bool, error: Option<&Error>) -> Markup {

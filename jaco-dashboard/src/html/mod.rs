@@ -8,12 +8,13 @@ pub(crate) mod problems;
 use std::fmt::Display;
 
 use jaco_client::model::{
-    DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, Timestamp, units,
+    DeploymentName, Difference, RaftRole, ReplicaId, ReplicaState, ReplicaStatus, Timestamp,
+    is_deceptive, units,
 };
 use maud::{Markup, html};
 
 use self::badges::BadgeState as _;
-pub(crate) use self::badges::{Tone, badge};
+pub(crate) use self::badges::{Tone, badge, current_badge};
 use crate::visit::{Visit, link_to};
 
 const PERIODS: [&str; 4] = ["5m", "1h", "24h", "7d"];
@@ -29,13 +30,7 @@ pub(crate) fn remove_controls(text: &str) -> String {
         plain.push_str(after_numbers.strip_prefix(['m', 'K']).unwrap_or(part));
     }
 
-    plain.replace(is_deceptive, "\u{fffd}")
-}
-
-fn is_deceptive(c: char) -> bool {
-    let is_control = c.is_control() && c != '\n' && c != '\t';
-    let reorders_text = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    is_control || reorders_text
+    plain.replace(|c| is_deceptive(c) && c != '\n' && c != '\t', "\u{fffd}")
 }
 
 /// Shows a message, with the parts between backticks as code.
@@ -44,6 +39,21 @@ pub(crate) fn prose(text: &str) -> Markup {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }
         }
+    }
+}
+
+/// Shows a message like [`prose`], with its times relative to now.
+pub(crate) fn prose_with_times(now: Timestamp, text: &str) -> Markup {
+    let words = text.split([' ', ',', ';', '(', ')']).map(|word| word.trim_end_matches(['.', ':']));
+    let mut times = words.filter(|word| word.ends_with('Z'));
+    let found = times.find_map(|word| Some((text.split_once(word)?, word.parse().ok()?)));
+
+    match found {
+        // A time in a command must stay as it is.
+        Some(((before, after), at)) if before.matches('`').count() % 2 == 0 => html! {
+            (prose(before)) (time(now, at)) (prose_with_times(now, after))
+        },
+        _ => prose(text),
     }
 }
 
@@ -185,10 +195,21 @@ pub(crate) fn differences(all: &[Difference]) -> Markup {
             div.card.diff {
                 p { b { (difference.subject) } " " (badge(&difference.change)) }
                 @for (field, (old, new)) in &difference.fields {
-                    @if let Some(old) = old { del { "− " (field) ": " (old) } }
-                    @if let Some(new) = new { ins { "+ " (field) ": " (new) } }
+                    @if let Some(old) = old { del { "− " (field) ": " (shorten_digest(old)) } }
+                    @if let Some(new) = new { ins { "+ " (field) ": " (shorten_digest(new)) } }
                 }
             }
         }
+    }
+}
+
+/// Keeps as many digits of a digest as Docker shows.
+fn shorten_digest(value: &str) -> String {
+    const SHOWN_DIGITS: usize = 12;
+
+    let is_digest = |part: &&str| part.len() == 64;
+    match value.split(|c: char| !c.is_ascii_hexdigit()).find(is_digest) {
+        Some(digest) => value.replace(digest, &format!("{}…", &digest[..SHOWN_DIGITS])),
+        None => value.to_owned(),
     }
 }

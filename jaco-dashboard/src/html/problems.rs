@@ -1,9 +1,9 @@
-//! Shows problems, each with its cause, its last output and the next step.
+//! Shows problems, each with its cause, its last output and its remedies.
 
-use jaco_client::model::{ClusterProblem, ProblemKind, ProblemSubject, units};
+use jaco_client::model::{ClusterProblem, OperatorAction, ProblemSubject, Remedy, units};
 use maud::{Markup, html};
 
-use super::{prose, time};
+use super::{Tone, prose_with_times, time};
 use crate::{
     actions::Action,
     visit::{Visit, link_to},
@@ -13,7 +13,7 @@ const MAX_SHOWN_PROBLEMS: usize = 5;
 const MAX_OUTPUT_LINES: usize = 4;
 const MAX_LINE_CHARS: usize = 200;
 
-pub(crate) fn render_problems(visit: &Visit, all: &[ClusterProblem]) -> Markup {
+pub(crate) fn render_problems(visit: &Visit, all: &[&ClusterProblem]) -> Markup {
     let wants_all = visit.fields.text("problems") == "all";
     let limit = if wants_all { all.len() } else { MAX_SHOWN_PROBLEMS };
 
@@ -26,20 +26,37 @@ pub(crate) fn render_problems(visit: &Visit, all: &[ClusterProblem]) -> Markup {
     }
 }
 
-fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
+/// Returns the colour and the label of a problem.
+pub(crate) fn rate_problem(problem: &ClusterProblem) -> (Tone, &'static str) {
+    match problem {
+        ClusterProblem { recovered_at: Some(_), .. } => (Tone::Good, "recovered"),
+        ClusterProblem { ended_at: Some(_), .. } => (Tone::Idle, "ended"),
+        ClusterProblem { is_critical: true, .. } => (Tone::Bad, "critical"),
+        _ => (Tone::Warning, "warning"),
+    }
+}
+
+pub(crate) fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
     let first_line = problem.last_output.len().saturating_sub(MAX_OUTPUT_LINES);
     let output = &problem.last_output[first_line..];
+    let (tone, label) = rate_problem(problem);
 
     html! {
-        article.card.problem.bad[problem.is_critical].warn[!problem.is_critical] {
+        article.card.problem.(tone.class()) {
             div.heading {
                 h3 { (problem.title) }
-                span.state { @if problem.is_critical { "critical" } @else { "warning" } }
-                small { "began " (time(visit.now, problem.since)) }
+                span.state { (label) }
+                @if problem.is_preview { span.state { "preview" } }
+                (render_course(visit, problem))
             }
             dl {
                 dt { "Cause" }
-                dd { (prose(&problem.cause)) }
+                // The cause quotes the output, whose backticks are not ours.
+                @if output.is_empty() {
+                    dd { (prose_with_times(visit.now, &problem.cause)) }
+                } @else {
+                    dd { (problem.cause) }
+                }
 
                 @if !problem.effects.is_empty() {
                     dt { "Effects" }
@@ -51,53 +68,83 @@ fn render_problem(visit: &Visit, problem: &ClusterProblem) -> Markup {
                     dd { pre { @for line in output { (format!("{line:.MAX_LINE_CHARS$}\n")) } } }
                 }
 
-                dt { "Next" }
-                dd.tools {
-                    (render_remedies(visit, problem))
-                    code.command { (problem.command) }
+                @if problem.recovered_at.is_none() {
+                    dt { "Next" }
+                    dd.stack { (render_remedies(visit, problem)) }
                 }
             }
         }
     }
 }
 
-/// Shows a link to the page with the details of a problem, and the action that may end it.
-fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
-    let page_button = |page: &str, label: &str, name: &str| {
-        html! { a.button href=(link_to(page, name)) { (label) } }
-    };
-
-    match problem.about() {
-        Some(ProblemSubject::Service { deployment, service }) => {
-            let id = format!("{deployment}/{service}");
-            match problem.kind {
-                // It has no logs yet, and a restart would be blocked in the same way.
-                ProblemKind::ServiceBlocked => page_button("explain", "Explain", &id),
-                ProblemKind::RunFailed => html! {
-                    (page_button("logs", "Logs", &id))
-                    (Action::Run.button(visit, &id))
-                },
-                _ => html! {
-                    (page_button("logs", "Logs", &id))
-                    (Action::Restart.button(visit, &id))
-                },
+fn render_course(visit: &Visit, problem: &ClusterProblem) -> Markup {
+    html! {
+        small {
+            "began " (time(visit.now, problem.since))
+            @if let Some(at) = problem.recovered_at {
+                " · recovered " (time(visit.now, at)) ", watching"
+            }
+            @if let Some(until) = problem.silenced_until {
+                " · silenced for " (units::age(until, visit.now))
             }
         }
+    }
+}
+
+fn render_remedies(visit: &Visit, problem: &ClusterProblem) -> Markup {
+    html! {
+        // Nodes before 0.1.3 send only the command.
+        @if problem.remedies.is_empty() {
+            div.tools { (link_to_subject(problem)) code.command { (problem.command) } }
+        }
+        @for remedy in &problem.remedies {
+            div.tools.remedy {
+                (render_button(visit, remedy))
+                code.command { (remedy.command) }
+                @if !remedy.effect.is_empty() {
+                    small { (prose_with_times(visit.now, &remedy.effect)) }
+                }
+            }
+        }
+    }
+}
+
+fn link_to_page(page: &str, label: &str, name: &str) -> Markup {
+    html! { a.button href=(link_to(page, name)) { (label) } }
+}
+
+/// Shows a link to the page or the action that does what a remedy's command does, if there is one.
+fn render_button(visit: &Visit, remedy: &Remedy) -> Markup {
+    match &remedy.action {
+        // Only the command line accepts hazards.
+        _ if !remedy.allow.is_empty() => html! {},
+        OperatorAction::ShowLogs { deployment, service: Some(service) } => {
+            link_to_page("logs", "Logs", &format!("{deployment}/{service}"))
+        }
+        OperatorAction::ShowLogs { deployment, service: None } => {
+            link_to_page("logs", "Logs", deployment.as_str())
+        }
+        OperatorAction::Explain { name } => link_to_page("explain", "Explain", name),
+        OperatorAction::InspectNode { node } => link_to_page("nodes", "Nodes", node.as_str()),
+        OperatorAction::ListCopies | OperatorAction::ShowProtection => {
+            link_to_page("volumes", "Volumes", "")
+        }
+        action => Action::button_for(visit, action),
+    }
+}
+
+/// Shows a link to the page with the details of a problem.
+fn link_to_subject(problem: &ClusterProblem) -> Markup {
+    match problem.about() {
+        Some(ProblemSubject::Service { deployment, service }) => {
+            link_to_page("explain", "Explain", &format!("{deployment}/{service}"))
+        }
         Some(ProblemSubject::Rollout(deployment)) => {
-            page_button("revisions", "History", deployment.as_str())
+            link_to_page("revisions", "History", deployment.as_str())
         }
-        Some(ProblemSubject::Volume(id)) => html! {
-            (page_button("volumes", "Volumes", id.as_str()))
-            (Action::BackUp.button(visit, id.as_str()))
-        },
-        Some(ProblemSubject::Failover(id)) => page_button("volumes", "Volumes", id.as_str()),
-        Some(ProblemSubject::Certificate { domain }) => page_button("routes", "Routes", &domain),
-        Some(ProblemSubject::Route { address }) => page_button("routes", "Routes", &address),
-        Some(ProblemSubject::Ports(deployment)) => {
-            page_button("routes", "Routes", deployment.as_str())
-        }
+        Some(ProblemSubject::Volume(id)) => link_to_page("volumes", "Volumes", id.as_str()),
         Some(ProblemSubject::Node(node) | ProblemSubject::Disk(node)) => {
-            page_button("nodes", "Nodes", node.as_str())
+            link_to_page("nodes", "Nodes", node.as_str())
         }
         _ => html! {},
     }

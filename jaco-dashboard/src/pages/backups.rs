@@ -16,14 +16,21 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let name: Option<String> = visit.fields.parse("name")?;
     let found = visit.client.volume_backups(name.as_deref()).await?;
 
+    let otherwise = if found.problems.is_empty() {
+        "There are no backups. `jaco protect --to TARGET` turns them on."
+    } else {
+        "No backups were found, but not every node or target could be asked."
+    };
     let list = table(
         ["Volumes", "Taken", "Size", "Location", "Actions"],
         found.backups.iter().rev().filter_map(|backup| list_backup(visit, backup)),
-        "There are no backups. `jaco protect --to TARGET` turns them on.",
+        otherwise,
     );
     let body = html! {
+        @for problem in &found.problems {
+            p.card.well.warn { "The list may be incomplete: " (problem) }
+        }
         (list)
-        @for problem in &found.problems { small { "The list may be incomplete: " (problem) } }
     };
 
     let title = match name {

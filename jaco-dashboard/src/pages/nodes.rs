@@ -2,18 +2,21 @@
 
 use jaco_client::{
     Error, NodeSummary, StatusQuery, StatusView,
-    model::{Availability, Node, NodeVersion, UsageHistory, units},
+    model::{
+        Availability, ClusterProblem, Node, NodeName, NodeVersion, ProblemSubject, UsageHistory,
+        units,
+    },
 };
 use maud::{Markup, html};
 
 use crate::{
     actions::Action,
     html::{
-        badge,
         charts::{Curve, Measure},
-        chip,
+        chip, current_badge,
         layout::Page,
         name_raft_role, note, periods,
+        problems::render_problem,
     },
     visit::Visit,
 };
@@ -45,12 +48,18 @@ fn render_node(
     let is_active = node.availability == Availability::Active;
     let action = if is_active { Action::Drain } else { Action::Uncordon };
     let replicas = status.replicas().filter(|replica| replica.node == node.name);
+    let problems = visit.list_problems().filter(|problem| is_about_node(problem, &node.name));
 
     html! {
         article.card.stack id={ "node-" (name) } {
-            div.heading { h2 { (name) } (badge(&node.status)) (action.button(visit, name)) }
+            div.heading {
+                h2 { (name) }
+                (current_badge(visit, &node.status))
+                (action.button(visit, name))
+            }
             (render_facts(row))
-            (note(node.reason.as_ref()))
+            @if !visit.is_outdated() { (note(node.reason.as_ref())) }
+            @for problem in problems { (render_problem(visit, problem)) }
 
             @if let Some(series) = usage.nodes.get(name) {
                 div.charts {
@@ -66,6 +75,12 @@ fn render_node(
             }
         }
     }
+}
+
+fn is_about_node(problem: &ClusterProblem, name: &NodeName) -> bool {
+    use ProblemSubject::{Clock, Disk, Drain, Node};
+
+    matches!(problem.about(), Some(Node(own) | Disk(own) | Clock(own) | Drain(own)) if own == *name)
 }
 
 fn render_facts(row: &NodeSummary) -> Markup {

@@ -6,18 +6,20 @@ use jaco_client::{
 };
 use maud::{Markup, html};
 
-use super::nodes::{trace_cpu, trace_memory};
+use super::{
+    deployment::render_state,
+    nodes::{trace_cpu, trace_memory},
+};
 use crate::{
     html::{
-        badge,
         charts::{Measure, note_missing_nodes, sum_services},
-        deployment_link, empty,
+        current_badge, deployment_link, empty,
         layout::Page,
         name_raft_role, periods, plain,
         problems::render_problems,
         table,
     },
-    visit::{Visit, if_supported},
+    visit::Visit,
 };
 
 /// More points would make the page of a hundred deployments larger than 100 KB.
@@ -26,16 +28,11 @@ const GRAPH_POINTS: u32 = 24;
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let client = &visit.client;
     let query = StatusQuery::default();
-    let (problems, status, nodes, usage) = tokio::join!(
-        client.problems(),
+    let (status, nodes, usage) = tokio::try_join!(
         client.status(&query),
         client.nodes(),
         visit.read_usage(GRAPH_POINTS, None)
-    );
-    let problems = if_supported(problems)?;
-    let status = status?;
-    let nodes = nodes?;
-    let usage = usage?;
+    )?;
 
     // Deployments that need attention come first.
     let mut deployments = Vec::from_iter(status.deployments());
@@ -43,16 +40,19 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         matches!(deployment.state, DeploymentState::Active | DeploymentState::Stopped)
     });
 
-    let health = match problems.as_deref() {
-        None => empty("This node is too old to report problems and usage. Upgrade it to see them."),
-        Some([]) => render_all_is_well(deployments.len(), nodes.len()),
-        Some(problems) => render_problems(visit, problems),
+    let problems = Vec::from_iter(visit.list_problems());
+    let health = if visit.problems.is_none() {
+        empty("This node is too old to report problems and usage. Upgrade it to see them.")
+    } else if problems.is_empty() {
+        render_all_is_well(deployments.len(), nodes.len())
+    } else {
+        render_problems(visit, &problems)
     };
 
     let body = html! {
         section { (health) }
-        section.aligned { (render_deployments(&deployments, &usage)) }
-        section.aligned { (render_nodes(&nodes, &usage)) }
+        section.aligned { (render_deployments(visit, &deployments, &usage)) }
+        section.aligned { (render_nodes(visit, &nodes, &usage)) }
     };
     Ok(Page::new("Overview", body).with_tools(periods(visit)))
 }
@@ -66,12 +66,16 @@ fn render_all_is_well(deployments: usize, nodes: usize) -> Markup {
     }
 }
 
-fn render_deployments(deployments: &[&DeploymentStatus], usage: &UsageHistory) -> Markup {
+fn render_deployments(
+    visit: &Visit,
+    deployments: &[&DeploymentStatus],
+    usage: &UsageHistory,
+) -> Markup {
     let total = sum_services(usage);
 
     let list = table(
         ["Name", "State", "Replicas", "Requests", "Errors", "Memory"],
-        deployments.iter().map(|row| list_deployment(row, usage)),
+        deployments.iter().map(|row| list_deployment(visit, row, usage)),
         "Nothing is deployed yet. Run `jaco up` in a directory with a compose file.",
     );
 
@@ -87,14 +91,16 @@ fn render_deployments(deployments: &[&DeploymentStatus], usage: &UsageHistory) -
     }
 }
 
-fn list_deployment(row: &DeploymentStatus, usage: &UsageHistory) -> [Markup; 6] {
-    let running: u32 = row.services.iter().map(|service| service.running).sum();
-    let desired: u32 = row.services.iter().map(|service| service.desired).sum();
+fn list_deployment(visit: &Visit, row: &DeploymentStatus, usage: &UsageHistory) -> [Markup; 6] {
+    // The runs of a scheduled service come and go.
+    let services = || row.services.iter().filter(|service| service.cron.is_none());
+    let running: u32 = services().map(|service| service.running).sum();
+    let desired: u32 = services().map(|service| service.desired).sum();
     let series = usage.services.get(row.name.as_str());
 
     [
         deployment_link(&row.name),
-        badge(&row.state),
+        render_state(visit, row),
         html! { (running) "/" (desired) },
         Measure::Requests.of(series).sparkline(),
         Measure::Errors.of(series).sparkline(),
@@ -102,10 +108,10 @@ fn list_deployment(row: &DeploymentStatus, usage: &UsageHistory) -> [Markup; 6] 
     ]
 }
 
-fn render_nodes(nodes: &[NodeSummary], usage: &UsageHistory) -> Markup {
+fn render_nodes(visit: &Visit, nodes: &[NodeSummary], usage: &UsageHistory) -> Markup {
     let list = table(
         ["Name", "State", "Replicas", "CPU", "Memory", "Role"],
-        nodes.iter().map(|row| list_node(row, usage)),
+        nodes.iter().map(|row| list_node(visit, row, usage)),
         "There are no nodes.",
     );
 
@@ -115,12 +121,12 @@ fn render_nodes(nodes: &[NodeSummary], usage: &UsageHistory) -> Markup {
     }
 }
 
-fn list_node(row: &NodeSummary, usage: &UsageHistory) -> [Markup; 6] {
+fn list_node(visit: &Visit, row: &NodeSummary, usage: &UsageHistory) -> [Markup; 6] {
     let node = &row.node;
 
     [
         html! { a.name href={ "./nodes#node-" (node.name) } { (node.name) } },
-        badge(&node.status),
+        current_badge(visit, &node.status),
         plain(row.replicas),
         trace_cpu(node, usage).meter(),
         trace_memory(node, usage).meter(),

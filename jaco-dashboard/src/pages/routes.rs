@@ -3,8 +3,8 @@
 use jaco_client::{
     Error, StatusQuery,
     model::{
-        CertificateSummary, DeploymentName, DeploymentStatus, Hidden, PortSummary, RouteSpec,
-        ServiceName,
+        CertificateSummary, DeploymentName, DeploymentStatus, Hidden, PortSummary, ProblemSubject,
+        RouteSpec, ServiceName,
     },
 };
 use maud::{Markup, html};
@@ -20,7 +20,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 
     let mut routes = Vec::new();
     for deployment in status.deployments() {
-        routes.extend(deployment.routes.iter().map(|route| list_route(deployment, route)));
+        routes.extend(deployment.routes.iter().map(|route| list_route(visit, deployment, route)));
     }
     let routes = table(
         ["Route", "State", "Target", "Healthy", "TLS"],
@@ -60,14 +60,22 @@ fn render_target(deployment: &DeploymentName, service: &ServiceName, port: u16) 
     html! { (explain_link(&format!("{deployment}/{service}"))) ":" (port) }
 }
 
-fn list_route(deployment: &DeploymentStatus, route: &RouteSpec<Hidden>) -> [Markup; 5] {
+fn list_route(
+    visit: &Visit,
+    deployment: &DeploymentStatus,
+    route: &RouteSpec<Hidden>,
+) -> [Markup; 5] {
     let service = deployment.services.iter().find(|service| service.name == route.service);
     let healthy = service.map_or(0, |service| service.running);
 
+    let subject = ProblemSubject::from_route(&route.domain, &route.path);
     let state = match &route.options.redirect_to {
         Some(_) => Tone::Idle.badge("redirect"),
-        None if healthy > 0 => Tone::Good.badge("serving"),
-        None => Tone::Bad.badge("down"),
+        None if visit.is_outdated() => Tone::Idle.badge("unknown"),
+        None if visit.is_in_maintenance(&deployment.name) => Tone::Warning.badge("maintenance"),
+        None if healthy == 0 => Tone::Bad.badge("down"),
+        None if visit.find_problem(&subject).is_some() => Tone::Bad.badge("failing"),
+        None => Tone::Good.badge("serving"),
     };
     let target = match &route.options.redirect_to {
         Some(redirect) => plain(&redirect.url),

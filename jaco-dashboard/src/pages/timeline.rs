@@ -1,9 +1,12 @@
-//! Shows the audit log and the events of replicas in one list.
+//! Shows the audit log, the events of replicas and the problems in one list.
 
 use futures::TryStreamExt as _;
 use jaco_client::{
-    AuditQuery, Error, EventQuery, StatusQuery,
-    model::{AuditRecord, AuditType, DeploymentName, ReplicaEvent, ReplicaState, Timestamp},
+    AuditQuery, Error, EventQuery, StatusQuery, StatusView,
+    model::{
+        AuditRecord, AuditType, ClusterProblem, DeploymentName, ReplicaEvent, ReplicaId,
+        ReplicaState, Timestamp, units,
+    },
 };
 use maud::{Markup, html};
 
@@ -11,7 +14,9 @@ use crate::{
     html::{
         badge,
         layout::{Page, Refresh},
-        note, periods, plain, select, table, time,
+        note, periods, plain,
+        problems::rate_problem,
+        select, table, time,
     },
     visit::Visit,
 };
@@ -24,6 +29,7 @@ const SUBJECT_KEYS: [&str; 5] = ["volume", "replica", "deployment", "node", "dom
 enum TimelineEntry {
     Audit(AuditRecord),
     Replica(ReplicaEvent),
+    Problem(Box<ClusterProblem>),
 }
 
 impl TimelineEntry {
@@ -31,18 +37,24 @@ impl TimelineEntry {
         match self {
             Self::Audit(record) => record.at,
             Self::Replica(event) => event.at,
+            Self::Problem(problem) => problem.since,
         }
     }
 
     /// Returns whether it is one of the many routine steps that would bury the other entries.
-    fn is_routine(&self) -> bool {
-        use ReplicaState::{Pending, Pulling, Starting, Stopping};
+    fn is_routine(&self, status: &StatusView) -> bool {
+        use ReplicaState::{Completed, Pending, Pulling, Running, Starting, Stopping};
 
         match self {
             Self::Audit(record) => {
                 matches!(record.exact_type, AuditType::SubnetAllocated | AuditType::SubnetReleased)
             }
-            Self::Replica(event) => matches!(event.state, Pending | Pulling | Starting | Stopping),
+            Self::Replica(event) => match event.state {
+                Pending | Pulling | Starting | Stopping => true,
+                Running | Completed => is_scheduled(status, &event.replica),
+                _ => false,
+            },
+            Self::Problem(_) => false,
         }
     }
 
@@ -50,8 +62,15 @@ impl TimelineEntry {
         match self {
             Self::Audit(record) => list_audit_record(record, now),
             Self::Replica(event) => list_replica_event(event, now),
+            Self::Problem(problem) => list_problem(problem, now),
         }
     }
+}
+
+fn is_scheduled(status: &StatusView, replica: &ReplicaId) -> bool {
+    let mut services =
+        status.deployment(&replica.deployment).into_iter().flat_map(|row| &row.services);
+    services.any(|service| service.name == replica.service && service.cron.is_some())
 }
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
@@ -62,7 +81,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let mut entries = read_entries(visit, since, deployment).await?;
     let status = visit.client.status(&StatusQuery::default()).await?;
 
-    entries.retain(|entry| !entry.is_routine() && (since..before).contains(&entry.at()));
+    entries.retain(|entry| !entry.is_routine(&status) && (since..before).contains(&entry.at()));
     entries.sort_by_key(TimelineEntry::at);
     entries.reverse();
 
@@ -100,6 +119,13 @@ async fn read_entries(
     deployment: Option<DeploymentName>,
 ) -> Result<Vec<TimelineEntry>, Error> {
     let mut entries = Vec::new();
+
+    let ended = visit.problems.iter().flat_map(|report| &report.ended);
+    for problem in visit.list_problems().chain(ended) {
+        if deployment.as_ref().is_none_or(|chosen| problem.deployments.contains(chosen)) {
+            entries.push(TimelineEntry::Problem(Box::new(problem.clone())));
+        }
+    }
 
     let mut records = visit.client.audit_log(&AuditQuery::default().with_since(since)).await?;
     while let Some(record) = records.try_next().await? {
@@ -147,5 +173,20 @@ fn list_replica_event(event: &ReplicaEvent, now: Timestamp) -> [Markup; 5] {
         time(now, event.at),
         plain(&event.node),
         note(event.reason.as_ref().map(|reason| &reason.message)),
+    ]
+}
+
+fn list_problem(problem: &ClusterProblem, now: Timestamp) -> [Markup; 5] {
+    let (tone, label) = rate_problem(problem);
+    let duration = units::span(problem.measure_duration(now));
+    let is_over = problem.recovered_at.or(problem.ended_at).is_some();
+    let course = if is_over { "lasted" } else { "for" };
+
+    [
+        plain(&problem.title),
+        tone.badge(label),
+        time(now, problem.since),
+        html! {},
+        html! { small { (course) " " (duration) " · " (problem.cause) } },
     ]
 }

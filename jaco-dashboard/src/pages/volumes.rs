@@ -12,7 +12,7 @@ use maud::{Markup, html};
 use crate::{
     actions::Action,
     html::{
-        Tone, badge, explain_link,
+        Tone, badge, current_badge, explain_link,
         layout::{Page, Refresh},
         note, plain, table, time,
     },
@@ -56,7 +56,7 @@ fn is_managed(volume: &VolumeDetails) -> bool {
 fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [Markup; 7] {
     [
         explain_link(&volume.id),
-        badge(&volume.state),
+        current_badge(visit, &volume.state),
         plain(&volume.summary.node),
         render_last_backup(visit, volume),
         render_copies(visit, volume),
@@ -149,7 +149,8 @@ fn render_transfers(visit: &Visit, title: &str, transfers: &[VolumeTransfer]) ->
 
 fn list_transfer(visit: &Visit, transfer: &VolumeTransfer) -> [Markup; 5] {
     let sent = transfer.sent_bytes;
-    let total = transfer.total_bytes;
+    // The total is the size of the files, and an archive adds headers.
+    let total = transfer.total_bytes.max(sent);
     let details = html! {
         @if transfer.is_undecided() {
             progress.busy max=(total) value=(sent) aria-label="Progress" {}

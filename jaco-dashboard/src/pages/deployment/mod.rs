@@ -6,8 +6,8 @@ mod service;
 use jaco_client::{
     Error, ErrorCode, RevisionSummary, StatusQuery, StatusView,
     model::{
-        DeploymentName, DeploymentState, DeploymentStatus, ReplicaStatus, RunStatus, ServiceName,
-        ServiceStatus, UsageHistory, VolumeDetails, units,
+        DeploymentName, DeploymentState, DeploymentStatus, ProblemSubject, ReplicaStatus,
+        RunStatus, ServiceName, ServiceStatus, UsageHistory, VolumeDetails, units,
     },
 };
 use maud::{Markup, html};
@@ -15,15 +15,15 @@ use maud::{Markup, html};
 use crate::{
     actions::Action,
     html::{
-        badge,
+        Tone, badge,
         charts::{Measure, note_missing_nodes, sum_services},
-        chip, explain_link,
+        chip, current_badge, explain_link,
         layout::{Page, Refresh},
         note, periods, plain,
         problems::render_problems,
-        shorten_replica, table, time,
+        prose_with_times, shorten_replica, table, time,
     },
-    visit::{Visit, if_supported, link_to, refuse},
+    visit::{Visit, link_to, refuse},
 };
 
 const GRAPH_POINTS: u32 = 120;
@@ -51,8 +51,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         ));
     };
 
-    let (problems, revisions, volumes, usage) = tokio::join!(
-        client.problems(),
+    let (revisions, volumes, usage) = tokio::join!(
         client.history(&name),
         client.volume_details(false),
         visit.read_usage(GRAPH_POINTS, Some(&name))
@@ -65,10 +64,11 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         usage: usage?,
         revisions: revisions?,
     };
-    let mut problems = if_supported(problems)?.unwrap_or_default();
+    let mut problems = Vec::from_iter(visit.list_problems());
     problems.retain(|problem| problem.deployments.contains(&name));
 
     let body = html! {
+        section { (view.render_mode()) }
         section { (render_problems(visit, &problems)) }
         section { (view.render_rollout()) }
         section { (view.render_services()) }
@@ -79,6 +79,23 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let is_changing = matches!(row.state, DeploymentState::Updating | DeploymentState::Pending);
     let refresh = if is_changing { Refresh::Fast } else { Refresh::Normal };
     Ok(Page::new(&name, body).with_tools(view.render_tools()).with_refresh(refresh))
+}
+
+/// Shows the state of a deployment as its clients see it, which its containers do not tell.
+pub(super) fn render_state(visit: &Visit, row: &DeploymentStatus) -> Markup {
+    let is_failing = row.routes.iter().any(|route| {
+        visit.find_problem(&ProblemSubject::from_route(&route.domain, &route.path)).is_some()
+    });
+
+    if row.state != DeploymentState::Active || visit.is_outdated() {
+        current_badge(visit, &row.state)
+    } else if visit.is_in_maintenance(&row.name) {
+        Tone::Warning.badge("maintenance")
+    } else if is_failing {
+        Tone::Bad.badge("failing")
+    } else {
+        badge(&row.state)
+    }
 }
 
 /// Shows a replica with its node.
@@ -94,12 +111,31 @@ impl DeploymentView<'_> {
         self.status.replicas().filter(|replica| replica.id.belongs_to(&service.name))
     }
 
+    /// Says that the deployment is a preview or in maintenance mode. The reason of any other state
+    /// is a problem or belongs to the rollout.
+    fn render_mode(&self) -> Markup {
+        let row = self.row;
+        let is_in_maintenance = self.visit.is_in_maintenance(&row.name);
+        let is_shown = is_in_maintenance || row.state == DeploymentState::Active;
+
+        html! {
+            @if let Some(reason) = row.reason.as_ref().filter(|_| is_shown) {
+                div.card.heading {
+                    p { (prose_with_times(self.visit.now, reason)) }
+                    @if is_in_maintenance {
+                        (Action::EndMaintenance.button(self.visit, row.name.as_str()))
+                    }
+                }
+            }
+        }
+    }
+
     fn render_tools(&self) -> Markup {
         let row = self.row;
         let name = row.name.as_str();
 
         html! {
-            (badge(&row.state))
+            (render_state(self.visit, row))
             small { "revision " (row.revision) ", " (time(self.visit.now, row.updated_at)) }
             div.tools {
                 a.button href=(link_to("logs", name)) { "Logs" }

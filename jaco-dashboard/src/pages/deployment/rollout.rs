@@ -29,6 +29,8 @@ impl DeploymentView<'_> {
 
         let replicas = services.iter().flat_map(|service| self.list_replicas(service));
         let (new, old): (Vec<_>, Vec<_>) = replicas.partition(|replica| is_new(replica, rollout));
+        // In a restart, the old replicas have the current revision too.
+        let updated = updated.min(new.len() as u32);
 
         html! {
             h2 { "Rollout" }

@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::{DeploymentView, render_replica};
 use crate::{
     actions::Action,
-    html::{badge, charts::Measure, explain_link, note, time},
+    html::{charts::Measure, current_badge, explain_link, note, time},
     pages::routes::route_link,
     visit::link_to,
 };
@@ -37,7 +37,7 @@ impl DeploymentView<'_> {
             article.card.stack {
                 div.heading {
                     h3 { a.name href=(link_to("explain", &id)) { (service.name) } }
-                    (badge(&service.state))
+                    (current_badge(self.visit, &service.state))
                     (self.render_service_tools(&id, is_job))
                 }
                 div.flow {
