@@ -6,7 +6,8 @@
 //! end, all faults are removed and the cluster must reach its desired state ([`run()`]).
 //!
 //! With `--ledger`, a seed instead determines what an operator does to volumes with real contents
-//! ([`ledger`]).
+//! ([`ledger`]). With `--reports`, it determines an incident, and what the cluster says about it is
+//! compared with the truth ([`reports`]).
 //!
 //! The same seed always gives the same run: each process runs one seed, which determines all random values
 //! ([`entropy`]).
@@ -15,6 +16,7 @@ pub mod entropy;
 pub mod failover;
 pub mod invariants;
 pub mod ledger;
+pub mod reports;
 pub mod run;
 pub mod runner;
 pub mod sabotage;

@@ -43,6 +43,9 @@ struct Arguments {
     /// Runs a database with `failover` through faults and planned work, with drifting clocks.
     #[arg(long, conflicts_with_all = ["sabotage", "ledger"])]
     failover: bool,
+    /// Runs an incident, and compares the problems and their remedies with the truth.
+    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover"])]
+    reports: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
@@ -52,6 +55,8 @@ impl Arguments {
     fn kind(&self) -> RunKind {
         if self.failover {
             RunKind::Failover
+        } else if self.reports {
+            RunKind::Reports
         } else if self.ledger {
             RunKind::Ledger
         } else {
@@ -95,6 +100,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
         RunKind::Faults(_) => jaco_sim::run(options),
         RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
         RunKind::Failover => Ok(jaco_sim::failover::run(options)),
+        RunKind::Reports => Ok(jaco_sim::reports::run(options)),
     };
     let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
     let report = match run {

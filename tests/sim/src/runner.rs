@@ -34,6 +34,8 @@ pub enum RunKind {
     Ledger,
     /// Faults and planned work around a database that fails over.
     Failover,
+    /// An incident, and an operator who knows only what the cluster reports.
+    Reports,
 }
 
 impl RunKind {
@@ -45,6 +47,7 @@ impl RunKind {
             Self::Faults(Some(sabotage)) => vec!["--sabotage", sabotage.word()],
             Self::Ledger => vec!["--ledger"],
             Self::Failover => vec!["--failover"],
+            Self::Reports => vec!["--reports"],
         }
     }
 }

@@ -8,54 +8,57 @@ use std::{
 };
 
 use jaco_api::{model::Timestamp, sync::LockExt as _};
-use jaco_runtime::{container::ContainerStatus, testing::FakeRuntime};
+use jaco_runtime::{
+    container::{ContainerStatus, label},
+    testing::FakeRuntime,
+};
 use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::ledger::Site;
 
 /// The engine's name for the database's volume.
-pub(super) const VOLUME: &str = "jaco_shop_data";
+pub(crate) const VOLUME: &str = "jaco_shop_data";
 const WRITE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A write, as the simulated time at which it was acknowledged.
-pub(super) type Write = Duration;
+pub(crate) type Write = Duration;
 
 /// Writes that a container has not found.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Loss {
+pub(crate) struct Loss {
     /// The first of them.
-    pub(super) first: Write,
+    pub(crate) first: Write,
     /// The last write that was acknowledged.
-    pub(super) acknowledged: Write,
+    pub(crate) acknowledged: Write,
 }
 
 /// What has happened to the database.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(crate) struct History {
     /// The host, the id and the start of the container that runs now.
-    pub(super) server: Option<(usize, String, Option<Timestamp>)>,
+    pub(crate) server: Option<(usize, String, Option<Timestamp>)>,
     /// The writes that the database should have.
     writes: Vec<Write>,
-    pub(super) losses: Vec<Loss>,
+    pub(crate) losses: Vec<Loss>,
     /// The first time at which two containers were alive.
-    pub(super) overlap: Option<Duration>,
+    pub(crate) overlap: Option<Duration>,
 }
 
 /// The database of a run. It keeps writing while the run waits for something else.
-pub(super) struct Database {
+pub(crate) struct Database {
     history: Arc<Mutex<History>>,
     _writer: AbortOnDropHandle<()>,
 }
 
 /// Returns the last write in the directory of a volume.
-pub(super) fn read_last_write(volume: &Path) -> Write {
+pub(crate) fn read_last_write(volume: &Path) -> Write {
     let text = fs::read_to_string(volume.join("time")).unwrap_or_default();
     Duration::from_millis(text.parse().unwrap_or_default())
 }
 
 impl Database {
-    pub(super) fn start(site: &Site, began: Instant) -> Self {
+    pub(crate) fn start(site: &Site, began: Instant) -> Self {
         let locate =
             |at| (site.cluster.host(at).engine().clone(), site.locate_host(at).join(VOLUME));
         let hosts: Vec<_> = site.hosts().map(locate).collect();
@@ -71,11 +74,11 @@ impl Database {
         Self { history, _writer: AbortOnDropHandle::new(writer) }
     }
 
-    pub(super) fn history(&self) -> MutexGuard<'_, History> {
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock_anyway()
     }
 
-    pub(super) fn take_losses(&self) -> Vec<Loss> {
+    pub(crate) fn take_losses(&self) -> Vec<Loss> {
         std::mem::take(&mut self.history.lock_anyway().losses)
     }
 }
@@ -84,8 +87,11 @@ impl History {
     fn write(&mut self, hosts: &[(FakeRuntime, PathBuf)], now: Duration) {
         let mut alive = Vec::new();
         for (at, (engine, _)) in hosts.iter().enumerate() {
-            let containers = engine.containers().into_iter().filter(|own| own.status.is_alive());
-            alive.extend(containers.map(|container| (at, container)));
+            let mut containers = engine.containers();
+            containers.retain(|own| own.status.is_alive());
+            containers
+                .retain(|own| own.labels.get(label::SERVICE).is_some_and(|name| name == "db"));
+            alive.extend(containers.into_iter().map(|container| (at, container)));
         }
         if alive.len() > 1 {
             self.overlap.get_or_insert(now);

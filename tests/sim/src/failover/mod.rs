@@ -3,7 +3,7 @@
 //! There is never a second writer, no more is lost than was reported, planned work loses nothing,
 //! short faults stop nothing, and lasting ones end in a failover in time.
 
-mod database;
+pub(crate) mod database;
 mod incident;
 
 use std::{fmt, time::Duration};

@@ -44,6 +44,11 @@ pub struct Site {
 impl Site {
     /// Starts a cluster of three hosts, or of four for every fourth seed.
     pub async fn start(root: &Path, seed: u64) -> Self {
+        Self::start_with(root, seed, |_, _| ()).await
+    }
+
+    /// Works like [`Self::start`], and lets `prepare` change each host before its node starts.
+    pub async fn start_with(root: &Path, seed: u64, prepare: impl Fn(&mut Cluster, usize)) -> Self {
         let began = Instant::now();
         let hosts = if seed.is_multiple_of(4) { 4 } else { 3 };
         let streams = Streams::default();
@@ -57,6 +62,7 @@ impl Site {
             cluster.set_peers(at, streams.peers_of(&host_name(at)));
             cluster.set_mounts(at, MountTable::from_mountinfo(&mount));
             cluster.host(at).engine().keep_volumes_in(&volumes.join(at.to_string()));
+            prepare(&mut cluster, at);
         }
         let cluster = cluster.with_members(hosts).await;
 
@@ -127,12 +133,12 @@ impl Site {
     }
 
     /// Returns whether a host runs a node that the cluster has as a member.
-    pub(super) fn is_up(&self, at: usize) -> bool {
+    pub fn is_up(&self, at: usize) -> bool {
         self.cluster.host(at).member().is_some_and(|id| self.state().node(id).is_some())
     }
 
     /// Returns whether the cluster has a node of a host, even if it is down.
-    pub(super) fn is_listed(&self, at: usize) -> bool {
+    pub fn is_listed(&self, at: usize) -> bool {
         self.state().node_named(&host_name(at)).is_some()
     }
 

@@ -6,4 +6,5 @@
 mod cluster;
 mod data;
 mod hundred_nodes;
+mod reports;
 mod seeds;

@@ -54,6 +54,14 @@ fn failovers_do_no_harm_in_the_first_seeds() {
     }
 }
 
+#[test]
+fn the_reports_are_true_in_the_first_seeds() {
+    for seed in 1..=20 {
+        let ran = run_one(program(), seed, RunKind::Reports).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

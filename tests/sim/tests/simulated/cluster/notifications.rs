@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use jaco_api::model::{Availability, NotificationChannel, NotificationKind, ProblemKind};
+use jaco_api::model::{
+    Availability, NotificationChannel, NotificationKind, ProblemKind, QueuedMessage,
+};
 use jaco_client::Apply;
 use jaco_engine::testing::cluster::host_name;
 use jaco_sim::{run::scratch, world::streams::Streams};
@@ -20,6 +22,7 @@ async fn list_after(sim: &Sim, seconds: u64) -> Vec<String> {
     let queued = state.monitoring().targets["ops"]
         .outbox
         .iter()
+        .filter_map(QueuedMessage::as_problem)
         .filter(|message| message.problem.kind != ProblemKind::Notification);
     queued
         .map(|message| {

@@ -61,7 +61,8 @@ impl Shop {
 
     async fn list_problem_titles(&self) -> Vec<String> {
         let problems = self.client().problems().await.unwrap();
-        problems.into_iter().map(|problem| problem.title).collect()
+        let failing = problems.into_iter().filter(|problem| problem.recovered_at.is_none());
+        failing.map(|problem| problem.title).collect()
     }
 
     fn count_running_on(&self, at: usize) -> usize {
@@ -353,4 +354,22 @@ async fn a_node_that_is_cut_off_shows_what_it_has_killed() {
     assert_eq!(shop.count_running_on(at), 0);
     let status = shop.site.cluster.client(at).status(&StatusQuery::default()).await.unwrap();
     assert!(status.replicas().all(|replica| replica.state != ReplicaState::Running), "{status:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_daemon_that_cannot_read_its_deadline_fences_at_its_start() {
+    let mut shop = Shop::with(&database(&["data"]), &failing_over()).await;
+    sleep(seconds(20)).await;
+    let at = shop.site.find_host(&shop.node_of("shop/data"));
+
+    shop.site.set_isolated(at, true);
+    shop.site.cluster.crash(at).await;
+    let record = shop.site.cluster.host(at).data_dir().join("agent/fence.json");
+    assert!(record.exists());
+    std::fs::write(record, [0; 64]).unwrap();
+    sleep(seconds(9)).await;
+    shop.site.switch_on(at).await;
+
+    sleep(seconds(2)).await;
+    assert_eq!(shop.count_running_on(at), 0);
 }

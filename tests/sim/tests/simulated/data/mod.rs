@@ -1,5 +1,6 @@
 //! Tests sequences of ordinary commands that could delete data, on real files.
 
+mod advice;
 mod applications;
 mod backups;
 mod drills;

@@ -1,0 +1,64 @@
+//! Runs each incident, and each kind of ordinary work, under the invariants of reports.
+
+use jaco_sim::{
+    reports::{Defect, Incident, Project, ReportsRun, Work},
+    trace::Trace,
+};
+use rand::{SeedableRng as _, rngs::StdRng};
+
+const PROJECT: Project = Project {
+    replicas: 2,
+    stops_first: false,
+    has_dependency: true,
+    has_schedule: false,
+    has_copy: false,
+};
+
+async fn start(project: Project) -> ReportsRun {
+    Box::pin(ReportsRun::start(StdRng::seed_from_u64(1), project, Trace::new(true))).await
+}
+
+async fn check(project: Project, incident: Incident, futile: Option<Work>) {
+    Box::pin(start(project).await.check_incident(incident, futile)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_that_answers_only_errors_is_a_problem() {
+    check(PROJECT, Incident::Defect("web", Defect::Errors), None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_hides_no_outage() {
+    for defect in [Defect::Unhealthy, Defect::Crash] {
+        check(PROJECT, Incident::Defect("web", defect), Some(Work::Restart)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_advice_after_a_rollback_keeps_the_good_release() {
+    let mut run = start(PROJECT).await;
+    run.check_work(Work::Deploy).await.unwrap();
+    Box::pin(run.check_incident(Incident::BadRelease(Defect::Crash), None)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_answers_errors_is_rolled_back() {
+    for stops_first in [false, true] {
+        check(Project { stops_first, ..PROJECT }, Incident::BadRelease(Defect::Errors), None).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_remedies_for_a_lost_host_bring_its_database_back() {
+    for has_copy in [false, true] {
+        check(Project { has_copy, ..PROJECT }, Incident::DataHostLost, None).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn ordinary_work_and_twenty_good_releases_report_nothing() {
+    let mut run = start(Project { has_copy: true, has_schedule: true, ..PROJECT }).await;
+    for work in Work::ALL.into_iter().chain([Work::Deploy; 19]) {
+        Box::pin(run.check_work(work)).await.unwrap();
+    }
+}
