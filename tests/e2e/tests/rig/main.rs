@@ -101,6 +101,8 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
     bad_input::bad_manifests_are_refused_without_change,
     bad_input::a_daemon_that_cannot_start_says_why,
     bad_input::a_full_disk_is_survived,
+    logs::the_lines_after_a_damaged_place_are_shown,
+    names::a_half_closed_connection_to_a_service_name_waits_for_its_answer,
     disks::many_versions_do_not_fill_the_disk,
     backups::a_backup_is_complete_or_absent,
     scheduled_backups::a_schedule_writes_backups_and_says_why_it_cannot,
@@ -110,6 +112,9 @@ const ONE_HOST: &[Scenario<Bench>] = scenarios![
 const MANY_HOSTS: &[Scenario<Fleet>] = scenarios![
     // The longest ones begin first, so that all fleets end at about the same time.
     week::a_week_loses_nothing,
+    monitoring::twelve_incidents_are_reported_once_and_their_remedies_work,
+    monitoring::ordinary_work_sends_no_alarm,
+    monitoring::a_release_that_answers_errors_is_rolled_back,
     data::the_example_stack_is_updated_under_load_without_a_failed_request,
     data::databases_are_moved_and_copied_under_load,
     data::postgres_fails_over_under_load,
