@@ -82,16 +82,23 @@ fn break_service(
 fn break_services(fleet: &Fleet) -> Outcome<Vec<Incident>> {
     let shell = |script: &str| format!("{{{IDLE}, mem_limit: 16m, command: [sh, -c, '{script}']}}");
     let crash = shell("echo PANIC: no config >&2; echo Loading; exit 1");
-    let keep_running = Repair::Edit("exit 1", "sleep 9999");
+    let serve_instead = |broken| Repair::Edit(broken, "httpd -f -h /bin");
     let unhealthy =
         format!("  web: {{{WEB}, healthcheck: {{test: [CMD, test, -e, /missing], interval: 2s}}}}");
     let greedy = format!("  web: {}", shell("exec tail /dev/zero"));
     let dependent = format!(
-        "  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, 'while wget -T 3 -qO /dev/null db/sh; do sleep 5; done; exit 2']}}"
+        "  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, 'httpd -h /bin; while wget -T 3 -qO /dev/null db/sh; do sleep 5; done; exit 2']}}"
     );
 
     Ok(vec![
-        break_service(fleet, "crash", &format!("  web: {crash}"), "web", "PANIC", keep_running)?,
+        break_service(
+            fleet,
+            "crash",
+            &format!("  web: {crash}"),
+            "web",
+            "PANIC",
+            serve_instead("exit 1"),
+        )?,
         break_service(
             fleet,
             "sick",
@@ -106,16 +113,9 @@ fn break_services(fleet: &Fleet) -> Outcome<Vec<Incident>> {
             &greedy,
             "web",
             "limit of 16 MiB",
-            Repair::Edit("tail /dev/zero", "sleep 9999"),
+            serve_instead("tail /dev/zero"),
         )?,
-        break_service(
-            fleet,
-            "wiki",
-            &dependent,
-            "db",
-            "PANIC",
-            Repair::Edit("exit 1", "httpd -f -h /bin"),
-        )?,
+        break_service(fleet, "wiki", &dependent, "db", "PANIC", serve_instead("exit 1"))?,
     ])
 }
 
@@ -196,7 +196,7 @@ impl SmallDataDisk {
         let node = fleet.cluster_mut().node_mut(host);
         let disk = Self(node.data_dir().to_owned());
         node.stop()?;
-        let script = "cp -a $0 $0.old; mount -t tmpfs -o size=600m,mode=0700 tmpfs $0; cp -a $0.old/. $0; rm -r $0.old";
+        let script = "cp -a $0 $0.old; mount -t tmpfs -o size=700m,mode=0700 tmpfs $0; cp -a $0.old/. $0; rm -r $0.old";
         run("sh", &["-ec", script, &disk.0.display().to_string()])?;
         node.start()?;
         Ok(disk)
@@ -205,7 +205,7 @@ impl SmallDataDisk {
     fn fill(&self) -> Outcome<PathBuf> {
         let ballast = self.0.join("ballast");
         let script =
-            "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 25000))K $0";
+            "fallocate -l $(($(df -k --output=avail $(dirname $0) | tail -1) - 60000))K $0";
         run("sh", &["-ec", script, &ballast.display().to_string()])?;
         Ok(ballast)
     }
