@@ -24,8 +24,6 @@ const FAILING_SHARE: f64 = 0.5;
 /// The share of failures below which an entrance has recovered. It is lower, so that the problem
 /// does not flap.
 const RECOVERED_SHARE: f64 = 0.25;
-/// The number of seconds after the last failed request from which a check shows a recovery.
-const CHECK_DELAY: u64 = 30;
 
 /// Lists the periods with requests, the newest first, each with its first second.
 fn list_periods(series: &OutcomeSeries, second: u64) -> Vec<(u64, RequestOutcomes)> {
@@ -137,15 +135,13 @@ impl TrafficHistory {
             return false;
         }
 
-        let passed_at = self.passed_checks.get(subject);
         if matches!(failure, EntranceFailure::Check { .. }) {
-            return passed_at.is_some() || entrance.check.is_none();
+            return self.passed_checks.contains_key(subject) || entrance.check.is_none();
         }
 
+        // A check asks for one path, so it says nothing about the requests that have failed.
         let series = self.entrances.get(subject);
         let newest = series.and_then(|series| list_periods(series, second).first().copied());
-        let last_request = series.map_or(0, OutcomeSeries::last_second);
         newest.is_some_and(|(_, outcomes)| outcomes.failure_share() < RECOVERED_SHARE)
-            || passed_at.is_some_and(|at| *at >= last_request + CHECK_DELAY)
     }
 }

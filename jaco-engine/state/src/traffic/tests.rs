@@ -124,6 +124,9 @@ fn a_route_fails_while_most_requests_do_and_recovers_only_with_good_ones() {
 
     assert!(leader.serve(30, 0, 10));
     assert!(leader.serve(2_000, 0, 0), "silence shows no health");
+    let checked =
+        TrafficReport { passed_checks: vec![Leader::route()], ..TrafficReport::default() };
+    assert!(leader.receive(120, &checked), "and neither does a check of another path");
     assert!(leader.serve(60, 6, 4), "it does not flap around a half");
     assert!(!leader.serve(11, 10, 0));
 }

@@ -72,15 +72,17 @@ impl DeploymentCheck<'_> {
         let (title, cause) = match (subject, &failing.failure) {
             (ProblemSubject::Route { address }, &EntranceFailure::Errors { failed, all }) => (
                 format!("{address} answers {}% of requests with errors", percent(failed, all)),
-                format!("{failed} of {all} requests to {id} got a 5xx status or no response"),
+                format!("{failed} of the first {all} requests got a 5xx status or no response"),
             ),
             (ProblemSubject::Route { address }, &EntranceFailure::Timeouts { failed, all }) => (
                 format!("{address} does not respond to {}% of requests", percent(failed, all)),
-                format!("{failed} of {all} requests to {id} got no response in time, or an error"),
+                format!(
+                    "{failed} of the first {all} requests got no response in time, or an error"
+                ),
             ),
             (ProblemSubject::Route { address }, EntranceFailure::Check { node, reason }) => (
                 format!("{address} fails its check"),
-                format!("{node} has sent it to {id} three times, and {reason}"),
+                format!("{node} has sent it three times, and {reason}"),
             ),
             (_, failure) => {
                 let port = if let ProblemSubject::Port { name } = subject { name } else { "" };
@@ -94,6 +96,9 @@ impl DeploymentCheck<'_> {
                 )
             }
         };
+
+        let is_check = matches!(failing.failure, EntranceFailure::Check { .. });
+        let cause = if is_check { cause } else { cause + "; it ends when clients succeed again" };
 
         let own = Some(service.clone());
         let logs =
