@@ -6,14 +6,15 @@
 use std::{collections::BTreeMap, fmt};
 
 use jaco_model::model::{
-    DeploymentName, Mode, Replica, RequestOutcomes, RolloutPhase, ServiceName, Timestamp,
+    DeploymentName, Mode, Replica, RequestOutcomes, RolloutPhase, RouteDefinition, ServiceName,
+    Timestamp,
 };
 
 use super::{
     ServiceVersion, TrafficHistory,
     series::{OutcomeSeries, WINDOW},
 };
-use crate::state::State;
+use crate::state::{State, StoredRevision, StoredService};
 
 /// The number of requests that show a version to work.
 const MIN_REQUESTS: u64 = 20;
@@ -156,6 +157,21 @@ pub fn find_judged_version(state: &State, replica: &Replica) -> Option<ServiceVe
     })
 }
 
+/// Returns the old version of a service. For a new service, that is the one whose route it takes over.
+fn find_predecessor<'a>(
+    before: &'a StoredRevision,
+    after: &StoredRevision,
+    service: &ServiceName,
+) -> Option<(&'a ServiceName, &'a StoredService)> {
+    before.services.get_key_value(service).or_else(|| {
+        let is_taken_over = |old: &&RouteDefinition| {
+            let mut routes = after.routes.iter().filter(|new| new.service == *service);
+            routes.any(|new| new.domain == old.domain && new.path == old.path)
+        };
+        before.services.get_key_value(&before.routes.iter().find(is_taken_over)?.service)
+    })
+}
+
 impl TrafficHistory {
     /// Compares the versions of each service that a running rollout changes.
     #[must_use]
@@ -174,12 +190,14 @@ impl TrafficHistory {
             let began = second.saturating_sub(now.since(rollout.started_at).as_secs());
 
             for (service, new) in &after.services {
-                let Some(old) = before.services.get(service) else { continue };
-                if old.container == new.container {
+                let Some((old_service, old)) = find_predecessor(before, after, service) else {
+                    continue;
+                };
+                if old_service == service && old.container == new.container {
                     continue;
                 }
 
-                let find_series = |container| {
+                let find_series = |service: &ServiceName, container| {
                     let deployment = name.clone();
                     let version =
                         ServiceVersion { deployment, service: service.clone(), container };
@@ -187,8 +205,8 @@ impl TrafficHistory {
                 };
                 let mut routes = after.routes.iter().filter(|route| route.service == *service);
                 let has_check = routes.any(|route| route.options.check.is_some());
-                let new = find_series(new.container);
-                let old = find_series(old.container);
+                let new = find_series(service, new.container);
+                let old = find_series(old_service, old.container);
                 let trial = RequestTrial::new(new, old, began, has_check);
                 trials.insert((name.clone(), service.clone()), trial);
             }

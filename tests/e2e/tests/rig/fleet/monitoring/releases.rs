@@ -55,6 +55,14 @@ pub(crate) fn a_release_that_answers_errors_is_rolled_back(fleet: &mut Fleet) ->
     assert_eq!(release(fleet, &stack, 2, 100)?.0, Some(1));
     fleet.wait_active(0, "shop")?;
 
+    // A renamed service is compared with the one whose route it takes over.
+    stack.edit("jaco.yaml", "service: web", "service: www")?;
+    stack.edit("compose.yml", "  web:", "  www:")?;
+    let (code, output) = run_in(fleet, &stack, "jaco up -d")?;
+    assert!(code == Some(1) && output.contains("www: the new replicas have failed"), "{output}");
+    fleet.wait_active(0, "shop")?;
+    stack.edit("jaco.yaml", "service: www", "service: web")?;
+
     stack.edit(
         "jaco.yaml",
         "routes:",
