@@ -30,6 +30,19 @@ impl DeploymentCheck<'_> {
         (rollout.to == self.row.revision && rollout.from != rollout.to).then_some(rollout)
     }
 
+    /// Returns the last update, even if a restart has replaced its rollout since.
+    fn recall_update(&self) -> Option<Rollout> {
+        if let Some(update) = self.find_update() {
+            return Some(update.clone());
+        }
+
+        let restart = self.row.rollout.clone()?;
+        let applied = self.state.revision_before_scaling(&self.row.name, self.row.revision)?;
+        let from =
+            self.state.stored_revision(&self.row.name, applied.number.checked_sub(1)?)?.number;
+        Some(Rollout { from, started_at: applied.at, ended_at: Some(applied.at), ..restart })
+    }
+
     fn is_restored(&self) -> bool {
         let applied = self.state.revision_before_scaling(&self.row.name, self.row.revision);
         applied.is_some_and(|own| matches!(own.origin, RevisionOrigin::AutoRollback(_)))
@@ -126,7 +139,7 @@ impl DeploymentCheck<'_> {
         service: Option<&ServiceName>,
         since: Timestamp,
     ) -> Option<Remedy> {
-        let rollout = self.find_update()?;
+        let rollout = &self.recall_update()?;
         let end = rollout.ended_at.unwrap_or(self.now).after(SUSPICION_TIME);
         let is_changed = |name| self.list_changed(rollout).any(|(changed, _)| changed == name);
         if !(rollout.started_at..end).contains(&since) || !service.is_none_or(is_changed) {

@@ -218,6 +218,24 @@ fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
 }
 
 #[test]
+fn a_restart_does_not_take_the_advice_to_roll_back_away() {
+    let mut watch = Watch::new();
+    watch.deploy("shop", "v2");
+    let fail_and_list = |watch: &mut Watch| {
+        let replica = watch.world.state().replicas().next().unwrap().id.to_string();
+        watch.fail_check(&replica);
+        watch.pass(5);
+        watch.list()[0].remedies[1].command.clone()
+    };
+    assert_eq!(fail_and_list(&mut watch), "jaco rollback shop --to 1");
+
+    let restart = RestartDeployment { deployment: name("shop"), services: [].into() };
+    watch.world.command(Command::RestartDeployment(restart));
+    watch.settle();
+    assert_eq!(fail_and_list(&mut watch), "jaco rollback shop --to 1");
+}
+
+#[test]
 fn each_target_gets_only_what_it_has_asked_for() {
     let mut watch = Watch::new();
     watch.add_target("blog", |filter| filter.deployments = vec!["blog*".to_owned()]);
