@@ -333,6 +333,10 @@ fn describe_promotion(transfer: &VolumeTransfer) -> ActionPlan {
     for service in &transfer.services {
         plan.add_step(format!("`{service}` starts on {to}."));
     }
+    plan.add_step(format!(
+        "Unless the volume has `failover`, make sure that {from} is off. \
+         A host that is only cut off keeps running its containers."
+    ));
     plan.add_step(format!("If {from} returns, its data is kept as a diverged copy."));
     plan
 }

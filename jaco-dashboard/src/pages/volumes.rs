@@ -3,8 +3,8 @@
 use jaco_client::{
     Error,
     model::{
-        ExpectedLoss, Exposure, TransferKind, VolumeDetails, VolumeExposure, VolumeKind, VolumeRef,
-        VolumeState, VolumeTransfer, units,
+        CopyRole, ExpectedLoss, Exposure, ProblemSubject, TransferKind, VolumeDetails,
+        VolumeExposure, VolumeKind, VolumeRef, VolumeState, VolumeTransfer, units,
     },
 };
 use maud::{Markup, html};
@@ -53,10 +53,20 @@ fn is_managed(volume: &VolumeDetails) -> bool {
     volume.state != VolumeState::Spare && volume.kind != VolumeKind::Network
 }
 
+fn is_out_of_reach(visit: &Visit, volume: &VolumeDetails) -> bool {
+    visit.find_problem(&ProblemSubject::Node(volume.summary.node.clone())).is_some()
+}
+
 fn list_volume(visit: &Visit, volume: &VolumeDetails, exposure: &Exposure) -> [Markup; 7] {
+    let state = if is_out_of_reach(visit, volume) {
+        Tone::Bad.badge("node down")
+    } else {
+        current_badge(visit, &volume.state)
+    };
+
     [
         explain_link(&volume.id),
-        current_badge(visit, &volume.state),
+        state,
         plain(&volume.summary.node),
         render_last_backup(visit, volume),
         render_copies(visit, volume),
@@ -129,8 +139,12 @@ fn render_tools(visit: &Visit, volume: &VolumeDetails) -> Markup {
     html! {
         div.tools {
             a.button href=(link_to("backups", id)) aria-label={ "Backups of " (id) } { "Backups" }
-            (Action::BackUp.button(visit, id))
-            (Action::Move.button(visit, id))
+            @if !is_out_of_reach(visit, volume) {
+                (Action::BackUp.button(visit, id))
+                (Action::Move.button(visit, id))
+            } @else if volume.copies.iter().any(|copy| copy.role == CopyRole::Standing) {
+                (Action::Promote.button(visit, id))
+            }
         }
     }
 }

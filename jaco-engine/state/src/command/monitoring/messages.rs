@@ -11,6 +11,7 @@ use jaco_model::{
 use crate::{
     command::rejection::Rejection,
     state::{MonitoringState, StoredTarget, Transaction, covers, payload},
+    summary::problems::find_recovered_deployment,
 };
 
 const MAX_TARGETS: usize = 20;
@@ -38,9 +39,17 @@ impl StoredTarget {
     }
 
     fn queue_problem(&mut self, problem: &ClusterProblem, is_resolved: bool, at: Timestamp) {
-        if self.accepts(problem) {
-            self.queue(Notification { at, is_resolved, problem: problem.clone() });
+        if !self.accepts(problem) {
+            return;
         }
+
+        // A team must not be advised to give up the writes of another.
+        let mut problem = problem.clone();
+        problem.remedies.retain(|remedy| {
+            let recovered = find_recovered_deployment(&remedy.action);
+            recovered.is_none_or(|name| covers(&self.filter.deployments, name))
+        });
+        self.queue(Notification { at, is_resolved, problem });
     }
 }
 

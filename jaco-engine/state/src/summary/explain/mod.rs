@@ -7,12 +7,15 @@ mod volume;
 use std::fmt::Display;
 
 use jaco_model::model::{
-    ClusterProblem, DeploymentName, Explanation, ExplanationSubject, ProblemSubject, ServiceName,
-    Timestamp, units,
+    ClusterProblem, DeploymentName, Explanation, ExplanationSubject, OperatorAction,
+    ProblemSubject, ServiceName, Timestamp, units,
 };
 
 use self::{deployment::DeploymentExplainer, node::explain_node, volume::explain_volume};
-use crate::{state::State, summary};
+use crate::{
+    state::State,
+    summary::{self, problems::find_recovered_deployment},
+};
 
 /// The number of events that an explanation lists, and of the reasons why its replicas wait.
 const MAX_LINES: usize = 8;
@@ -52,7 +55,7 @@ pub fn explain(
     for explanation in &mut all {
         let Some(subject) = explanation.about() else { continue };
         for problem in problems.iter().filter(|problem| is_about(problem, &subject)) {
-            explanation.next.extend(list_advice(problem));
+            explanation.next.extend(list_advice(problem, &subject));
         }
     }
     all
@@ -79,7 +82,11 @@ fn is_about(problem: &ClusterProblem, subject: &ExplanationSubject) -> bool {
                 Subject::Certificate { domain: domain.to_owned() },
             ]
         }
-        ExplanationSubject::Volume(id) => vec![Subject::Volume(id.clone())],
+        ExplanationSubject::Volume(id) => {
+            let promotion = OperatorAction::Promote { volume: id.clone() };
+            return problem.concerns(&Subject::Volume(id.clone()))
+                || problem.remedies.iter().any(|remedy| remedy.action == promotion);
+        }
         ExplanationSubject::Node(node) => {
             [Subject::Node, Subject::Disk, Subject::Clock, Subject::Drain]
                 .map(|of| of(node.clone()))
@@ -90,12 +97,29 @@ fn is_about(problem: &ClusterProblem, subject: &ExplanationSubject) -> bool {
     subjects.iter().any(|subject| problem.concerns(subject))
 }
 
-fn list_advice(problem: &ClusterProblem) -> Vec<String> {
+/// Returns the name of the deployment that a subject belongs to, if its name tells.
+fn find_deployment(subject: &ExplanationSubject) -> Option<&str> {
+    match subject {
+        ExplanationSubject::Deployment(deployment)
+        | ExplanationSubject::Service { deployment, .. } => Some(deployment.as_str()),
+        ExplanationSubject::Replica(id) => Some(id.deployment.as_str()),
+        ExplanationSubject::Volume(id) => Some(id.as_str().split_once('/')?.0),
+        _ => None,
+    }
+}
+
+fn list_advice(problem: &ClusterProblem, subject: &ExplanationSubject) -> Vec<String> {
     if problem.recovered_at.is_some() {
         return Vec::new();
     }
     let first = format!("{}: run `{}`", problem.title, problem.command);
-    let others = problem.remedies.iter().skip(1).map(ToString::to_string);
+
+    // A lost node also has the recoveries of other deployments.
+    let others = problem.remedies.iter().skip(1).filter(|remedy| {
+        let both = find_recovered_deployment(&remedy.action).zip(find_deployment(subject));
+        both.is_none_or(|(recovered, own)| recovered == own)
+    });
+    let others = others.map(ToString::to_string);
     std::iter::once(first).chain(others).collect()
 }
 

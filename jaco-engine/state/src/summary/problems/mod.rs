@@ -25,6 +25,7 @@ use jaco_model::model::{
     ClusterProblem, DeploymentName, ProblemKind, ProblemSubject, Remedy, Replica, Sealed,
     Timestamp, is_deceptive,
 };
+pub(crate) use nodes::find_recovered_deployment;
 pub use records::{consult_records, list_ended};
 pub use tracker::ProblemTracker;
 
@@ -153,9 +154,21 @@ impl Symptom {
             problem.effects.push(effect.problem.title.clone());
             problem.effect_ids.insert(effect.problem.id.clone());
 
-            let remedies = effect.problem.remedies.iter();
-            recoveries
-                .extend(remedies.filter(|remedy| nodes::is_recovery(&remedy.action)).cloned());
+            if let (ProblemSubject::Node(node), ProblemSubject::Service { deployment, service }) =
+                (&self.subject, &effect.subject)
+            {
+                let remedies = effect.problem.remedies.iter();
+                for remedy in
+                    remedies.filter(|own| find_recovered_deployment(&own.action).is_some())
+                {
+                    // A host that is only cut off keeps running its containers.
+                    let effect = format!(
+                        "for {deployment}/{service}, once {node} is off: {}",
+                        remedy.effect
+                    );
+                    recoveries.push(Remedy::new(remedy.action.clone(), effect));
+                }
+            }
         }
 
         // "and 1 more" would take the same room as the effect itself.

@@ -20,9 +20,13 @@ pub(super) fn identify_outage(node: &Node) -> Option<ProblemSubject> {
     }
 }
 
-/// Returns whether an action gets a service going without the node that has its data.
-pub(super) fn is_recovery(action: &OperatorAction) -> bool {
-    matches!(action, OperatorAction::Promote { .. } | OperatorAction::RestoreLost { .. })
+/// Returns the deployment whose service an action gets going without the node that has its data.
+pub(crate) fn find_recovered_deployment(action: &OperatorAction) -> Option<&str> {
+    match action {
+        OperatorAction::Promote { volume } => Some(volume.as_str().split_once('/')?.0),
+        OperatorAction::RestoreLost { deployment } => Some(deployment.as_str()),
+        _ => None,
+    }
 }
 
 /// Lists the problems of all nodes. `others` are the symptoms that may follow from them.
