@@ -1,4 +1,5 @@
-//! Sends the message that there is no quorum. No leader can queue it, so a node sends it directly.
+//! Sends the message that there is no quorum, and records the outage afterwards. No leader can queue
+//! the message, so a node sends it directly.
 //!
 //! A node cannot tell whether the others have lost their quorum, or it has lost them. The message is
 //! true in both cases.
@@ -6,30 +7,36 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use jaco_api::model::{ClusterProblem, Notification, NotificationKind, QueuedMessage, Timestamp};
+use jaco_api::model::{
+    ClusterProblem, Feature, Notification, NotificationKind, QueuedMessage, Timestamp,
+};
 use tokio::time::{Instant, sleep};
 
-use super::{NodeMonitoring, senders};
+use super::{NodeMonitoring, notifier::submit, senders};
 use crate::{
     clock::Clock,
+    command::{ProblemChange, UpdateMonitoring},
     rpc::{Membership, find_missing_leader, open_channel},
-    state::State,
+    state::{OpenProblem, State},
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time for which the leader must be missing before the message, and be back before its
 /// resolution, as with other problems.
 const HOLD_TIME: Duration = Duration::from_secs(60);
+/// A shorter time without a leader is not recorded.
+const MIN_OUTAGE: Duration = Duration::from_secs(15);
 /// The time after which a resolution that a target does not accept is given up.
 const RESOLUTION_TIMEOUT: Duration = Duration::from_mins(10);
 
-/// A period without a leader that this node has begun to announce.
+/// A period without a leader for which this node speaks.
 struct Outage {
     message: Notification,
     /// The targets that have accepted the message, and not its resolution.
     told: BTreeSet<String>,
     /// The time since which there is a leader again.
     recovered: Option<Instant>,
+    is_recorded: bool,
 }
 
 /// Tells the targets when this node reaches no leader.
@@ -41,16 +48,10 @@ pub(in crate::node) struct QuorumWatch {
 
 impl QuorumWatch {
     pub(in crate::node) async fn run(self) {
-        let mut states = self.membership.state.subscribe();
         let mut outage = None;
         loop {
-            // A cluster without targets does no periodic work.
-            if !states.newest().monitoring().targets.is_empty() {
-                sleep(CHECK_INTERVAL).await;
-                outage = Box::pin(self.follow(outage)).await;
-            } else if states.changed().await.is_err() {
-                return;
-            }
+            sleep(CHECK_INTERVAL).await;
+            outage = Box::pin(self.follow(outage)).await;
         }
     }
 
@@ -64,18 +65,18 @@ impl QuorumWatch {
         let problem = missing.symptom.problem;
         let mut outage = match known {
             Some(outage) => outage,
-            None if missing.is_speaker && problem.measure_duration(now) >= HOLD_TIME => {
-                tracing::warn!(
-                    cause = problem.cause,
-                    "announcing that this node reaches no leader"
-                );
+            None if missing.is_speaker && problem.measure_duration(now) >= MIN_OUTAGE => {
+                tracing::warn!(cause = problem.cause, "this node reaches no leader");
                 let message = Notification { at: now, is_resolved: false, problem };
-                Outage { message, told: BTreeSet::new(), recovered: None }
+                Outage { message, told: BTreeSet::new(), recovered: None, is_recorded: false }
             }
             None => return None,
         };
         outage.recovered = None;
         outage.message.problem.recovered_at = None;
+        if outage.message.problem.measure_duration(now) < HOLD_TIME {
+            return Some(outage);
+        }
 
         let state = self.membership.state.newest();
         let mut waiting = list_interested(&state, &outage.message.problem, now);
@@ -89,13 +90,32 @@ impl QuorumWatch {
         let problem = &mut outage.message.problem;
         let recovered_at = *problem.recovered_at.get_or_insert(now);
 
-        if recovered.elapsed() >= HOLD_TIME {
-            let at = recovered_at.after(HOLD_TIME);
-            let resolution = Notification { at, is_resolved: true, problem: problem.clone() };
-            let reached = self.send(&outage.told, &resolution).await;
-            outage.told.retain(|name| !reached.contains(name));
+        if recovered.elapsed() < HOLD_TIME {
+            return Some(outage);
         }
+
+        let at = recovered_at.after(HOLD_TIME);
+        let resolution = Notification { at, is_resolved: true, problem: problem.clone() };
+        if !std::mem::replace(&mut outage.is_recorded, true) {
+            self.record(resolution.problem.clone()).await;
+        }
+        let reached = self.send(&outage.told, &resolution).await;
+        outage.told.retain(|name| !reached.contains(name));
         (!outage.told.is_empty() && recovered.elapsed() < RESOLUTION_TIMEOUT).then_some(outage)
+    }
+
+    /// Adds an outage to the closed problems, unless a leader has recorded this node as down for it.
+    async fn record(&self, problem: ClusterProblem) {
+        let state = self.membership.state.newest();
+        let own = state.node(self.membership.id);
+        let was_cut_off = own.is_none_or(|node| node.condition_since >= problem.since);
+        if was_cut_off || !state.supports(Feature::ProblemRecords) {
+            return;
+        }
+
+        let close = ProblemChange::Close(problem.id.clone());
+        let open = ProblemChange::Record(OpenProblem { problem, origin: None });
+        submit(&self.membership, UpdateMonitoring::Track(vec![open, close])).await;
     }
 
     /// Sends a message to some targets, and returns the ones that have accepted it.
@@ -123,9 +143,13 @@ fn list_interested(state: &State, problem: &ClusterProblem, now: Timestamp) -> B
     let monitoring = state.monitoring();
     let is_silenced = monitoring.silences.get(&problem.id).is_some_and(|until| now < *until);
 
+    // It affects every deployment, but the message names none.
+    let mut problem = problem.clone();
+    problem.deployments = state.deployments().map(|row| row.name.clone()).collect();
+
     let mut names = BTreeSet::new();
     for (name, target) in &monitoring.targets {
-        if target.kind != NotificationKind::Heartbeat && target.accepts(problem) && !is_silenced {
+        if target.kind != NotificationKind::Heartbeat && target.accepts(&problem) && !is_silenced {
             names.insert(name.clone());
         }
     }

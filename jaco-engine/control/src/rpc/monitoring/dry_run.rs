@@ -34,6 +34,15 @@ pub(super) enum DryRunDepth {
     Full,
 }
 
+/// Fails at once if a change could not be submitted.
+pub(super) fn require_leader(membership: &Membership) -> Result<(), ApiError> {
+    if outdated::silent_for(membership).is_none() {
+        return Ok(());
+    }
+    let message = format!("{} reaches no leader, so nothing can be changed", membership.name);
+    Err(ApiError::new(ErrorCode::NoLeader, message))
+}
+
 /// The dry runs of one caller.
 pub(super) struct DryRun<'a> {
     api: &'a Arc<Api>,
@@ -64,10 +73,7 @@ impl<'a> DryRun<'a> {
         }
 
         admission::permit_role(self.who, Role::Deployer)?;
-        if outdated::silent_for(&self.membership).is_some() {
-            let message = format!("{} reaches no leader, so nothing can be changed", self.api.node);
-            return Err(ApiError::new(ErrorCode::NoLeader, message));
-        }
+        require_leader(&self.membership)?;
 
         let mut warnings = Vec::new();
         for command in self.admit(action, &mut warnings).boxed().await? {

@@ -9,7 +9,7 @@ use tonic::{Request, Response, Status};
 
 use super::{
     MonitoringService,
-    dry_run::{DryRun, DryRunDepth},
+    dry_run::{DryRun, DryRunDepth, require_leader},
     problems::list_symptoms,
 };
 use crate::{
@@ -77,6 +77,7 @@ impl Troubleshooting for MonitoringService {
         let pb::SilenceRequest { problem, duration_ms, request_id } = request.into_inner();
         let (membership, state) = self.0.state()?;
         admission::require_feature(&state, Feature::ProblemRecords, "silences")?;
+        require_leader(&membership)?;
 
         let duration = Span(duration_ms);
         if duration > MAX_SILENCE {

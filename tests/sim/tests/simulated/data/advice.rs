@@ -175,7 +175,7 @@ async fn without_a_quorum_a_node_says_who_is_missing_and_offers_no_change() {
     for host in [1, 2] {
         shop.site.switch_off(host).await;
     }
-    sleep(Duration::from_secs(20)).await;
+    sleep(Duration::from_secs(40)).await;
 
     let client = shop.site.cluster.client(0);
     let problem = &client.problems().await.unwrap()[0];
@@ -186,6 +186,14 @@ async fn without_a_quorum_a_node_says_who_is_missing_and_offers_no_change() {
 
     let restart = OperatorAction::Restart { deployment: name("shop"), service: None };
     assert_eq!(client.dry_run(&restart).await.unwrap_err().code(), Some(ErrorCode::NoLeader));
+    let silenced = client.silence_problem(&problem.id, DAY).await;
+    assert_eq!(silenced.unwrap_err().code(), Some(ErrorCode::NoLeader));
+
+    for host in [1, 2] {
+        shop.site.switch_on(host).await;
+    }
+    let is_recorded = |own: &ClusterProblem| own.kind == ProblemKind::NoLeader;
+    shop.wait_until("its record", |state| state.monitoring().closed.iter().any(is_recorded)).await;
 }
 
 #[tokio::test(start_paused = true)]
