@@ -87,7 +87,7 @@ fn break_services(fleet: &Fleet) -> Outcome<Vec<Incident>> {
         format!("  web: {{{WEB}, healthcheck: {{test: [CMD, test, -e, /missing], interval: 2s}}}}");
     let greedy = format!("  web: {}", shell("exec tail /dev/zero"));
     let dependent = format!(
-        "  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, 'httpd -h /bin; while wget -T 3 -qO /dev/null db/sh; do sleep 5; done; exit 2']}}"
+        "  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, 'httpd -h /bin; while timeout 3 wget -qO /dev/null db/sh; do sleep 5; done; exit 2']}}"
     );
 
     Ok(vec![
