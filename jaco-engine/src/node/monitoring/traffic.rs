@@ -23,6 +23,7 @@ const JUMP_NOTICE: Duration = Duration::from_hours(1);
 
 /// What the clients of a node have got.
 #[derive(Debug, Default)]
+#[cfg_attr(not(feature = "testing"), allow(unreachable_pub, reason = "only `testing` exports it"))]
 pub struct NodeOutcomes {
     /// By route or published port.
     pub entrances: Vec<(ProblemSubject, RequestOutcomes)>,
@@ -31,6 +32,7 @@ pub struct NodeOutcomes {
 }
 
 /// Counts the requests of a node's clients: its ingress, or a simulation of it.
+#[cfg_attr(not(feature = "testing"), allow(unreachable_pub, reason = "only `testing` exports it"))]
 pub trait TrafficSource: Send + Sync {
     /// Returns the outcomes since the previous call.
     fn take_outcomes(&self) -> NodeOutcomes;
