@@ -7,7 +7,7 @@ use std::{
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{Stack, Timeout, run, until};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     FLAKY_PAGE, FLAKY_WEB, WEB, deploy, lacks, run_in, start_load, webhook::Webhook, write_stack,
@@ -293,7 +293,11 @@ pub(crate) fn twelve_incidents_are_reported_once_and_their_remedies_work(
     expected.sort();
     messages.sort();
     assert_eq!(messages, expected);
-    assert_eq!(fleet.cli(0).json(&["problems"])?, json!([]));
+
+    // The dependent service may have crashed again while the host of its database was away.
+    let listed = fleet.cli(0).json(&["problems"])?;
+    let has_recovered = |problem: &Value| problem["recovered_at"].is_string();
+    assert!(listed.as_array().ok_or("no list")?.iter().all(has_recovered), "{listed}");
     fleet.record("record", fleet.cli(0).run(&["problems", "--since", "1h"])?.stdout);
     Ok(())
 }
