@@ -27,7 +27,8 @@ fn find_blame(
     new_share: impl Fn(u64) -> f64,
 ) -> Option<u64> {
     let mut rng = StdRng::seed_from_u64(seed);
-    let (mut old, mut new) = (OutcomeSeries::default(), OutcomeSeries::default());
+    let mut old = OutcomeSeries::default();
+    let mut new = OutcomeSeries::default();
     (0..BEGIN + 60).find(|second| {
         if old_seconds.contains(second) {
             old.add(*second, draw(rate, old_share(*second), &mut rng));

@@ -55,7 +55,8 @@ impl Invariant for Idle {
 }
 
 fn list_changed_records(old: &State, new: &State) -> Vec<String> {
-    let (old, new) = (old.monitoring(), new.monitoring());
+    let old = old.monitoring();
+    let new = new.monitoring();
     let added = new.open.keys().filter(|id| !old.open.contains_key(*id));
     let changed = old.open.keys().filter(|id| old.open.get(*id) != new.open.get(*id));
 

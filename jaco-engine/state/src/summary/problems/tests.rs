@@ -63,7 +63,8 @@ impl Watch {
 
     fn pass(&mut self, seconds: u64) {
         for _ in 0..seconds {
-            let (state, now) = (self.world.state().clone(), self.world.now());
+            let state = self.world.state().clone();
+            let now = self.world.now();
             let changes =
                 self.tracker.update(&state, find_symptoms(&state, now), now, self.elapsed);
             for update in UpdateMonitoring::from_changes(&state, changes) {
@@ -80,7 +81,8 @@ impl Watch {
     }
 
     fn list(&self) -> Vec<ClusterProblem> {
-        let (state, now) = (self.world.state(), self.world.now());
+        let state = self.world.state();
+        let now = self.world.now();
         let symptoms = consult_records(state, find_symptoms(state, now), now);
         fold_symptoms(symptoms, |_| true).into_iter().map(|symptom| symptom.problem).collect()
     }
@@ -248,7 +250,8 @@ fn each_target_gets_only_what_it_has_asked_for() {
     watch.fail_check("blog.web.1");
     watch.pass(70);
 
-    let (blog, shop) = ("+ blog/web is unhealthy", "+ shop/web is unhealthy");
+    let blog = "+ blog/web is unhealthy";
+    let shop = "+ shop/web is unhealthy";
     assert_eq!(watch.list_messages("ops"), [blog, shop]);
     assert_eq!(watch.list_messages("blog"), [blog]);
     assert_eq!(watch.list_messages("pager"), [shop]);

@@ -289,7 +289,8 @@ pub(crate) fn twelve_incidents_are_reported_once_and_their_remedies_work(
     let ids = incidents.iter().map(|incident| incident.id.as_str()).chain(of_hosts);
     let expected =
         ids.flat_map(|id| ["opened", "resolved"].map(|kind| format!("problem.{kind} {id}")));
-    let (mut expected, mut messages) = (Vec::from_iter(expected), webhook.list_messages());
+    let mut expected = Vec::from_iter(expected);
+    let mut messages = webhook.list_messages();
     expected.sort();
     messages.sort();
     assert_eq!(messages, expected);
