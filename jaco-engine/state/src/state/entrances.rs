@@ -68,7 +68,7 @@ impl State {
 
     /// Lists the routes that nodes serve for a deployment.
     ///
-    /// Besides those of the active revision, these are the routes that an unfinished rollout removes
+    /// Besides the active revision's routes, it lists the routes that an unfinished rollout removes
     /// from a domain that stays. Their requests would otherwise reach another route before its
     /// service has been updated.
     pub fn list_served_routes<'a>(

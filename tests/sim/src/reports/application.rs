@@ -33,7 +33,7 @@ const RECOVERY_REQUESTS: u32 = 10;
 /// What goes wrong in the containers of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defect {
-    /// They exit at once.
+    /// They exit immediately.
     Crash,
     /// They exceed their memory limit.
     OutOfMemory,

@@ -49,7 +49,7 @@ pub struct NotificationChannel {
     pub filter: NotificationFilter,
 }
 
-/// Selects the messages of a target. By default, it gets all problems except those of previews.
+/// Selects the messages of a target. By default, it gets all problems, except for previews.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]

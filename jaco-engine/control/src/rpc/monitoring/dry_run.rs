@@ -34,7 +34,7 @@ pub(super) enum DryRunDepth {
     Full,
 }
 
-/// Fails at once if a change could not be submitted.
+/// Fails immediately if a change could not be submitted.
 pub(super) fn require_leader(membership: &Membership) -> Result<(), ApiError> {
     if outdated::silent_for(membership).is_none() {
         return Ok(());

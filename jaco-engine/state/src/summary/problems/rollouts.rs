@@ -24,7 +24,7 @@ fn has_failed(rollout: &Rollout) -> bool {
 
 impl DeploymentCheck<'_> {
     /// Returns the last rollout if it has changed the revision. A restart has not, so its failure is
-    /// that of its services.
+    /// reported for its services.
     fn find_update(&self) -> Option<&Rollout> {
         let rollout = self.row.rollout.as_ref()?;
         (rollout.to == self.row.revision && rollout.from != rollout.to).then_some(rollout)
@@ -132,7 +132,7 @@ impl DeploymentCheck<'_> {
         ))
     }
 
-    /// Advises a rollback for a problem that has begun just after an update. If the problem is that of
+    /// Advises a rollback for a problem that has begun just after an update. If it concerns
     /// one `service`, the update must have changed it.
     pub(super) fn blame_update(
         &self,

@@ -1,4 +1,4 @@
-//! Finds the problems of deployments, and among them those of services.
+//! Finds the problems of deployments and their services.
 
 use std::{collections::BTreeMap, time::Duration};
 
