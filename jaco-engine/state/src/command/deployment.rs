@@ -12,7 +12,7 @@ use jaco_model::{
     pb,
 };
 
-use super::{Outcome, content, file, generation, rejection::Rejection};
+use super::{Outcome, content, file, generation, rejection::Rejection, rollout};
 use crate::state::{
     RevisionContent, StoredRevision, StoredService, Transaction, payload,
     row::{Row, named_keys, required, text_keys},
@@ -120,6 +120,7 @@ impl ApplyDefinition {
         }
 
         tx.put_deployment(row);
+        rollout::set_undone_update(tx, &self.deployment, None);
         let renewed = generation::renew_failed(tx, &self.deployment, |_| true);
         if resumed || renewed > 0 {
             self.audit(tx, deployment.revision, renewed);

@@ -8,7 +8,7 @@ use jaco_model::model::{
 };
 
 use super::{RolloutEnd, content, rejection::Rejection, volumes::kept_writers::keep_writers};
-use crate::state::{RevisionContent, StoredRevision, Transaction, payload};
+use crate::state::{RevisionContent, StoredRevision, Transaction, UndoneUpdate, payload};
 
 /// Records when a service last took a step of the running rollout: `delay` counts from then.
 pub(super) fn note_step(tx: &mut Transaction<'_>, name: &DeploymentName, service: &ServiceName) {
@@ -131,8 +131,27 @@ fn roll_back(tx: &mut Transaction<'_>, deployment: Deployment, rollout: Rollout,
         ("revision", back.to.to_string()),
     ];
     audit_failure(tx, &deployment, &rollout, reason, actions);
+    let undone = UndoneUpdate { revision: deployment.revision, reason: reason.clone() };
     let row = Deployment { rollout: Some(back), ..deployment };
     content::put_revision(tx, row, restored, RevisionOrigin::AutoRollback(previous.number));
+    set_undone_update(tx, &name, Some(undone));
+}
+
+/// Records or forgets what the automatic rollback that is in force has undone. Its revision keeps
+/// that, because a restart or scaling replaces the rollout.
+pub(super) fn set_undone_update(
+    tx: &mut Transaction<'_>,
+    name: &DeploymentName,
+    undone: Option<UndoneUpdate>,
+) {
+    let state = tx.view();
+    let row = state.deployment(name).filter(|_| state.supports(Feature::ProblemRecords));
+    let applied = row.and_then(|row| state.revision_before_scaling(name, row.revision));
+    let Some(applied) = applied.filter(|own| own.undone != undone) else { return };
+
+    let mut revision = StoredRevision::clone(applied);
+    revision.undone = undone;
+    tx.put_revision(name, revision);
 }
 
 /// Returns the previous content with epochs that make its remaining replicas current again. A service that was

@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 
-use jaco_model::model::{Deployment, DeploymentName, Feature, RevisionOrigin, ServiceName};
+use jaco_model::model::{
+    Deployment, DeploymentName, Feature, RevisionOrigin, Rollout, ServiceName,
+};
 
-use super::{State, StoredRevision, StoredService, needed_revisions};
+use super::{State, StoredRevision, StoredService, UndoneUpdate, needed_revisions};
 
 /// A stored revision and its version.
 #[derive(Debug)]
@@ -47,6 +49,22 @@ impl State {
     ) -> Option<&Arc<StoredRevision>> {
         let mut earlier = self.stored_revisions(name).rev().filter(|r| r.number <= number);
         earlier.find(|revision| revision.origin != RevisionOrigin::Scale)
+    }
+
+    /// Returns the update that an automatic rollback has undone, unless the operator has applied files
+    /// or rolled back since. A restart or scaling does not make up for it.
+    pub(crate) fn find_undone_update(&self, deployment: &Deployment) -> Option<UndoneUpdate> {
+        let applied = self.revision_before_scaling(&deployment.name, deployment.revision)?;
+        if !matches!(applied.origin, RevisionOrigin::AutoRollback(_)) {
+            return None;
+        }
+
+        // The rollout also knows if the rollback has failed, and is the only record of 0.1.2.
+        let is_rollback = |own: &&Rollout| own.from < applied.number && own.to >= applied.number;
+        let of_rollout = deployment.rollout.as_ref().filter(is_rollback).and_then(|rollout| {
+            Some(UndoneUpdate { revision: rollout.from, reason: rollout.reason.clone()? })
+        });
+        of_rollout.or_else(|| applied.undone.clone())
     }
 
     /// Returns the revisions of a deployment to delete, oldest first.
@@ -92,6 +110,7 @@ pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
         volumes,
         routes,
         acme_email,
+        undone: _,
         released: _,
     } = one;
     let has_service = |(name, service): (&ServiceName, &StoredService)| {

@@ -63,7 +63,7 @@ pub use monitoring::{
 };
 pub(crate) use owners::list_claims;
 pub use owners::{ResourceUsers, covers};
-pub(crate) use revision::RevisionContent;
+pub(crate) use revision::{RevisionContent, UndoneUpdate};
 pub use revision::{StoredRevision, StoredService};
 pub use rollout::{RolloutFloor, rollout_floor};
 pub use rollout::{needed_revisions, was_rolled_back};

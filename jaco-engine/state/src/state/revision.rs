@@ -57,7 +57,16 @@ pub struct StoredRevision {
     pub routes: Vec<RouteDefinition>,
     /// Email address of the ACME account for its certificates; absent means the cluster's.
     pub acme_email: Option<String>,
+    /// The update that this automatic rollback has undone, until the next apply.
+    pub(crate) undone: Option<UndoneUpdate>,
     pub(super) released: ReleasedRevision,
+}
+
+/// An update that has failed and was rolled back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct UndoneUpdate {
+    pub(crate) revision: u64,
+    pub(crate) reason: String,
 }
 
 impl StoredRevision {
@@ -80,6 +89,7 @@ impl StoredRevision {
             volumes,
             routes,
             acme_email,
+            undone: None,
             released,
         }
     }

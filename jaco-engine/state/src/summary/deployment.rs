@@ -10,7 +10,7 @@ use jaco_model::model::{
 use super::{cron, listeners, replica::shown_state};
 use crate::{
     scheduler::{self, MAX_PULL_FAILURES, find_misplacement, may_replace_outdated, stays_on_node},
-    state::{State, StoredService},
+    state::{State, StoredService, UndoneUpdate},
 };
 
 /// Returns the status of a deployment.
@@ -143,14 +143,12 @@ fn overall(
     }
 }
 
-/// Describes the automatic rollback that has created the active revision, if any.
+/// Describes the automatic rollback that is in force, if any.
 fn describe_rollback(state: &State, row: &Deployment) -> Option<String> {
-    let rollout = row.rollout.as_ref().filter(|rollout| rollout.to == row.revision)?;
-    let RevisionOrigin::AutoRollback(restored) = state.active_revision(&row.name)?.origin else {
-        return None;
-    };
-    let cause = rollout.reason.as_ref()?;
-    Some(format!("revision {} failed, and {restored} was restored: {cause}", rollout.from))
+    let UndoneUpdate { revision, reason } = state.find_undone_update(row)?;
+    let applied = state.revision_before_scaling(&row.name, row.revision)?;
+    let RevisionOrigin::AutoRollback(restored) = applied.origin else { return None };
+    Some(format!("revision {revision} failed, and {restored} was restored: {reason}"))
 }
 
 fn service(

@@ -6072,6 +6072,11 @@ pub struct RevisionRow {
     pub at: u64,
     #[prost(message, optional, tag = "7")]
     pub content: ::core::option::Option<Content>,
+    /// Since 0.1.3: the update that this automatic rollback has undone, until the next apply.
+    #[prost(string, optional, tag = "8")]
+    pub undone_reason: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "9")]
+    pub undone_revision: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaRow {

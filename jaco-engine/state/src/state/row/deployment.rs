@@ -12,7 +12,7 @@ use jaco_model::{
 };
 
 use super::{Row, digest, enumeration, from_json, json, named_keys, optional, required, text_keys};
-use crate::state::{RevisionContent, StoredRevision, StoredService};
+use crate::state::{RevisionContent, StoredRevision, StoredService, UndoneUpdate};
 
 impl Row for DeploymentPhase {
     type Message = i32;
@@ -151,6 +151,8 @@ impl Row for (DeploymentName, Arc<StoredRevision>) {
             actor: Some(self.1.actor.clone().into()),
             at: self.1.at.0,
             content: Some(RevisionContent::of(&self.1).write()),
+            undone_reason: self.1.undone.as_ref().map(|undone| undone.reason.clone()),
+            undone_revision: self.1.undone.as_ref().map_or(0, |undone| undone.revision),
         }
     }
     fn read(m: pb::RevisionRow) -> Result<Self, InvalidMessage> {
@@ -165,7 +167,9 @@ impl Row for (DeploymentName, Arc<StoredRevision>) {
         };
         let content = RevisionContent::read(required("content", m.content)?)?;
         let actor = required("actor", m.actor)?.try_into()?;
-        let revision = StoredRevision::new(m.number, origin, actor, Timestamp(m.at), content);
+        let mut revision = StoredRevision::new(m.number, origin, actor, Timestamp(m.at), content);
+        revision.undone =
+            m.undone_reason.map(|reason| UndoneUpdate { revision: m.undone_revision, reason });
         Ok((parse("deployment", &m.deployment)?, Arc::new(revision)))
     }
 }

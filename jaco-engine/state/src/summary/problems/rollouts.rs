@@ -11,7 +11,7 @@ use jaco_model::{
 };
 
 use super::{Symptom, services::DeploymentCheck};
-use crate::state::{StoredService, was_rolled_back};
+use crate::state::{StoredService, UndoneUpdate, was_rolled_back};
 
 /// The time for which a rollout that was rolled back stays a problem.
 const ROLLBACK_NOTICE: Duration = Duration::from_hours(24);
@@ -49,34 +49,25 @@ impl DeploymentCheck<'_> {
     }
 
     pub(super) fn check_rollout(&self) -> Option<Symptom> {
+        if self.is_restored() { self.check_undone_update() } else { self.check_failed_update() }
+    }
+
+    fn check_undone_update(&self) -> Option<Symptom> {
+        let UndoneUpdate { revision, reason } = self.state.find_undone_update(self.row)?;
+        let began = self.state.revision_before_scaling(&self.row.name, self.row.revision)?.at;
+        if self.now.since(began).max(began.since(self.now)) >= ROLLBACK_NOTICE {
+            return None;
+        }
+
+        let symptom = self.describe_failure(revision, "was rolled back", &reason, began);
+        let effect = "ends this, once your files are corrected or reverted";
+        Some(symptom.with_remedies(self.suggest_apply(effect)))
+    }
+
+    fn check_failed_update(&self) -> Option<Symptom> {
         let name = &self.row.name;
         let rollout = self.find_update()?;
-        // The code of an error is for scripts.
-        let cause =
-            rollout.reason.as_ref()?.replace(&format!("{}: ", ErrorCode::ContainerExited), "");
-
-        let describe = |revision: u64, verdict: &str, since: Timestamp| {
-            let subject = ProblemSubject::Rollout(name.clone());
-            let title = format!("Revision {revision} of {name} {verdict}");
-            let logs = OperatorAction::ShowLogs { deployment: name.clone(), service: None };
-            Symptom::new(ProblemKind::RolloutFailed, subject, title, since)
-                .with_advice(&cause, logs)
-                .with_output(self.find_replica_with_output(revision))
-                .affecting([name])
-        };
-
-        // An automatic rollback is a rollout away from the revision that has failed.
-        if self.is_restored() {
-            let began = rollout.started_at;
-            if self.now.since(began).max(began.since(self.now)) >= ROLLBACK_NOTICE {
-                return None;
-            }
-            let effect = "ends this, once your files are corrected or reverted";
-            return Some(
-                describe(rollout.from, "was rolled back", began)
-                    .with_remedies(self.suggest_apply(effect)),
-            );
-        }
+        let reason = rollout.reason.as_ref()?;
 
         // The revision may have come to run after all.
         let is_settled = |replica: &Replica| {
@@ -90,11 +81,31 @@ impl DeploymentCheck<'_> {
             return None;
         }
 
-        let symptom =
-            describe(rollout.to, "has failed", rollout.ended_at.unwrap_or(self.first_sight()))
-                .with_remedies(self.suggest_rollback(rollout))
-                .with_remedies(self.suggest_apply("tries again, with your corrected files"));
+        let since = rollout.ended_at.unwrap_or(self.first_sight());
+        let symptom = self
+            .describe_failure(rollout.to, "has failed", reason, since)
+            .with_remedies(self.suggest_rollback(rollout))
+            .with_remedies(self.suggest_apply("tries again, with your corrected files"));
         Some(symptom)
+    }
+
+    fn describe_failure(
+        &self,
+        revision: u64,
+        verdict: &str,
+        reason: &str,
+        since: Timestamp,
+    ) -> Symptom {
+        let name = &self.row.name;
+        let subject = ProblemSubject::Rollout(name.clone());
+        let title = format!("Revision {revision} of {name} {verdict}");
+        // The code of an error is for scripts.
+        let cause = reason.replace(&format!("{}: ", ErrorCode::ContainerExited), "");
+        let logs = OperatorAction::ShowLogs { deployment: name.clone(), service: None };
+        Symptom::new(ProblemKind::RolloutFailed, subject, title, since)
+            .with_advice(cause, logs)
+            .with_output(self.find_replica_with_output(revision))
+            .affecting([name])
     }
 
     /// Returns the subject of the failed rollout that has created a replica, if there is one.

@@ -10,7 +10,7 @@ use super::{
     ClockHistory, ProblemTracker, consult_records, find_symptoms, fold_symptoms, list_ended,
 };
 use crate::{
-    command::{Command, RestartDeployment, UpdateMode, UpdateMonitoring},
+    command::{Command, RestartDeployment, ScaleDeployment, UpdateMode, UpdateMonitoring},
     state::StoredTarget,
     testing::{
         builders::sealed,
@@ -213,6 +213,21 @@ fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
     assert_eq!(problem.title, "Revision 3 of shop was rolled back");
     let mut actions = problem.remedies.iter().map(|remedy| &remedy.action);
     assert!(!actions.any(|action| matches!(action, OperatorAction::Rollback { .. })));
+
+    // The files are still not what runs.
+    let restart = RestartDeployment { deployment: name("shop"), services: [].into() };
+    let scale = ScaleDeployment { deployment: name("shop"), replicas: [(name("web"), 2)].into() };
+    let back = ScaleDeployment { replicas: [(name("web"), 1)].into(), ..scale.clone() };
+    let listed = watch.list_failing();
+    for command in [
+        Command::RestartDeployment(restart),
+        Command::ScaleDeployment(scale),
+        Command::ScaleDeployment(back),
+    ] {
+        watch.world.command(command);
+        watch.settle();
+        assert_eq!(watch.list_failing(), listed);
+    }
 
     // The good files change nothing else.
     watch.deploy("shop", "v2");
