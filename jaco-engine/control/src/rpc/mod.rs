@@ -55,6 +55,7 @@ pub use relay::JoinedPeers;
 pub use relay::Peers;
 pub use routes::serving::OwnServing;
 pub use routes::serving::{ask_if_drained, is_drained};
+pub use status::outdated::silent_for;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub use transport::connection::from_member;

@@ -18,12 +18,10 @@ use crate::{
     command::{ProblemChange, UpdateMonitoring},
     rpc::{Membership, find_missing_leader, open_channel},
     state::{OpenProblem, State},
+    summary::problems::HOLD_TIME,
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The time for which the leader must be missing before the message, and be back before its
-/// resolution, as with other problems.
-const HOLD_TIME: Duration = Duration::from_secs(60);
 /// A shorter time without a leader is not recorded.
 const MIN_OUTAGE: Duration = Duration::from_secs(15);
 /// The time after which a resolution that a target does not accept is given up.
@@ -37,6 +35,27 @@ struct Outage {
     /// The time since which there is a leader again.
     recovered: Option<Instant>,
     is_recorded: bool,
+}
+
+impl Outage {
+    const fn begin(problem: ClusterProblem, now: Timestamp) -> Self {
+        let message = Notification { at: now, is_resolved: false, problem };
+        Self { message, told: BTreeSet::new(), recovered: None, is_recorded: false }
+    }
+
+    /// Notes that there is still no leader, or none again. Other voters may be missing by now.
+    fn continue_with(mut self, problem: ClusterProblem) -> Self {
+        self.message.problem.cause = problem.cause;
+        self.message.problem.recovered_at = None;
+        self.recovered = None;
+        self.is_recorded = false;
+        self
+    }
+
+    fn is_finished(&self) -> bool {
+        let is_overdue = self.recovered.is_some_and(|at| at.elapsed() >= RESOLUTION_TIMEOUT);
+        (self.told.is_empty() && self.is_recorded) || is_overdue
+    }
 }
 
 /// Tells the targets when this node reaches no leader.
@@ -64,16 +83,13 @@ impl QuorumWatch {
 
         let problem = missing.symptom.problem;
         let mut outage = match known {
-            Some(outage) => outage,
+            Some(outage) => outage.continue_with(problem),
             None if missing.is_speaker && problem.measure_duration(now) >= MIN_OUTAGE => {
                 tracing::warn!(cause = problem.cause, "this node reaches no leader");
-                let message = Notification { at: now, is_resolved: false, problem };
-                Outage { message, told: BTreeSet::new(), recovered: None, is_recorded: false }
+                Outage::begin(problem, now)
             }
             None => return None,
         };
-        outage.recovered = None;
-        outage.message.problem.recovered_at = None;
         if outage.message.problem.measure_duration(now) < HOLD_TIME {
             return Some(outage);
         }
@@ -96,26 +112,27 @@ impl QuorumWatch {
 
         let at = recovered_at.after(HOLD_TIME);
         let resolution = Notification { at, is_resolved: true, problem: problem.clone() };
-        if !std::mem::replace(&mut outage.is_recorded, true) {
-            self.record(resolution.problem.clone()).await;
+        if !outage.is_recorded {
+            outage.is_recorded = self.record(resolution.problem.clone()).await;
         }
         let reached = self.send(&outage.told, &resolution).await;
         outage.told.retain(|name| !reached.contains(name));
-        (!outage.told.is_empty() && recovered.elapsed() < RESOLUTION_TIMEOUT).then_some(outage)
+        (!outage.is_finished()).then_some(outage)
     }
 
     /// Adds an outage to the closed problems, unless a leader has recorded this node as down for it.
-    async fn record(&self, problem: ClusterProblem) {
+    /// Returns false if that must be tried again.
+    async fn record(&self, problem: ClusterProblem) -> bool {
         let state = self.membership.state.newest();
         let own = state.node(self.membership.id);
         let was_cut_off = own.is_none_or(|node| node.condition_since >= problem.since);
         if was_cut_off || !state.supports(Feature::ProblemRecords) {
-            return;
+            return true;
         }
 
         let close = ProblemChange::Close(problem.id.clone());
         let open = ProblemChange::Record(OpenProblem { problem, origin: None });
-        submit(&self.membership, UpdateMonitoring::Track(vec![open, close])).await;
+        submit(&self.membership, UpdateMonitoring::Track(vec![open, close])).await
     }
 
     /// Sends a message to some targets, and returns the ones that have accepted it.

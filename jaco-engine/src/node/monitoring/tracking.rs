@@ -8,7 +8,7 @@ use super::notifier::{is_leader, submit};
 use crate::{
     command::{ProblemChange, UpdateMonitoring},
     control::Sessions,
-    rpc::{Api, Membership, check_remedies_for_message, list_symptoms},
+    rpc::{Api, Membership, check_remedies_for_message, list_symptoms, silent_for},
     summary::problems::ProblemTracker,
 };
 
@@ -21,6 +21,26 @@ const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// A pause is at least this many times as long as the check before it, also in a large cluster.
 const PAUSE_FACTOR: u32 = 100;
 
+/// The time for which this node has had a leader. Without one the state stands still, so that a
+/// symptom only seems to last, and a recovery only seems to hold.
+struct WatchedTime {
+    total: Duration,
+    last_look: Instant,
+}
+
+impl WatchedTime {
+    fn start() -> Self {
+        Self { total: Duration::ZERO, last_look: Instant::now() }
+    }
+
+    /// Adds the time since the last look, except for the `silence` of the leader, and returns the sum.
+    fn advance(&mut self, silence: Duration) -> Duration {
+        let last_look = std::mem::replace(&mut self.last_look, Instant::now());
+        self.total += last_look.elapsed().saturating_sub(silence);
+        self.total
+    }
+}
+
 /// Follows the problems. Followers do so too, so that a new leader already knows how long each
 /// problem has lasted.
 pub(in crate::node) async fn track_problems(
@@ -30,7 +50,7 @@ pub(in crate::node) async fn track_problems(
 ) {
     let mut states = membership.state.subscribe();
     let mut tracker = ProblemTracker::default();
-    let began = Instant::now();
+    let mut watched = WatchedTime::start();
     let mut last_check = None;
 
     loop {
@@ -38,6 +58,7 @@ pub(in crate::node) async fn track_problems(
         let is_leader = is_leader(&membership);
         let now = api.clock.now();
         let started = Instant::now();
+        let elapsed = watched.advance(silent_for(&membership).unwrap_or_default());
 
         let mut changes = Vec::new();
         let is_unchanged = last_check.is_some_and(|(index, at): (u64, Instant)| {
@@ -45,7 +66,7 @@ pub(in crate::node) async fn track_problems(
         });
         if !is_unchanged || !tracker.is_idle() {
             let symptoms = list_symptoms(&membership, &state, now);
-            changes = tracker.update(&state, symptoms, now, began.elapsed());
+            changes = tracker.update(&state, symptoms, now, elapsed);
             last_check = Some((state.index(), started));
         }
         let pause = (started.elapsed() * PAUSE_FACTOR).min(CHECK_INTERVAL);

@@ -15,7 +15,8 @@ pub(in crate::rpc) type Mark<B> = Box<dyn FnOnce(Response<B>) -> Response<B> + S
 
 /// Returns the time since the last contact with a leader that a majority follows. Returns `None` while this node has
 /// contact, and for the few seconds of an election.
-pub(in crate::rpc) fn silent_for(membership: &Membership) -> Option<Duration> {
+#[must_use]
+pub fn silent_for(membership: &Membership) -> Option<Duration> {
     let lease = *membership.lease.borrow();
     let is_over = Instant::now() >= lease.fence_at();
     (is_over && !membership.raft.status().borrow().is_leader).then(|| lease.granted.elapsed())

@@ -27,7 +27,7 @@ use jaco_model::model::{
 };
 pub(crate) use nodes::find_recovered_deployment;
 pub use records::{consult_records, list_ended};
-pub use tracker::ProblemTracker;
+pub use tracker::{HOLD_TIME, ProblemTracker};
 
 use crate::state::State;
 

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// The time for which a problem must last before it is announced, and stay away before it is closed.
-const HOLD_TIME: Duration = Duration::from_secs(60);
+pub const HOLD_TIME: Duration = Duration::from_secs(60);
 /// The time for which an effect must outlast its cause to get a record of its own.
 const INDEPENDENCE_TIME: Duration = Duration::from_secs(30);
 
@@ -51,7 +51,8 @@ impl ProblemTracker {
         self.timers.is_empty()
     }
 
-    /// Returns the changes that are due. `elapsed` is a monotonic time.
+    /// Returns the changes that are due. `elapsed` is a monotonic time that stands still while
+    /// `state` cannot be kept up to date.
     pub fn update(
         &mut self,
         state: &State,

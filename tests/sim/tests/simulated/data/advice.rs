@@ -197,6 +197,31 @@ async fn without_a_quorum_a_node_says_who_is_missing_and_offers_no_change() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_time_without_a_quorum_does_not_count_towards_a_message() {
+    let mut shop = Shop::start().await;
+    let channel = NotificationChannel::new(NotificationKind::Slack, "http://127.0.0.1:1");
+    shop.client().add_notification_target("ops", channel).await.unwrap();
+    let compose =
+        json!({"services": {"web": {"image": "app:1", "command": "false", "restart": "always"}}});
+    shop.apply_files(&compose, &json!({"deployment": "shop"})).await;
+    assert_eq!(shop.list_problems_after(10).await.len(), 1);
+
+    for host in [1, 2] {
+        shop.site.switch_off(host).await;
+    }
+    sleep(Duration::from_mins(2)).await;
+    for host in [1, 2] {
+        shop.site.switch_on(host).await;
+    }
+
+    let is_announced =
+        |state: &State| state.monitoring().announced.contains_key("service/shop/web");
+    sleep(Duration::from_secs(20)).await;
+    assert!(!is_announced(&shop.site.state()));
+    shop.wait_until("the message", is_announced).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_dry_run_fails_as_its_command_would_and_changes_nothing() {
     let shop = Shop::with(&database(&["data"]), &json!({})).await;
     sleep(Duration::from_secs(30)).await;
