@@ -3,7 +3,7 @@
 use base64::prelude::*;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use jaco_api::model::{NotificationChannel, NotificationFilter, NotificationKind as Kind};
-use jaco_client::Client;
+use jaco_client::{Client, StatusQuery};
 use serde_json::json;
 
 use crate::{
@@ -174,7 +174,9 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
     channel.recipients = args.chat.map_or(args.email, |chat| vec![chat]);
     channel.filter = args.filter.into();
 
+    let filter = channel.filter.clone();
     client.add_notification_target(&name, channel).await?;
+    warn_of_idle_options(&filter, client, out).await;
     out.result(&json!({"name": name, "secret": secret}), |out| {
         out.line(&format!("Added {name}; `jaco notify test {name}` tries it"))?;
         if let Some(secret) = &secret {
@@ -182,6 +184,24 @@ async fn add(args: AddTargetArgs, client: &Client, out: &mut Output) -> Result<(
         }
         Ok(())
     })
+}
+
+/// Warns of the parts of a filter that select nothing, so that nobody waits for their messages.
+async fn warn_of_idle_options(filter: &NotificationFilter, client: &Client, out: &Output) {
+    if filter.critical_only && filter.previews {
+        out.warn("the problems of previews are never critical, so this target gets none of them");
+    }
+
+    // A glob is often meant for deployments to come. The target has been added, so a failure here is
+    // no failure of the command.
+    let mut names = filter.deployments.iter().filter_map(|own| own.parse().ok()).peekable();
+    if names.peek().is_some()
+        && let Ok(view) = client.status(&StatusQuery::default()).await
+    {
+        for name in names.filter(|name| view.deployment(name).is_none()) {
+            out.warn(&format!("there is no deployment {name} yet"));
+        }
+    }
 }
 
 async fn list(client: &Client, out: &mut Output) -> Result<(), Error> {

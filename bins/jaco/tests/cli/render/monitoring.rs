@@ -99,3 +99,15 @@ async fn remedies_silences_and_ended_problems_are_shown() {
     let status = jaco(&fake, &["status", "shop"]).await;
     assert!(status.contains("warning: node-b is  down"), "{status}");
 }
+
+#[tokio::test]
+async fn a_filter_that_selects_nothing_gets_a_warning() {
+    let add = async |filter: &str| {
+        let line = format!("notify add ops --slack https://slack.example {filter}");
+        jaco(&shop(), &Vec::from_iter(line.split(' '))).await
+    };
+
+    assert!(!add("--deployments shop,pr-* --previews").await.contains("warning"));
+    assert!(add("--deployments shop,shpo").await.contains("there is no deployment shpo yet"));
+    assert!(add("--severity critical --previews").await.contains("never critical"));
+}
