@@ -36,9 +36,10 @@ pub async fn run(
         found = client.explain(&format!("{deployment}/{name}")).await.or(found);
     }
     let found = found?;
+    let doubt = if out.outdated.is_set() { ", as far as this node knows" } else { "" };
     out.result(&found, |out| {
         found.iter().try_for_each(|text| {
-            out.line(&one_line(&format!("{} is {}", text.subject, text.state)))?;
+            out.line(&one_line(&format!("{} is {}{doubt}", text.subject, text.state)))?;
             text.sections().try_for_each(|(heading, lines)| print_section(heading, lines, out))
         })
     })

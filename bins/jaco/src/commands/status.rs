@@ -143,6 +143,7 @@ fn print(
     standing: &[VolumeCopy],
     out: &mut Output,
 ) -> Result<(), Error> {
+    out.outdated.set(view.is_stale());
     let service = target.and_then(|t| t.service.as_ref());
     let now = out.now();
     let mut sections = vec![("Deployments", replicas::deployment_table(view.deployments(), now))];

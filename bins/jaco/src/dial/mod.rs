@@ -72,6 +72,7 @@ pub(crate) async fn connect(
     out: &Output,
 ) -> Result<Client, Error> {
     let stderr = out.stderr();
+    let outdated = out.outdated.clone();
     // A context may list a node that was removed long ago.
     let reports_servers = known.is_none() || out.verbose;
     let mut builder = Client::builder().on_notice(move |notice| match notice {
@@ -81,10 +82,13 @@ pub(crate) async fn connect(
         Notice::NextServer { unreachable } if reports_servers => {
             stderr.say(&format!("{unreachable} is unreachable, trying the next server"));
         }
-        Notice::Outdated { silent_for } => stderr.warn(&format!(
-            "the node has had no contact with a leader for {}: its data may be outdated",
-            span(silent_for)
-        )),
+        Notice::Outdated { silent_for } => {
+            outdated.set(true);
+            stderr.warn(&format!(
+                "the node has had no contact with a leader for {}: its data may be outdated",
+                span(silent_for)
+            ));
+        }
         _ => {}
     });
     // For these commands, `--timeout` limits the whole wait instead of one request.

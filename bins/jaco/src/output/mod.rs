@@ -14,7 +14,10 @@ use std::{
     io::{self, BufRead, IsTerminal as _, Write},
     path::PathBuf,
     process::ExitCode,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use jaco_api::{
@@ -70,6 +73,20 @@ impl StderrWriter {
     }
 }
 
+/// True if the answers come from a node without a leader. Clones share the value.
+#[derive(Clone, Default)]
+pub(crate) struct OutdatedFlag(Arc<AtomicBool>);
+
+impl OutdatedFlag {
+    pub(crate) fn set(&self, is_outdated: bool) {
+        self.0.store(is_outdated, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_set(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// Prints the result and the messages of a command.
 pub struct Output {
     out: Box<dyn Write + Send>,
@@ -98,6 +115,8 @@ pub struct Output {
     pub answers: Option<Box<dyn BufRead + Send>>,
     /// The directory that remembers which warnings were shown; `None` if nothing is remembered.
     pub cache_directory: Option<PathBuf>,
+    /// Makes tables mark the states that may have changed.
+    pub(crate) outdated: OutdatedFlag,
     /// Returns the local time zone.
     pub(crate) time_zone: fn() -> TimeZone,
     now: fn() -> Timestamp,
@@ -136,6 +155,7 @@ impl Output {
             is_root: rustix::process::geteuid().is_root(),
             answers: is_interactive.then(|| Box::new(io::BufReader::new(io::stdin())) as _),
             cache_directory: find_cache_directory(env),
+            outdated: OutdatedFlag::default(),
             stderr: StderrWriter {
                 color: colors(err.is_terminal()),
                 sink: Arc::new(Mutex::new(Box::new(err))),
@@ -176,6 +196,7 @@ impl Output {
             is_root: false,
             answers: None,
             cache_directory: None,
+            outdated: OutdatedFlag::default(),
             time_zone: || TimeZone::UTC,
             now,
         }

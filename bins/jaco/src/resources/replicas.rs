@@ -37,7 +37,7 @@ pub(crate) fn deployment_table<'a>(
         table.row([
             d.name.as_str().into(),
             d.revision.to_string().into(),
-            Field::state(upper(&d.state)),
+            Field::observed(upper(&d.state)),
             d.services.len().to_string().into(),
             format!("{running}/{desired}").into(),
             d.rollout.as_ref().map(|r| rollout(d, r)).unwrap_or_default().into(),
@@ -78,7 +78,7 @@ pub(crate) fn service_table<'a>(rows: impl IntoIterator<Item = &'a ServiceStatus
         table.row([
             s.name.as_str().into(),
             s.image.as_str().into(),
-            Field::state(upper(&s.state)),
+            Field::observed(upper(&s.state)),
             s.running.to_string().into(),
             s.updated.to_string().into(),
             s.desired.to_string().into(),
@@ -101,9 +101,13 @@ pub(crate) fn replica_table<'a>(
         table.row([
             r.id.to_string().into(),
             r.node.as_str().into(),
-            Field::state(upper(&r.state)),
+            Field::observed(upper(&r.state)),
             // The last report from a lost replica says nothing about its health now.
-            if r.state == ReplicaState::Lost { "".into() } else { Field::state(upper(&r.health)) },
+            if r.state == ReplicaState::Lost {
+                "".into()
+            } else {
+                Field::observed(upper(&r.health))
+            },
             r.revision.to_string().into(),
             r.restarts.to_string().into(),
             age(now, r.since).into(),

@@ -105,7 +105,7 @@ fn members(status: &ClusterStatus) -> Table {
         table.row([
             m.name.as_str().into(),
             m.address.to_string().into(),
-            Field::state(upper(&m.status)),
+            Field::node_status(m.status),
             Field::state(upper(&m.role)),
             m.lag.map(|n| n.to_string()).unwrap_or_default().into(),
             contact.map(|c| format!("{} ago", span(c))).unwrap_or_default().into(),

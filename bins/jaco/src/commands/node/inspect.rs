@@ -13,7 +13,7 @@ use crate::{
     output::{
         Output, Printable,
         style::{age, bytes, span, upper, version},
-        table::Table,
+        table::{Table, UNKNOWN},
     },
 };
 
@@ -38,14 +38,19 @@ fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
     let summary = &detail.summary;
     let node = &detail.summary.node;
     let now = out.now();
+    let (status, condition) = if out.outdated.is_set() {
+        (UNKNOWN.to_owned(), UNKNOWN.to_owned())
+    } else {
+        let time = age(now, node.condition_since);
+        (upper(&node.status), format!("{} for {time}", upper(&node.condition)))
+    };
     let mut pair = |name: &str, value: &str| match value {
         "" => Ok(()),
         _ => out.line(&format!("{:<16}{value}", format!("{name}:"))),
     };
     pair("Name", node.name.as_str())?;
-    pair("Status", &upper(&node.status))?;
+    pair("Status", &status)?;
     pair("Reason", node.reason.as_deref().unwrap_or_default())?;
-    let condition = format!("{} for {}", upper(&node.condition), age(now, node.condition_since));
     pair("Condition", &condition)?;
     pair("Availability", &upper(&node.availability))?;
     pair("Raft role", &upper(&summary.role))?;

@@ -39,7 +39,7 @@ fn table(nodes: &[NodeSummary]) -> Table {
         let facts = &node.facts;
         table.row([
             node.name.as_str().into(),
-            Field::state(upper(&node.status)),
+            Field::node_status(node.status),
             Field::state(upper(&summary.role)),
             facts.api_addr.to_string().into(),
             heard(summary).into(),
