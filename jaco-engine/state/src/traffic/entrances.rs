@@ -1,6 +1,6 @@
 //! Decides when a route or a published port begins and ceases to fail its clients.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{ProblemSubject, RequestOutcomes, Timestamp};
 
@@ -67,7 +67,7 @@ impl TrafficHistory {
     /// Returns the changes that bring the failing entrances in the state up to date.
     #[must_use]
     pub fn judge_entrances(
-        &self,
+        &mut self,
         state: &State,
         now: Timestamp,
         second: u64,
@@ -79,6 +79,8 @@ impl TrafficHistory {
         }
 
         let entrances = state.list_served_entrances();
+        self.forget_closed(state, &entrances);
+
         let mut changes = Vec::new();
         for (id, known) in recorded {
             let entrance =
@@ -105,6 +107,29 @@ impl TrafficHistory {
             }
         }
         changes
+    }
+
+    /// Forgets the requests to entrances that are stopped, scaled to zero or in maintenance, so that
+    /// they do not count once these open again. A problem that is known still waits for its requests.
+    fn forget_closed(
+        &mut self,
+        state: &State,
+        served: &BTreeMap<ProblemSubject, ServedEntrance<'_>>,
+    ) {
+        let is_known = |subject: &ProblemSubject| {
+            state.monitoring().failing_entrances.contains_key(&subject.to_string())
+        };
+        let is_closed = |subject: &&ProblemSubject| match served.get(*subject) {
+            Some(own) => state.is_closed_to_clients(own.deployment) && !is_known(subject),
+            None => true,
+        };
+        let closed = self.entrances.keys().filter(is_closed).cloned().collect();
+
+        // An entrance that has opened since the last look was closed for a part of that time.
+        let were_closed = std::mem::replace(&mut self.closed, closed);
+        for subject in were_closed.union(&self.closed) {
+            self.entrances.remove(subject);
+        }
     }
 
     fn find_failure(

@@ -10,7 +10,7 @@ mod series;
 mod tests;
 mod trials;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jaco_model::{
     model::{DeploymentName, Digest, NodeId, ProblemSubject, RequestOutcomes, ServiceName},
@@ -65,6 +65,8 @@ pub struct TrafficHistory {
     failed_checks: BTreeMap<NodeId, FailedChecks>,
     /// The second of the last check that has passed, unless one has failed since.
     passed_checks: BTreeMap<ProblemSubject, u64>,
+    /// The entrances that had requests although they were closed, when they were last judged.
+    closed: BTreeSet<ProblemSubject>,
 }
 
 impl TrafficHistory {

@@ -5,7 +5,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 
 use super::{RequestTrial, TrafficHistory, TrafficReport, TrialVerdict, series::OutcomeSeries};
 use crate::{
-    command::UpdateMonitoring,
+    command::{Command, ScaleDeployment, SetStopped, UpdateMode, UpdateMonitoring},
     testing::world::{World, name, service},
 };
 
@@ -140,6 +140,28 @@ fn a_stray_client_is_no_problem_but_a_quiet_site_is_judged() {
     }
     let fails = (0..6).map(|_| leader.serve(1, 0, 1) | leader.serve(9, 0, 0));
     assert_eq!(fails.last(), Some(true));
+}
+
+#[test]
+fn the_requests_to_a_closed_site_do_not_count_when_it_opens() {
+    let closings: [fn(bool) -> Command; 3] = [
+        |stopped| Command::HoldDeployment(SetStopped { deployment: name("shop"), stopped }),
+        |is_closed| UpdateMode::Maintain(name("shop"), is_closed.then(Vec::new)).into(),
+        |is_closed| {
+            let replicas = [(name("web"), u32::from(!is_closed))].into();
+            Command::ScaleDeployment(ScaleDeployment { deployment: name("shop"), replicas })
+        },
+    ];
+
+    for set_closed in closings {
+        let mut leader = Leader::new();
+        leader.world.command(set_closed(true));
+        assert!(!leader.serve(60, 0, 10));
+
+        leader.world.command(set_closed(false));
+        assert!(!leader.serve(10, 0, 10), "the time for a start");
+        assert!(leader.serve(20, 0, 10));
+    }
 }
 
 #[test]
