@@ -54,6 +54,8 @@ pub(super) struct Truth {
     pub(super) hung: BTreeSet<(usize, String)>,
     /// The hosts that clients and other hosts do not reach.
     pub(super) unreachable: BTreeSet<usize>,
+    /// True while the operator wants the shop to be stopped, which is no outage.
+    pub(super) is_stopped: bool,
     /// The time since which most requests fail.
     pub(super) down_since: Option<Instant>,
     /// The number of the last requests that have all succeeded.
@@ -154,7 +156,7 @@ impl Truth {
 
         (self.successes, self.failures) =
             if is_served { (self.successes + 1, 0) } else { (0, self.failures + 1) };
-        if self.successes >= RECOVERY_REQUESTS {
+        if self.successes >= RECOVERY_REQUESTS || self.is_stopped {
             self.down_since = None;
         } else if self.failures >= RECOVERY_REQUESTS {
             self.down_since.get_or_insert_with(Instant::now);

@@ -10,7 +10,7 @@ use rand::{RngExt as _, rngs::StdRng, seq::IndexedRandom as _};
 use super::{
     ReportsRun, VOLUME,
     application::Defect,
-    project::{Release, name},
+    project::{NEIGHBOUR, Release, name, write_neighbour},
 };
 
 /// Something that goes wrong.
@@ -51,6 +51,12 @@ pub enum Work {
     Backup,
     /// Moves the database.
     Move,
+    /// Changes the number of replicas of `web`, in the cluster and in the files.
+    Scale,
+    /// Stops the shop for longer than an outage may last, and starts it again.
+    StopAndStart,
+    /// Deploys another site, and deletes it, perhaps while it is still starting.
+    DeleteNeighbour,
 }
 
 impl Incident {
@@ -76,8 +82,11 @@ impl Incident {
     /// Returns the work that does not remove its cause.
     pub(super) fn list_futile_work(self) -> &'static [Work] {
         match self {
-            Self::Defect(..) | Self::FailingRuns => &[Work::Restart, Work::Deploy, Work::Election],
-            Self::Hang | Self::BadRelease(_) | Self::BadTag => &[Work::Election],
+            Self::Defect(..) | Self::FailingRuns => {
+                &[Work::Restart, Work::Deploy, Work::Election, Work::Scale]
+            }
+            Self::BadRelease(_) | Self::BadTag => &[Work::Restart, Work::Election, Work::Scale],
+            Self::Hang => &[Work::Election],
             Self::Partition | Self::LeaderLost | Self::DataHostLost => &[Work::Restart],
         }
     }
@@ -104,7 +113,7 @@ impl Incident {
 
 impl Work {
     /// All kinds of work.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 10] = [
         Self::Deploy,
         Self::Restart,
         Self::RestartDatabase,
@@ -112,6 +121,9 @@ impl Work {
         Self::Drain,
         Self::Backup,
         Self::Move,
+        Self::Scale,
+        Self::StopAndStart,
+        Self::DeleteNeighbour,
     ];
 
     pub(super) fn draw(all: &[Self], rng: &mut StdRng) -> Self {
@@ -190,6 +202,23 @@ impl ReportsRun {
                 client.volume(VOLUME).start_backup(&VolumeBackupOptions::new()).await.map(drop)
             }
             Work::Move => client.volume(VOLUME).start_move(&MoveOptions::new()).await.map(drop),
+            Work::Scale => {
+                self.project.replicas = self.project.replicas % 3 + 1;
+                client.scale(&shop, &[(name("web"), self.project.replicas)].into()).await.map(drop)
+            }
+            Work::StopAndStart => {
+                self.application.truth().is_stopped = true;
+                let stopped = client.stop(&shop).await;
+                self.pass(Duration::from_secs(65)).await?;
+                self.application.truth().is_stopped = false;
+                stopped.and(client.start(&shop).await).map(drop)
+            }
+            Work::DeleteNeighbour => {
+                let applied = client.apply(write_neighbour()).await;
+                let lifetime = Duration::from_millis(self.rng.random_range(0..10_000));
+                self.pass(lifetime).await?;
+                applied.and(client.delete(&name(NEIGHBOUR), true).await).map(drop)
+            }
             Work::Drain => {
                 let node = host_name((self.find_data_host() + self.rng.random_range(1..3)) % 3);
                 let drained = client.set_availability(&node, Availability::Draining, false).await;

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::application::{DOMAIN, RELEASE};
 
 pub(super) const MISTYPED_IMAGE: &str = "shop:latset";
+pub(super) const NEIGHBOUR: &str = "blog";
 
 pub(super) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().expect("the name is valid")
@@ -66,4 +67,14 @@ impl Project {
         }
         Apply { jaco: jaco.to_string(), compose: compose.to_string(), ..Apply::default() }
     }
+}
+
+/// Returns the files of another site on the same cluster.
+pub(super) fn write_neighbour() -> Apply {
+    let check = json!({"test": ["CMD", "true"], "interval": "4s"});
+    let site = json!({"image": "blog:1", "healthcheck": check, "volumes": ["posts:/posts"]});
+    let compose = json!({"services": {"site": site}, "volumes": {"posts": {}}});
+    let route = json!({"domain": "blog.example", "service": "site", "port": 80, "tls": "off"});
+    let jaco = json!({"deployment": NEIGHBOUR, "routes": [route]});
+    Apply { jaco: jaco.to_string(), compose: compose.to_string(), ..Apply::default() }
 }

@@ -42,6 +42,13 @@ async fn the_advice_after_a_rollback_keeps_the_good_release() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn neither_a_restart_nor_scaling_ends_the_notice_of_a_rollback() {
+    for work in [Work::Restart, Work::Scale] {
+        check(PROJECT, Incident::BadRelease(Defect::Errors), Some(work)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_that_answers_errors_is_rolled_back() {
     for stops_first in [false, true] {
         check(Project { stops_first, ..PROJECT }, Incident::BadRelease(Defect::Errors), None).await;
