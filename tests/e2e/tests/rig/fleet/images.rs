@@ -249,7 +249,32 @@ pub(crate) fn a_project_with_a_dockerfile_needs_one_command(fleet: &mut Fleet) -
     wait_for_word(fleet, "two")?;
     fleet.cli(1).run(&["rollback", "built", "--wait=60s"])?;
     // The former image is still there.
-    wait_for_word(fleet, "one")
+    wait_for_word(fleet, "one")?;
+
+    // In a script that is piped into a shell, standard input is the rest of the script.
+    for (option, read) in [("--interactive", "FROM busybox:rig"), ("--interactive=false", "")] {
+        let mut run = fleet.cli(0).command(&["run", option, "built/web", "--", "cat"]);
+        let input = File::open(stack.directory().join("Dockerfile"))?;
+        let output = String::from_utf8(run.stdin(input).output()?.stdout)?;
+        assert_eq!(output.lines().next().unwrap_or_default(), read, "{option}");
+    }
+    Ok(())
+}
+
+pub(crate) fn a_build_ends_the_wait_for_its_image(fleet: &mut Fleet) -> Outcome {
+    fleet.form()?;
+    let laptop = Laptop { cli: fleet.cli(0), engine: fleet.engine(2) };
+    let compose = "services:\n  web: {build: ., image: 'late:1', pull_policy: never}\n";
+    let stack = fleet.stack(&named("late"), compose)?;
+    stack.put("Dockerfile", "FROM busybox:rig\nSTOPSIGNAL KILL\nCMD [\"sleep\", \"1000000\"]\n")?;
+    let manifest = stack.manifest();
+
+    let failed = fleet.cli(0).try_run(&["apply", &manifest, "--wait=60s"])?;
+    assert!(failed.stderr.contains("--build"), "{failed:?}");
+
+    laptop.command(&["apply", &manifest, "--build", "--wait=60s"]).text()?;
+    assert_eq!(fleet.running("web")?.iter().sum::<usize>(), 1);
+    Ok(())
 }
 
 /// Waits until the only running containers are three whose image has this word. Replaced ones may still be stopping when a

@@ -33,7 +33,12 @@ pub(crate) fn the_host_of_the_example_stack_is_replaced(fleet: &mut Fleet) -> Ou
         &fleet.cli(1).try_run(&["node", "remove", "node1"])?,
         &["drain_blocked", "--move-data"],
     );
-    let removed = fleet.cli(1).run(&["node", "remove", "node1", "--move-data", "--wait"])?;
+    let remove = |target| {
+        fleet.cli(1).try_run(&["node", "remove", "node1", "--move-data", "--to", target, "--wait"])
+    };
+    assert_mentions(&remove("node7")?, &["unknown_node"]);
+    let removed = remove("node2")?;
+    assert_eq!(removed.code, 0, "{removed:?}");
     assert_mentions(&removed, &["Will move orders/pgdata", "Moved orders/redis.1:/data to node2"]);
     fleet.record(&format!("after {:.0?}", began.elapsed()), removed.stderr);
 

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::restores::text;
 
-const DETECTION_TIME: Duration = Duration::from_secs(60);
+pub(super) const DETECTION_TIME: Duration = Duration::from_secs(60);
 const IDLE: &str = "image: 'busybox:rig', stop_signal: SIGKILL, restart: always";
 
 /// An incident of one deployment.
@@ -35,7 +35,12 @@ enum Repair {
 }
 
 /// Waits for a problem with a cause, and returns it.
-fn wait_for_problem(fleet: &Fleet, id: &str, cause: &str, limit: Duration) -> Outcome<Value> {
+pub(super) fn wait_for_problem(
+    fleet: &Fleet,
+    id: &str,
+    cause: &str,
+    limit: Duration,
+) -> Outcome<Value> {
     let began = Instant::now();
     let problem = until(Timeout(limit), id, || {
         let all = fleet.cli(0).json(&["problems"]).map_err(|error| error.to_string())?;
@@ -86,9 +91,9 @@ fn break_services(fleet: &Fleet) -> Outcome<Vec<Incident>> {
     let unhealthy =
         format!("  web: {{{WEB}, healthcheck: {{test: [CMD, test, -e, /missing], interval: 2s}}}}");
     let greedy = format!("  web: {}", shell("exec tail /dev/zero"));
-    let dependent = format!(
-        "  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, 'httpd -h /bin; while timeout 3 wget -qO /dev/null db/sh; do sleep 5; done; exit 2']}}"
-    );
+    let poll = "httpd -h /bin; while timeout 3 wget -qO /dev/null db/sh; do sleep 5; done; exit 2";
+    let dependent =
+        format!("  db: {crash}\n  web: {{{IDLE}, depends_on: [db], command: [sh, -c, '{poll}']}}");
 
     Ok(vec![
         break_service(

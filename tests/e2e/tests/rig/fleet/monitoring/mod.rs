@@ -5,6 +5,7 @@ mod browser;
 mod dashboard;
 mod incidents;
 mod releases;
+mod teams;
 mod webhook;
 
 pub(crate) use alerts::a_lost_node_causes_two_mails_and_an_alert;
@@ -15,13 +16,17 @@ use jaco_harness::{Process, Stack};
 pub(crate) use releases::{
     a_release_that_answers_errors_is_rolled_back, ordinary_work_sends_no_alarm,
 };
+pub(crate) use teams::a_team_hears_of_its_port_and_of_a_lost_quorum;
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const WEB: &str = r#"image: 'busybox:rig', stop_signal: SIGKILL, mem_limit: 64m, command: [sh, -c, 'mkdir -p /www; echo hello >/www/index.html; exec httpd -f -v -p 80 -h /www']"#;
 
 /// Serves `/cgi-bin/page`, which fails `$FAILURES` percent of its requests, and all of them while
 /// `/broken` exists. Its health check asks for another page.
-const FLAKY_WEB: &str = r#"image: 'busybox:rig', stop_signal: SIGKILL, healthcheck: {test: [CMD, echo], interval: 2s}, configs: [{source: page, target: /www/cgi-bin/page, mode: 0755}], command: [httpd, -f, -p, '80', -h, /www]"#;
+const FLAKY_WEB: &str = "image: 'busybox:rig', stop_signal: SIGKILL, \
+    healthcheck: {test: [CMD, echo], interval: 2s}, \
+    configs: [{source: page, target: /www/cgi-bin/page, mode: 0755}], \
+    command: [httpd, -f, -p, '80', -h, /www]";
 const FLAKY_PAGE: &str = r#"configs:
   page:
     content: |

@@ -27,10 +27,15 @@ pub(super) struct Webhook(Process);
 
 impl Webhook {
     pub(super) fn add(fleet: &Fleet) -> Outcome<Self> {
+        Self::add_with(fleet, &[])
+    }
+
+    /// Adds the target with further options of `jaco notify add`.
+    pub(super) fn add_with(fleet: &Fleet, options: &[&str]) -> Outcome<Self> {
         fs::write(fleet.scratch()?.join("receiver.py"), SERVER)?;
         let webhook = Self(start_script(fleet, "webhook", "exec python3 receiver.py")?);
         let url = format!("http://{}:8099", fleet.cluster().rig().host(0).address());
-        fleet.cli(0).run(&["notify", "add", "ops", "--webhook", &url])?;
+        fleet.cli(0).run(&[&["notify", "add", "ops", "--webhook", &url], options].concat())?;
         until(Timeout::NORMAL, "the webhook", || {
             fleet.cli(0).run(&["notify", "test", "ops"]).map_err(|error| error.to_string())
         })?;
