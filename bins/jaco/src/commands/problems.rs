@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use jaco_api::model::{ClusterProblem, DeploymentName, Timestamp};
-use jaco_client::{Client, ProblemQuery};
+use jaco_client::{Client, ProblemQuery, ProblemReport};
 use serde_json::json;
 
 use super::explain::print_section;
@@ -159,12 +159,7 @@ pub(crate) async fn warn_of_problems(
     out: &mut Output,
 ) -> Result<(), Error> {
     out.flush()?;
-    let mut query = ProblemQuery::default();
-    query.skip_remedies = true;
-    // Nodes before 0.1.2 know no problems.
-    let report = client.problem_report(&query).await.unwrap_or_default();
-
-    let mut problems = report.current;
+    let mut problems = read_report_for_warnings(client).await.current;
     problems.retain(|problem| problem.recovered_at.is_none());
     problems.retain(|problem| deployment.is_none_or(|name| problem.deployments.contains(name)));
     for problem in problems.iter().take(MAX_WARNINGS) {
@@ -176,4 +171,12 @@ pub(crate) async fn warn_of_problems(
         count => out.hint(&format!("`jaco problems` shows all {count} problems")),
     }
     Ok(())
+}
+
+/// Returns the problems without their remedies, for a command that has done its own work. It is
+/// empty if the node does not answer, or is older than 0.1.2.
+pub(crate) async fn read_report_for_warnings(client: &Client) -> ProblemReport {
+    let mut query = ProblemQuery::default();
+    query.skip_remedies = true;
+    client.problem_report(&query).await.unwrap_or_default()
 }

@@ -79,6 +79,13 @@ impl Field {
         Self::state(text).if_outdated(doubted)
     }
 
+    /// Creates a field for a count of running replicas, which is in doubt like their state.
+    #[must_use]
+    pub fn counted(text: String) -> Self {
+        let doubted = format!("{text}?");
+        Self::from(text).if_outdated(doubted)
+    }
+
     /// Creates a field for the status of a node, which only a leader can tell.
     #[must_use]
     pub fn node_status(status: NodeStatus) -> Self {

@@ -1,5 +1,7 @@
 //! Implements `jaco get routes` and `jaco get route`, which asks each node for the routes it serves.
 
+use std::collections::BTreeSet;
+
 use jaco_api::model::{
     CertificatePhase, DeploymentName, Hidden, NodeRoutes, RouteDefinition, RouteDetail, RouteMatch,
     RouteSpec, ServedDomain, TlsMode,
@@ -9,6 +11,7 @@ use serde::Serialize;
 
 use super::{certs, route_options};
 use crate::{
+    commands::problems::read_report_for_warnings,
     error::Error,
     output::{
         Output,
@@ -70,7 +73,7 @@ pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
             route.path.as_str().into(),
             leads_to(row.deployment, route).into(),
             tls(route).into(),
-            format!("{}/{}", row.healthy, row.backends).into(),
+            Field::counted(format!("{}/{}", row.healthy, row.backends)),
             Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
             describe_options(route).into(),
         ]);
@@ -113,7 +116,8 @@ pub(crate) async fn all(client: &Client, out: &mut Output) -> Result<(), Error> 
     out.result(&rows, |out| {
         let table = table(&rows).render(out);
         out.text(&table)
-    })
+    })?;
+    warn_of_maintenance(rows.iter().map(|row| row.deployment).collect(), client, out).await
 }
 
 /// Prints the routes of one domain and what each node serves for it.
@@ -123,7 +127,23 @@ pub(crate) async fn all(client: &Client, out: &mut Output) -> Result<(), Error> 
 pub(crate) async fn one(domain: &str, client: &Client, out: &mut Output) -> Result<(), Error> {
     let asked = if domain == "*" { "" } else { domain };
     let detail = client.route(asked).await?;
-    out.result(&detail, |out| print(&detail, out))
+    out.result(&detail, |out| print(&detail, out))?;
+    let owners = detail.stored.routes.iter().map(|stored| &stored.deployment);
+    warn_of_maintenance(owners.collect(), client, out).await
+}
+
+/// Names the deployments whose routes do not lead to the backends that the tables show.
+async fn warn_of_maintenance(
+    shown: BTreeSet<&DeploymentName>,
+    client: &Client,
+    out: &mut Output,
+) -> Result<(), Error> {
+    out.flush()?;
+    let report = read_report_for_warnings(client).await;
+    for name in report.in_maintenance.iter().filter(|name| shown.contains(name)) {
+        out.warn(&format!("the routes of {name} show the maintenance page"));
+    }
+    Ok(())
 }
 
 fn print(detail: &RouteDetail, out: &mut Output) -> Result<(), Error> {

@@ -111,3 +111,13 @@ async fn a_filter_that_selects_nothing_gets_a_warning() {
     assert!(add("--deployments shop,shpo").await.contains("there is no deployment shpo yet"));
     assert!(add("--severity critical --previews").await.contains("never critical"));
 }
+
+#[tokio::test]
+async fn the_table_of_routes_warns_of_maintenance() {
+    let fake = shop();
+    assert!(!jaco(&fake, &["get", "routes"]).await.contains("maintenance"));
+
+    fake.edit_monitoring(|t| t.in_maintenance = vec!["shop".into()]);
+    let shown = jaco(&fake, &["get", "routes"]).await;
+    assert!(shown.contains("the routes of shop show the maintenance page"), "{shown}");
+}

@@ -76,7 +76,11 @@ impl DeploymentExplainer<'_> {
             deployment: self.deployment.name.clone(),
             service: name.clone(),
         };
-        let state = format!("{state}, with {running} of {desired} replicas");
+        let mut state = format!("{state}, with {running} of {desired} replicas");
+        let is_routed = self.deployment.routes.iter().any(|route| route.service == *name);
+        if is_routed && self.state.is_closed_to_clients(&self.deployment.name) {
+            state.push_str(", but its routes show the maintenance page");
+        }
 
         let mut explanation = begin_explanation(&subject, state);
         self.add_service(&mut explanation, service);

@@ -3,7 +3,7 @@ use std::time::Duration;
 use jaco_model::model::{
     Availability, ClusterProblem, DependencyCondition, Health, NodeCondition, NodeId,
     NotificationFilter, NotificationKind, Observation, OperatorAction, QueuedMessage, ReplicaState,
-    Span, Timestamp,
+    RouteDefinition, Span, Timestamp,
 };
 
 use super::{
@@ -12,6 +12,7 @@ use super::{
 use crate::{
     command::{Command, RestartDeployment, ScaleDeployment, UpdateMode, UpdateMonitoring},
     state::StoredTarget,
+    summary::explain,
     testing::{
         builders::sealed,
         world::{World, name, seen, service, stateful},
@@ -305,6 +306,21 @@ fn a_forgotten_maintenance_mode_is_a_problem() {
 
     watch.world.pass_time(Span::secs(200));
     assert_eq!(watch.list()[0].command, "jaco maintenance shop off");
+}
+
+#[test]
+fn a_route_and_its_service_are_explained_with_their_maintenance() {
+    let mut world = World::with_current_version(&["a"]);
+    let route = RouteDefinition::new("shop.example", "/", name("web"), 80);
+    world.deploy_with("shop", &[("web", service(1), "v1"), ("db", service(1), "v1")], vec![route]);
+    world.command(UpdateMode::Maintain(name("shop"), Some(Vec::new())).into());
+
+    let is_mentioned = |subject| {
+        let found = explain(world.state(), subject, &[], world.now(), |_| true);
+        found[0].state.contains("maintenance")
+    };
+    let subjects = ["shop", "shop.example", "shop/web", "shop/db"];
+    assert_eq!(subjects.map(is_mentioned), [true, true, true, false]);
 }
 
 #[test]
