@@ -189,7 +189,12 @@ fn advise_recovery(state: &State, replica: &Replica, node: &Node) -> Option<Reco
     let backed_up = statuses.map(|status| &status.volume);
     let volume = state
         .choose_main_volume(backed_up.filter(|own| state.mounts_volume(replica, &own.name)))?;
-    let taken_at = state.backup_status(&volume.name)?.taken_at?;
+    let status = state.backup_status(&volume.name)?;
+    let taken_at = status.taken_at?;
+    if let Some(store) = status.find_storing_node().filter(|store| state.is_down(store)) {
+        let outlook = format!("its last backup cannot be restored while {store} is down");
+        return Some(RecoveryAdvice { outlook: Some(outlook), remedy: None });
+    }
 
     let action = if state.supports(Feature::ApplicationRecovery) {
         OperatorAction::RestoreLost { deployment: volume.deployment.clone() }

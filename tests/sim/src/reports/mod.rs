@@ -17,8 +17,8 @@ use std::{
 };
 
 use jaco_api::model::{
-    ClusterProblem, NodeStatus, NotificationChannel, NotificationKind, ProblemKind, Remedy,
-    RolloutPhase,
+    ClusterProblem, ExpectedLoss, NodeStatus, NotificationChannel, NotificationKind, ProblemKind,
+    Remedy, RolloutPhase, VolumeExposure,
 };
 use jaco_backup::RecoveryKey;
 use jaco_client::{Client, Error};
@@ -192,6 +192,15 @@ impl ReportsRun {
     /// # Errors
     /// The invariant that the cluster has broken.
     pub async fn check_incident(&mut self, incident: Incident, futile: Option<Work>) -> Checked {
+        // A move to the node with the backups warns that nothing would survive its loss.
+        let volumes = self.site.state().assess_volumes();
+        let is_exposed = |own: &VolumeExposure| {
+            own.volume.id == VOLUME && own.if_node_lost == ExpectedLoss::Everything
+        };
+        if volumes.iter().any(is_exposed) {
+            self.check_work(Work::Backup).await?;
+        }
+
         self.note(format_args!("{incident:?}"));
         self.judge.messages.clear();
         self.judge.enter(Phase::Recovering);

@@ -4,7 +4,7 @@ use jaco_api::model::{
     ClusterProblem, NotificationChannel, NotificationKind, OperatorAction, ProblemKind, Replica,
     ReplicaState,
 };
-use jaco_client::{ErrorCode, Manifest};
+use jaco_client::{ErrorCode, Manifest, MoveOptions};
 use jaco_runtime::container::Labels;
 
 use super::*;
@@ -149,6 +149,19 @@ async fn a_failover_names_the_database_and_not_its_scripts() {
     let problems = shop.list_problems_after(40).await;
     let title = format!("shop/pgdata has failed over from {node}");
     assert!(problems.iter().any(|own| own.title == title), "{problems:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_restore_is_advised_from_a_backup_on_the_lost_node() {
+    let mut shop = Shop::with(&database(&["data"]), &json!({})).await;
+    let store = shop.back_up("shop/data").await.node.unwrap();
+    let options = MoveOptions::new().with_target_node(store.clone());
+    shop.finish(shop.volume("shop/data").start_move(&options).await).await;
+    shop.lose(&store).await;
+
+    let explained = format!("{:?}", shop.client().explain("shop/db").await.unwrap());
+    assert!(explained.contains(&format!("restored while {store} is down")), "{explained}");
+    assert!(!explained.contains("jaco restore"), "{explained}");
 }
 
 #[tokio::test(start_paused = true)]
