@@ -177,8 +177,8 @@ fn brief_planned_stops_do_not_keep_a_problem_open_but_a_long_one_does() {
     }
 }
 
-#[test]
-fn an_effect_that_has_recovered_is_not_announced() {
+/// Returns a cluster in which a crash loop and the failure that caused it have just ended.
+fn recover_with_effect() -> Watch {
     let mut watch = Watch::new();
     let mut web = service(1);
     web.depends_on.insert(name("db"), DependencyCondition::Started);
@@ -194,9 +194,30 @@ fn an_effect_that_has_recovered_is_not_announced() {
     for replica in ["wiki.db.1", "wiki.web.1"] {
         watch.world.enter(replica, ReplicaState::Running, "");
     }
+    watch
+}
+
+#[test]
+fn an_effect_that_has_recovered_is_not_announced() {
+    let mut watch = recover_with_effect();
     watch.pass(600);
 
     assert_eq!(watch.list_messages("ops"), ["+ wiki/db is unhealthy", "- wiki/db is unhealthy"]);
+}
+
+#[test]
+fn an_effect_that_fails_again_must_last_a_minute_of_its_own() {
+    let mut watch = recover_with_effect();
+    watch.pass(120);
+    let is_announced =
+        |watch: &Watch| watch.world.state().monitoring().announced.contains_key("service/wiki/web");
+
+    watch.world.enter("wiki.web.1", ReplicaState::Degraded, "no database");
+    watch.pass(50);
+    assert!(!is_announced(&watch));
+
+    watch.pass(20);
+    assert!(is_announced(&watch));
 }
 
 #[test]

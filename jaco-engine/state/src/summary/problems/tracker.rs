@@ -30,8 +30,10 @@ const INDEPENDENCE_TIME: Duration = Duration::from_secs(30);
 struct ProblemTimers {
     /// Since then, it has had a symptom without a break.
     seen: Option<Duration>,
-    /// Since then, it has not been the effect of another problem.
-    independent: Duration,
+    /// Since then, it has failed by itself, perhaps with pauses.
+    independent: Option<Duration>,
+    /// True if it has been the effect of another problem since it last recovered.
+    was_effect: bool,
     /// Since then, it has not failed.
     absent: Option<Duration>,
 }
@@ -117,7 +119,12 @@ impl ProblemTracker {
         let recorded = monitoring.open.keys().chain(monitoring.announced.keys());
         let ids: BTreeSet<_> = recorded.chain(present.iter().copied()).collect();
 
-        let new = ProblemTimers { seen: None, independent: elapsed, absent: None };
+        let new = ProblemTimers {
+            seen: None,
+            independent: Some(elapsed),
+            was_effect: false,
+            absent: None,
+        };
         let mut previous = std::mem::take(&mut self.timers);
         for id in ids {
             // A problem that has been closed begins anew.
@@ -145,8 +152,12 @@ impl ProblemTracker {
 
         let is_over = !symptom.is_failing() || symptom.problem.ended_at.is_some();
         timers.absent = is_over.then(|| timers.absent.unwrap_or(elapsed));
-        if !is_over && cause.is_none() {
-            timers.independent = elapsed;
+        if !is_over {
+            timers.independent = cause.map(|_| timers.independent.unwrap_or(elapsed));
+            timers.was_effect |= cause.is_none();
+        } else if std::mem::take(&mut timers.was_effect) {
+            // An effect recovers a little after its cause. That is no start of a failure of its own.
+            timers.independent = None;
         }
 
         // A symptom that has recovered is still being watched, as a crash loop is, and so is one that
@@ -157,7 +168,7 @@ impl ProblemTracker {
         }
 
         let announced = monitoring.announced.get(id);
-        let independent_for = elapsed - timers.independent;
+        let independent_for = timers.independent.map_or(Duration::ZERO, |since| elapsed - since);
         let recorded_origin = recorded.and_then(|record| record.origin.clone());
         let origin = match cause {
             _ if announced.is_some() => None,

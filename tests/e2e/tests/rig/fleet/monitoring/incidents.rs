@@ -290,6 +290,7 @@ pub(crate) fn twelve_incidents_are_reported_once_and_their_remedies_work(
         fleet.cli(0).run(&["delete", name, "--volumes", "--wait=60s"])?;
     }
     let of_hosts = break_hosts(fleet, &webhook, &incidents[0].stack, &disk)?;
+    fleet.record("record", fleet.cli(0).run(&["problems", "--since", "1h"])?.stdout);
 
     let ids = incidents.iter().map(|incident| incident.id.as_str()).chain(of_hosts);
     let expected =
@@ -304,6 +305,5 @@ pub(crate) fn twelve_incidents_are_reported_once_and_their_remedies_work(
     let listed = fleet.cli(0).json(&["problems"])?;
     let has_recovered = |problem: &Value| problem["recovered_at"].is_string();
     assert!(listed.as_array().ok_or("no list")?.iter().all(has_recovered), "{listed}");
-    fleet.record("record", fleet.cli(0).run(&["problems", "--since", "1h"])?.stdout);
     Ok(())
 }
