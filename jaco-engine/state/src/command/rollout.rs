@@ -137,7 +137,7 @@ fn roll_back(tx: &mut Transaction<'_>, deployment: Deployment, rollout: Rollout,
     set_undone_update(tx, &name, Some(undone));
 }
 
-/// Records or forgets what the automatic rollback that is in force has undone. Its revision keeps
+/// Records or forgets what the current automatic rollback has undone. Its revision keeps
 /// that, because a restart or scaling replaces the rollout.
 pub(super) fn set_undone_update(
     tx: &mut Transaction<'_>,

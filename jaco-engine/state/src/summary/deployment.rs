@@ -143,7 +143,7 @@ fn overall(
     }
 }
 
-/// Describes the automatic rollback that is in force, if any.
+/// Describes the current automatic rollback, if any.
 fn describe_rollback(state: &State, row: &Deployment) -> Option<String> {
     let UndoneUpdate { revision, reason } = state.find_undone_update(row)?;
     let applied = state.revision_before_scaling(&row.name, row.revision)?;
