@@ -4,7 +4,10 @@
 //! therefore find its predecessor's token, and a rollback the token that the older revision had. A manifest that names other
 //! data changes no token.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use jaco_api::model::{Availability, DeploymentPhase};
 use jaco_engine::state::State;
@@ -27,8 +30,22 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Tokens {
     expected: BTreeMap<DataName, ExpectedToken>,
-    /// The expectations at the time of the backup, until it is restored.
-    at_backup: Option<BTreeMap<DataName, ExpectedToken>>,
+    /// What was known at the time of the backup, until it is restored.
+    at_backup: Option<AtBackup>,
+}
+
+struct AtBackup {
+    expected: BTreeMap<DataName, ExpectedToken>,
+    state: Arc<State>,
+}
+
+impl AtBackup {
+    /// Returns whether the backup has chosen another node for a volume that did not exist yet. The
+    /// restored cluster creates the volume there, and lists the one with this token as a spare.
+    fn places_elsewhere(&self, token: &DataToken) -> bool {
+        let planned = self.state.volume(&token.storage);
+        planned.is_some_and(|volume| self.state.node_name(volume.node).as_str() != token.host)
+    }
 }
 
 #[derive(Clone)]
@@ -132,15 +149,19 @@ impl Tokens {
         }
     }
 
-    /// Gives up the data that the restored cluster cannot find: the backup has a different token for it, or lacks data
-    /// that has vanished or lies in a directory, which has no label.
-    fn follow_restore(&mut self, at_backup: &BTreeMap<DataName, ExpectedToken>, world: &World) {
+    /// Gives up the data that the restored cluster cannot find: the backup has a different token or node for it, or
+    /// lacks data that has vanished or lies in a directory, which has no label.
+    fn follow_restore(&mut self, at_backup: &AtBackup, world: &World) {
         for (name, expected) in &mut self.expected {
             let token = &expected.token;
-            expected.is_newer_than_backup = !at_backup.contains_key(name);
-            expected.is_given_up_by_restore = match at_backup.get(name) {
+            expected.is_newer_than_backup = !at_backup.expected.contains_key(name);
+            expected.is_given_up_by_restore = match at_backup.expected.get(name) {
                 Some(then) => then.token != *token || then.is_given_up(*name, world),
-                None => token.is_directory() || world.has_vanished(token),
+                None => {
+                    token.is_directory()
+                        || world.has_vanished(token)
+                        || at_backup.places_elsewhere(token)
+                }
             };
         }
     }
@@ -187,8 +208,11 @@ impl Invariant for Tokens {
     fn fault_injected(&mut self, world: &World) {
         match world.recovery {
             Recovery::NoBackup => {}
-            Recovery::BackedUp(..) => {
-                self.at_backup.get_or_insert_with(|| self.expected.clone());
+            Recovery::BackedUp(ref backup) => {
+                self.at_backup.get_or_insert_with(|| AtBackup {
+                    expected: self.expected.clone(),
+                    state: backup.state(),
+                });
             }
             Recovery::Restored(_) => {
                 if let Some(at_backup) = self.at_backup.take() {

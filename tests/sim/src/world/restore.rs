@@ -6,7 +6,7 @@ use jaco_api::model::{NodeName, Timestamp};
 use jaco_backup::{
     BackupArchive, BackupError, RecoveryKey, RecoverySecret, RestoreOrder, StagedRestore,
 };
-use jaco_engine::{backup::BackupSource, contents::ContentStore, testing::Host};
+use jaco_engine::{backup::BackupSource, contents::ContentStore, state::State, testing::Host};
 
 use super::{World, WorldError};
 
@@ -26,7 +26,7 @@ pub enum Recovery {
 pub struct ClusterBackup {
     path: PathBuf,
     key: RecoveryKey,
-    index: u64,
+    state: Arc<State>,
 }
 
 impl ClusterBackup {
@@ -53,7 +53,12 @@ impl ClusterBackup {
 
         let path = host.data_dir().with_file_name("backup.tar.gz");
         source.write(File::create(&path).map_err(backup_file_error("create", &path))?)?;
-        Ok(Some(Self { path, key, index: source.state.index() }))
+        Ok(Some(Self { path, key, state: Arc::clone(&source.state) }))
+    }
+
+    /// Returns the state that the file holds.
+    pub(crate) fn state(&self) -> Arc<State> {
+        Arc::clone(&self.state)
     }
 
     /// Prepares the empty data directory of a host, whose node then starts the restored cluster.
@@ -82,7 +87,7 @@ impl World {
             return Ok(());
         };
 
-        self.note(format_args!("backup at {}", backup.index));
+        self.note(format_args!("backup at {}", backup.state.index()));
         self.recovery = Recovery::BackedUp(backup);
         Ok(())
     }

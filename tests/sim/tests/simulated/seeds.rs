@@ -16,7 +16,7 @@ const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 const FOUND_SOMETHING: [u64; 3] = [100, 362, 835];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 15] = [
+const FOUND_DATA_BUGS: [u64; 16] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
@@ -32,6 +32,7 @@ const FOUND_DATA_BUGS: [u64; 15] = [
     1_568_829_129, // a rollback to a directory of a removed node
     1_568_829_396, // a shared volume that was found away from an anonymous one
     1_568_829_717, // a writer that had outlived the reinstallation of its node
+    2_034_095_859, // a volume that the restored backup had planned on another node
 ];
 
 /// Some seeds of the ledger. A seed is another run whenever the operator learns a command.
