@@ -79,8 +79,13 @@ impl Host {
     /// The kernel refuses.
     pub fn heal(&self) -> Result<()> {
         // Adds the table first because deleting a missing table fails.
-        self.nft(&format!("add table {TABLE}; delete table {TABLE}"))?;
+        self.delete_table(TABLE)?;
         run("ip", &["link", "set", &self.record.link(), "up"]).map(drop)
+    }
+
+    /// Deletes a table if it exists.
+    fn delete_table(&self, table: &str) -> Result<()> {
+        self.nft(&format!("add table {table}; delete table {table}"))
     }
 
     fn nft(&self, commands: &str) -> Result<()> {
@@ -92,10 +97,11 @@ impl Host {
     /// # Errors
     /// The state cannot be removed.
     pub fn remove_cluster_state(&self) -> Result<()> {
-        // The rules of the daemon are in several tables.
-        let script = "for family in inet bridge; do nft delete table $family jaco 2>/dev/null; \
-                      done; \
-                      ip link del jaco0 2>/dev/null; \
+        let tables = self.command("nft").args(["list", "tables"]).text()?;
+        for table in tables_of_daemon(&tables) {
+            self.delete_table(table)?;
+        }
+        let script = "ip link del jaco0 2>/dev/null; \
                       iptables-save | awk '/^\\*/ { table = substr($0, 2) } \
                       /--comment jaco -j/ { sub(\"-A\", \"iptables -t \" table \" -D\"); \
                       print }' | sh";
@@ -118,5 +124,24 @@ impl Host {
     /// The kernel does not answer.
     pub fn rules(&self) -> Result<String, HarnessError> {
         self.command("nft").args(["list", "ruleset"]).text()
+    }
+}
+
+/// Returns the family and name of each table of the daemon in the output of `nft list tables`.
+fn tables_of_daemon(listing: &str) -> impl Iterator<Item = &str> {
+    let tables = listing.lines().filter_map(|line| line.strip_prefix("table "));
+    tables.filter(|table| table.contains(" jaco") && *table != TABLE)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_table_of_the_daemon_is_found_and_no_other() {
+        let listing = "table ip nat\ntable inet jaco\ntable bridge jaco\ntable inet jaco_rig\n\
+                       table inet jaco_timeouts\ntable inet jaco_ports\n";
+        let found: Vec<_> = tables_of_daemon(listing).collect();
+        assert_eq!(found, ["inet jaco", "bridge jaco", "inet jaco_timeouts", "inet jaco_ports"]);
     }
 }
