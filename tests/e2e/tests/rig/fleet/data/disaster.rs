@@ -66,7 +66,7 @@ impl Minio {
         self.become_target(fleet, &fleet.cli(0))?;
         fleet.cli(0).run(&["cluster", "set", "backup_schedule", "* * * * *"])?;
         Ok(until(Timeout(std::time::Duration::from_mins(2)), "a backup", || {
-            self.download(fleet, "cluster").map(drop).map_err(|error| error.to_string())
+            self.download_cluster_backup(fleet).map(drop).map_err(|error| error.to_string())
         })?)
     }
 
@@ -115,20 +115,23 @@ impl Minio {
         Ok(())
     }
 
-    /// Downloads the files whose paths have this beginning, and returns the last local path.
-    fn download(&self, fleet: &Fleet, prefix: &str) -> Outcome<String> {
-        let mut last = None;
+    /// Downloads the files whose paths have this beginning, and returns their local paths.
+    fn download(&self, fleet: &Fleet, prefix: &str) -> Outcome<Vec<String>> {
+        let mut paths = Vec::new();
         for key in self.list_keys(prefix)? {
-            self.call(
-                &format!("/{key}"),
-                &[
-                    "--create-dirs",
-                    "-o",
-                    last.insert(fleet.scratch()?.join(&key).display().to_string()),
-                ],
-            )?;
+            let path = fleet.scratch()?.join(&key).display().to_string();
+            self.call(&format!("/{key}"), &["--create-dirs", "-o", &path])?;
+            paths.push(path);
         }
-        Ok(last.ok_or("there is no such file")?)
+        Ok(paths)
+    }
+
+    /// Downloads the newest backup of the cluster, and returns its local path.
+    fn download_cluster_backup(&self, fleet: &Fleet) -> Outcome<String> {
+        let paths = self.download(fleet, "cluster")?;
+        // The repository of the images is stored beside the backups.
+        let newest = paths.into_iter().rfind(|path| path.ends_with(".tar.gz"));
+        Ok(newest.ok_or("the bucket has no backup of the cluster")?)
     }
 }
 
@@ -244,7 +247,7 @@ fn back_up_overnight(testbed: &Testbed<'_>, project: &Project, minio: &Minio) ->
     wait_for(2)?;
     schedule("backup_schedule")?;
     let backup = until(Timeout::NORMAL, "the cluster's backup", || {
-        minio.download(fleet, "cluster").map_err(|error| error.to_string())
+        minio.download_cluster_backup(fleet).map_err(|error| error.to_string())
     })?;
     testbed.connect_database(project)?.query("call fill_orders(100000)")?;
     project.run("redis", "redis-cli set kept yes; redis-cli save")?;
