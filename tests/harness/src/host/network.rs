@@ -78,13 +78,13 @@ impl Host {
     /// # Errors
     /// The kernel refuses.
     pub fn heal(&self) -> Result<()> {
-        // Adds the table first because deleting a missing table fails.
         self.delete_table(TABLE)?;
         run("ip", &["link", "set", &self.record.link(), "up"]).map(drop)
     }
 
     /// Deletes a table if it exists.
     fn delete_table(&self, table: &str) -> Result<()> {
+        // Adds the table first because deleting a missing table fails.
         self.nft(&format!("add table {table}; delete table {table}"))
     }
 
