@@ -123,6 +123,9 @@ impl Minio {
             self.call(&format!("/{key}"), &["--create-dirs", "-o", &path])?;
             paths.push(path);
         }
+        if paths.is_empty() {
+            return Err(format!("the bucket has no file below {prefix}").into());
+        }
         Ok(paths)
     }
 
