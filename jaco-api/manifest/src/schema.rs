@@ -290,6 +290,11 @@ static ROUTE: MappingSchema = MappingSchema {
         ),
         SchemaKey("exact_path", "Matches only the path itself.", Truth),
         SchemaKey(
+            "literal_path",
+            "Compares the path character by character: /admin also matches /admin.php.",
+            Truth,
+        ),
+        SchemaKey(
             "tls",
             "`auto`, `off`, `passthrough`, or the name of an imported certificate.",
             Certificate,
@@ -301,8 +306,8 @@ static ROUTE: MappingSchema = MappingSchema {
         ),
         SchemaKey(
             "protocol",
-            "Protocol of the service: HTTP/1.1, or HTTP/2 without TLS, such as gRPC.",
-            Words(&["http", "h2c", "grpc"]),
+            "Protocol of the service: HTTP/1.1, HTTPS, or HTTP/2 without TLS, such as gRPC.",
+            Words(&["http", "https", "h2c", "grpc"]),
         ),
         SchemaKey(
             "strip_path",
@@ -331,12 +336,18 @@ static ROUTE: MappingSchema = MappingSchema {
             "HTTP basic authentication: passwords by user name.",
             Pairs("^[^:]{1,255}$"),
         ),
+        SchemaKey(
+            "forward_password",
+            "Forwards the credentials of `basic_auth` to the service.",
+            Truth,
+        ),
         SchemaKey("auth", "A service that must approve each request.", Mapping(&AUTH)),
         SchemaKey(
             "allow_preflight",
             "Lets CORS preflight requests pass without authentication.",
             Truth,
         ),
+        SchemaKey("cors", "Lets scripts of other sites use the route.", Mapping(&CORS)),
         SchemaKey(
             "rate_limit",
             "Rate limit per client and node, for example 10/s.",
@@ -376,6 +387,32 @@ static AUTH: MappingSchema = MappingSchema {
             OneOrMore(HEADER),
         ),
         SchemaKey("except", "Path prefixes that need no authentication.", Texts("^/")),
+        SchemaKey(
+            "login_url",
+            "URL or path of the login page. `{url}` stands for the URL of the request.",
+            Text("^\\s*(/|[hH][tT][tT][pP][sS]?://)"),
+        ),
+    ],
+};
+
+static CORS: MappingSchema = MappingSchema {
+    of: "the CORS rules of a route",
+    required: &["origins"],
+    keys: &[
+        SchemaKey(
+            "origins",
+            "Sites whose scripts may use the route, for example https://app.example, or `*`.",
+            OneOrMore("^(\\*|[a-zA-Z][a-zA-Z0-9+.-]*://[^\\s/?#@*]+/?)$"),
+        ),
+        SchemaKey("methods", "Methods besides GET, HEAD and POST, or `*`.", OneOrMore(HEADER)),
+        SchemaKey("headers", "Request headers that scripts may send, or `*`.", OneOrMore(HEADER)),
+        SchemaKey(
+            "expose_headers",
+            "Response headers that scripts may read, or `*`.",
+            OneOrMore(HEADER),
+        ),
+        SchemaKey("credentials", "Allows requests with cookies or passwords.", Truth),
+        SchemaKey("max_age", "Time for which browsers may cache a preflight response.", Text("")),
     ],
 };
 
@@ -469,7 +506,7 @@ pub fn shaped() -> Vec<(&'static str, &'static str)> {
     let keys = |table: &'static MappingSchema| table.keys.iter().map(|key| (table.of, key.0));
     let tables = [
         &JACO, &SERVICE, &SCHEDULE, &HISTORY, &ROUTE, &REDIRECT, &HEADERS, &CHANGES, &RATE, &AUTH,
-        &PREVIEWS,
+        &CORS, &PREVIEWS,
     ];
     tables.into_iter().flat_map(keys).collect()
 }

@@ -94,6 +94,7 @@ impl Merge<'_, '_, '_> {
                 });
             }
         }
+        self.check_login_page(draft, path);
         let mut options = draft.options.clone();
 
         if let Some(to) = &mut options.passthrough {
@@ -106,6 +107,35 @@ impl Merge<'_, '_, '_> {
         let service = ServiceName::new(service).ok()?;
         let route = RouteDefinition::new(&domain, &prefix, service, draft.port?);
         Some(route.with_tls(tls).with_options(options))
+    }
+
+    /// Warns about a login page that is behind the authentication for which it is meant.
+    fn check_login_page(&mut self, draft: &RouteDraft, path: &str) {
+        let Some(auth) = &draft.options.auth else { return };
+        let Some(url) = &draft.options.login_url else { return };
+        // Another deployment may have the route for its own login page.
+        if auth.deployment.is_some() || !url.starts_with('/') {
+            return;
+        }
+
+        let page = url.split(['?', '#']).next().unwrap_or(url);
+        let is_public = auth.except.iter().any(|prefix| page.starts_with(prefix));
+        let (domain, ..) = self.identity(draft);
+        let serving = self
+            .jaco
+            .routes
+            .iter()
+            .filter(|other| self.identity(other).0 == domain && other.matches_path(page))
+            .max_by_key(|other| other.path.as_ref().map_or(1, String::len));
+        if is_public || !serving.is_some_and(|serving| std::ptr::eq(serving, draft)) {
+            return;
+        }
+
+        let message = format!("the login page `{}` is itself behind `auth`", cut(page));
+        let hint = format!("add a route without `auth` that sends it to `{}`", auth.service);
+        self.jaco_report.within(&format!("{path}.auth.login_url"), |report| {
+            report.warn(draft.mark, message, Some(hint));
+        });
     }
 
     /// Checks that the ingress can send requests to a service.

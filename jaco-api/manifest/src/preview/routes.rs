@@ -45,7 +45,7 @@ pub(crate) fn list_preview_variables(
     variables
 }
 
-/// Moves the routes, and the redirects between them, to the preview's domains.
+/// Moves the routes, and the URLs by which they refer to each other, to the preview's domains.
 pub(super) fn rename(
     document: &mut DeploymentDefinition,
     spec: &PreviewSpec,
@@ -60,12 +60,22 @@ pub(super) fn rename(
         let inherited = choose_tls(route, jaco);
         route.tls = drop_unobtainable_tls(route, inherited, jaco, report);
 
-        if let Some(redirect) = &mut route.options.redirect_to
-            && let Some(host) = redirect.url.split(['/', ':', '?', '#']).nth(3)
-            && let Some(new) = domains.get(&host.to_ascii_lowercase())
-        {
-            redirect.url = redirect.url.replacen(&format!("//{host}"), &format!("//{new}"), 1);
+        let options = &mut route.options;
+        let redirect = options.redirect_to.iter_mut().map(|redirect| &mut redirect.url);
+        let origins = options.cors.iter_mut().flat_map(|cors| &mut cors.origins);
+        for url in redirect.chain(&mut options.login_url).chain(origins) {
+            rename_host(url, &domains);
         }
+    }
+}
+
+/// Replaces the host of a URL if it is one of the `domains`. A path has no host.
+fn rename_host(url: &mut String, domains: &BTreeMap<String, String>) {
+    if !url.starts_with('/')
+        && let Some(host) = url.split(['/', ':', '?', '#']).nth(3)
+        && let Some(new) = domains.get(&host.to_ascii_lowercase())
+    {
+        *url = url.replacen(&format!("//{host}"), &format!("//{new}"), 1);
     }
 }
 

@@ -1,8 +1,8 @@
 //! Decodes the forward authentication of a route.
 
-use jaco_model::model::{DeploymentName, ForwardAuth, ServiceName};
+use jaco_model::model::{DeploymentName, ForwardAuth, Password, RouteSettings, ServiceName};
 
-use super::{headers, place};
+use super::{headers, place, redirect};
 use crate::{
     fields::{Schema, accepted},
     report::ProblemList,
@@ -20,6 +20,7 @@ pub(super) struct AuthDraft {
     path: Option<String>,
     copy_headers: Vec<String>,
     except: Vec<String>,
+    login_url: Option<String>,
 }
 
 pub(super) static AUTH: Schema<AuthDraft> = Schema {
@@ -56,19 +57,36 @@ pub(super) static AUTH: Schema<AuthDraft> = Schema {
             values::items(n, r, |item, r| a.except.extend(place::path(item, r)));
             values::at_most(&mut a.except, MAX_EXCEPTIONS, n, r);
         }),
+        accepted(
+            "login_url",
+            "URL or path to which clients are redirected if the service responds with 401. \
+             `{url}` stands for the URL of the request.",
+            |a, n, r| a.login_url = redirect::login_url(n, r),
+        ),
     ],
 };
 
-pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<ForwardAuth> {
+/// Decodes `auth` into the options of its route.
+pub(super) fn decode(
+    node: &YamlNode,
+    options: &mut RouteSettings<Password>,
+    report: &mut ProblemList<'_>,
+) {
     let mut draft = AuthDraft::default();
     AUTH.decode(node, &mut draft, report);
     // There is no default path, because the home page of a login portal approves everybody.
     for key in ["service", "port", "path"].into_iter().filter(|key| AUTH.lacks(node, key)) {
         report.error(node.mark, format!("`auth` has no `{key}`"));
     }
-    let AuthDraft { service, port, path, copy_headers, except } = draft;
-    let (deployment, service) = service?;
-    Some(ForwardAuth { deployment, service, port: port?, path: path?, copy_headers, except })
+
+    let AuthDraft { service, port, path, copy_headers, except, login_url } = draft;
+    if let Some((deployment, service)) = service
+        && let Some(port) = port
+        && let Some(path) = path
+    {
+        options.auth = Some(ForwardAuth { deployment, service, port, path, copy_headers, except });
+        options.login_url = login_url;
+    }
 }
 
 fn parse_service(text: &str) -> Option<(Option<DeploymentName>, ServiceName)> {

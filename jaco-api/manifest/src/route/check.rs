@@ -85,19 +85,13 @@ pub(super) fn attach(draft: CheckDraft, route: &mut RouteDraft, report: &mut Pro
         return report.error_hint(draft.mark, message, "check the route that it redirects to");
     }
 
-    let own_path = route.path.as_deref().unwrap_or("/");
+    let own_path = route.options.literal_path.as_deref().or(route.path.as_deref()).unwrap_or("/");
     let mut check = RouteCheck::new(draft.path.as_deref().unwrap_or(own_path));
     check.status = draft.status;
     check.interval = draft.interval.unwrap_or(check.interval);
 
-    let prefix = own_path.trim_end_matches('/');
     let requested = check.path.split('?').next().unwrap_or_default();
-    let is_matched = match requested.strip_prefix(prefix) {
-        Some("" | "/") => true,
-        Some(rest) => rest.starts_with('/') && !route.options.exact_path,
-        None => false,
-    };
-    if !is_matched {
+    if !route.matches_path(requested) {
         let message = format!("the route for {own_path} does not match the path of its check");
         let hint = "write the path as a client would send it, with the path of the route";
         return report.error_hint(draft.mark, message, hint);

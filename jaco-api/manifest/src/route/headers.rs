@@ -178,10 +178,15 @@ pub(super) fn names(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<String
     names
 }
 
+/// Returns whether a string can be the name of a header or a method.
+pub(super) fn is_token(text: &str) -> bool {
+    let legal = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+    (1..=MAX_NAME_BYTES).contains(&text.len()) && text.bytes().all(legal)
+}
+
 /// Checks the name of a header and returns it in lower case.
 fn name(text: &str, mark: Mark, report: &mut ProblemList<'_>) -> Option<String> {
-    let legal = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
-    if text.is_empty() || text.len() > MAX_NAME_BYTES || !text.bytes().all(legal) {
+    if !is_token(text) {
         let message = format!("`{}` is not a valid header name", cut(text));
         report.error_hint(mark, message, "letters, digits and `-`, such as X-Frame-Options");
         return None;

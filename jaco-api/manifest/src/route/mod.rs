@@ -6,6 +6,7 @@
 mod access;
 mod auth;
 mod check;
+mod cors;
 mod headers;
 pub(super) mod place;
 mod rate;
@@ -37,9 +38,27 @@ pub(super) struct RouteDraft {
     pub(super) options: RouteSettings<Password>,
 
     http_port: Option<u16>,
+    is_literal: bool,
     check: Option<check::CheckDraft>,
     /// True if a part is invalid. Then checks that depend on it are skipped.
     pub(super) broken: bool,
+}
+
+impl RouteDraft {
+    /// Returns whether the route matches a normalized path, if no longer route does.
+    pub(super) fn matches_path(&self, path: &str) -> bool {
+        let is_exact = self.options.exact_path;
+        if let Some(literal) = &self.options.literal_path {
+            return if is_exact { path == literal } else { path.starts_with(literal) };
+        }
+
+        let prefix = self.path.as_deref().unwrap_or("/").trim_end_matches('/');
+        match path.strip_prefix(prefix) {
+            Some("" | "/") => true,
+            Some(rest) => rest.starts_with('/') && !is_exact,
+            None => false,
+        }
+    }
 }
 
 static ROUTE: Schema<RouteDraft> = Schema {
@@ -75,6 +94,11 @@ static ROUTE: Schema<RouteDraft> = Schema {
             |o, n, r| o.options.exact_path = values::boolean(n, r).unwrap_or_default(),
         ),
         accepted(
+            "literal_path",
+            "`true` compares `path` character by character: `/admin` also matches `/admin.php`.",
+            |o, n, r| o.is_literal = values::boolean(n, r).unwrap_or_default(),
+        ),
+        accepted(
             "tls",
             "`auto` (obtains a certificate), `off`, `passthrough` (the service terminates TLS on \
              `port`), or the name of an imported certificate.",
@@ -88,15 +112,9 @@ static ROUTE: Schema<RouteDraft> = Schema {
         ),
         accepted(
             "protocol",
-            "Protocol of the service: `http` (default), or `h2c` or `grpc` for HTTP/2 without TLS.",
-            |o, n, r| {
-                let words = [
-                    ("http", RouteProtocol::Http),
-                    ("h2c", RouteProtocol::H2c),
-                    ("grpc", RouteProtocol::H2c),
-                ];
-                o.options.protocol = values::one_of(n, &words, r).unwrap_or_default();
-            },
+            "Protocol of the service: `http` (default), `https`, \
+             or `h2c` or `grpc` for HTTP/2 without TLS.",
+            |o, n, r| protocol(n, &mut o.options, r),
         ),
         accepted(
             "strip_path",
@@ -138,14 +156,25 @@ static ROUTE: Schema<RouteDraft> = Schema {
             |o, n, r| o.options.basic_auth = access::users(n, r),
         ),
         accepted(
+            "forward_password",
+            "`true` forwards the `Authorization` header of `basic_auth` to the service.",
+            |o, n, r| o.options.forward_password = values::boolean(n, r).unwrap_or_default(),
+        ),
+        accepted(
             "auth",
             "Forward authentication: a service that must approve each request.",
-            |o, n, r| o.options.auth = auth::decode(n, r),
+            |o, n, r| auth::decode(n, &mut o.options, r),
         ),
         accepted(
             "allow_preflight",
             "`true` lets CORS preflight requests pass `basic_auth` and `auth`.",
             |o, n, r| o.options.allow_preflight = values::boolean(n, r).unwrap_or_default(),
+        ),
+        accepted(
+            "cors",
+            "Lets scripts of other sites use the route: \
+             `{origins, methods, headers, expose_headers, credentials, max_age}`.",
+            |o, n, r| o.options.cors = Some(cors::decode(n, r)),
         ),
         accepted(
             "rate_limit",
@@ -187,6 +216,7 @@ pub(super) fn describe() -> impl Iterator<Item = Supported> {
         .chain(headers::describe())
         .chain(rate::RATE.describe())
         .chain(auth::AUTH.describe())
+        .chain(cors::CORS.describe())
         .chain(check::CHECK.describe())
 }
 
@@ -200,6 +230,14 @@ pub(super) fn route(node: &YamlNode, report: &mut ProblemList<'_>) -> RouteDraft
             report.error(node.mark, format!("the route has no `{key}`"));
         }
     }
+
+    // These options are stored only where they change something, because older nodes lack them.
+    if route.is_literal && route.path.as_deref().is_some_and(|path| path != "/") {
+        let written = node.get("path").and_then(YamlNode::as_text);
+        route.options.literal_path = written.map(str::to_owned);
+    }
+    route.options.forward_password &= !route.options.basic_auth.is_empty();
+
     warn_about_ignored(node, &route, report);
     if let Some(draft) = route.check.take() {
         check::attach(draft, &mut route, report);
@@ -248,6 +286,27 @@ fn port(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<u16> {
     values::integer(node, 1..=65_535, report).and_then(|port| u16::try_from(port).ok())
 }
 
+fn protocol(node: &YamlNode, options: &mut RouteSettings<Password>, report: &mut ProblemList<'_>) {
+    #[derive(Clone, Copy)]
+    enum Scheme {
+        Http,
+        Https,
+        H2c,
+    }
+
+    let words = [
+        ("http", Scheme::Http),
+        ("https", Scheme::Https),
+        ("h2c", Scheme::H2c),
+        ("grpc", Scheme::H2c),
+    ];
+    match values::one_of(node, &words, report) {
+        Some(Scheme::Https) => options.upstream_tls = true,
+        Some(Scheme::H2c) => options.protocol = RouteProtocol::H2c,
+        Some(Scheme::Http) | None => {}
+    }
+}
+
 /// Warns about options without effect.
 fn warn_about_ignored(node: &YamlNode, route: &RouteDraft, report: &mut ProblemList<'_>) {
     let written = |key: &str| node.get(key).filter(|n| !n.is_null()).map(|n| n.mark);
@@ -265,6 +324,14 @@ fn warn_about_ignored(node: &YamlNode, route: &RouteDraft, report: &mut ProblemL
     {
         let message = "`strip_path` has no effect: the path of the route is `/`";
         report.within("strip_path", |report| report.warn(mark, message, None));
+    }
+
+    if route.options.cors.is_some()
+        && route.options.headers.response.set.contains_key("access-control-allow-origin")
+        && let Some(mark) = written("headers")
+    {
+        let message = "`Access-Control-Allow-Origin` has no effect: `cors` replaces it";
+        report.within("headers", |report| report.warn(mark, message, None));
     }
 }
 

@@ -1,4 +1,4 @@
-//! Decodes the redirect of a route.
+//! Decodes the redirect of a route, and the URL of its login page.
 
 use std::net::Ipv6Addr;
 
@@ -8,7 +8,7 @@ use crate::{
     values,
     yaml::{Value, YamlNode},
 };
-use jaco_model::model::RedirectSpec;
+use jaco_model::model::{LOGIN_URL_PLACEHOLDER, RedirectSpec};
 
 /// Limit of the length of a URL.
 const MAX_URL_BYTES: usize = 2048;
@@ -84,6 +84,22 @@ pub(super) fn redirect(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<
 }
 
 fn url(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Url> {
+    decode_with(parse, node, report)
+}
+
+/// Decodes the URL or the path of a login page.
+pub(super) fn login_url(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
+    decode_with(parse_login_url, node, report)
+}
+
+/// The end of a sentence about an invalid URL, and a hint.
+type UrlProblem = (&'static str, Option<String>);
+
+fn decode_with<T>(
+    parse: fn(&str) -> Result<T, UrlProblem>,
+    node: &YamlNode,
+    report: &mut ProblemList<'_>,
+) -> Option<T> {
     let text = values::text(node, report)?.trim();
     match parse(text) {
         Ok(url) => Some(url),
@@ -103,7 +119,26 @@ fn url(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Url> {
     }
 }
 
-fn parse(text: &str) -> Result<Url, (&'static str, Option<String>)> {
+fn parse_login_url(text: &str) -> Result<String, UrlProblem> {
+    // An escape is valid wherever the encoded URL is, and not in the host, which no client may choose.
+    let example = text.replace(LOGIN_URL_PLACEHOLDER, "%2F");
+    if example.contains(['{', '}', '$']) {
+        let hint = format!("`{LOGIN_URL_PLACEHOLDER}` stands for the URL of the request");
+        return Err(("has an unknown placeholder", Some(hint)));
+    }
+    if example.starts_with("//") {
+        return Err(("must begin with https://, http:// or a single `/`", None));
+    }
+
+    if example.starts_with('/') {
+        parse(&format!("https://host{example}"))?;
+    } else {
+        parse(&example)?;
+    }
+    Ok(text.to_owned())
+}
+
+fn parse(text: &str) -> Result<Url, UrlProblem> {
     let hint = |text: &str| Some(text.to_owned());
     if text.is_empty() || text.len() > MAX_URL_BYTES {
         return Err(("must be a URL such as https://shop.example", None));
@@ -143,7 +178,7 @@ fn parse(text: &str) -> Result<Url, (&'static str, Option<String>)> {
     })
 }
 
-fn is_authority(text: &str) -> bool {
+pub(super) fn is_authority(text: &str) -> bool {
     let (host, port) = match text.strip_prefix('[') {
         Some(rest) => {
             let Some((address, port)) = rest.split_once(']') else { return false };

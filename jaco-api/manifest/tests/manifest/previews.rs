@@ -109,6 +109,26 @@ fn routes_and_their_redirects_get_other_domains() {
 }
 
 #[test]
+fn login_urls_and_origins_follow_their_domains() {
+    let rename = |login_url: &str| {
+        let routes = format!(
+            "routes:\n- {{domain: shop.test, service: web, port: 80, \
+             auth: {{service: web, port: 81, path: /auth, login_url: '{login_url}'}}, \
+             cors: {{origins: ['https://other.test', 'https://shop.test']}}}}\n"
+        );
+        let route = preview(&routes, &web_with("", "")).unwrap().routes.remove(0);
+        jaco_model::model::RouteDefinition::try_from(route).unwrap().options
+    };
+
+    let options = rename("https://shop.test/in?rd={url}");
+    assert_eq!(options.login_url.unwrap(), "https://pr-7.shop.test/in?rd={url}");
+    assert_eq!(options.cors.unwrap().origins, ["https://other.test", "https://pr-7.shop.test"]);
+    for kept in ["https://sso.test/in", "/a//shop.test"] {
+        assert_eq!(rename(kept).login_url.unwrap(), kept);
+    }
+}
+
+#[test]
 fn a_private_domain_without_its_certificate_is_served_over_http() {
     let find_url = |domain: &str, settings: &str| {
         let routes =

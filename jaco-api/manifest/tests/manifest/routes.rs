@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, fmt::Write as _};
 
 use jaco_manifest::{check, diff, mask, mask_passwords, render};
 use jaco_model::model::{
-    HeaderChanges, HeaderRules, Password, RedirectSpec, RequestRate, RouteOptions, RouteProtocol,
-    Span, Stickiness,
+    CorsPolicy, HeaderChanges, HeaderRules, Password, RedirectSpec, RequestRate, RouteDefinition,
+    RouteOptions, RouteProtocol, RouteSettings, Span, Stickiness,
 };
 
 use crate::support::{Memory, compose, jaco, problems, resolved};
@@ -116,7 +116,7 @@ fn wrong_options() {
     let plain = [
         (
             "wrong types",
-            "strip_path: maybe\n    compress: {}\n    sticky: sometimes\n    protocol: https\n    headers: text\n    basic_auth: [ann]\n    allow: {}\n    timeout: [1s]\n    max_body: []",
+            "strip_path: maybe\n    compress: {}\n    sticky: sometimes\n    protocol: ftp\n    headers: text\n    basic_auth: [ann]\n    allow: {}\n    timeout: [1s]\n    max_body: []",
         ),
         ("times", "timeout: -1s"),
         ("no time", "timeout: 0s"),
@@ -255,4 +255,113 @@ fn a_domain_with_other_letters_is_refused_with_the_form_to_write() {
     assert_eq!(found[0].hint.as_deref(), Some("write the form that begins with `xn--`"));
     let document = resolved(&domain("xn--bcher-kva.example"), WEB, &Memory::default()).document;
     assert_eq!(document.routes[0].domain, "xn--bcher-kva.example");
+}
+
+fn manifest_with(keys: &str) -> String {
+    format!(
+        "deployment: shop\nroutes: [{{domain: shop.example, service: web, port: 80, {keys}}}]\n"
+    )
+}
+
+fn route_with(keys: &str) -> RouteDefinition<Password> {
+    let resolved = resolved(&manifest_with(keys), WEB, &Memory::default());
+    resolved.document.routes[0].clone().try_into().unwrap()
+}
+
+fn assert_refused(keys: &str, message: &str) {
+    let found = check(&jaco(&manifest_with(keys)), &compose(WEB)).unwrap_err();
+    assert!(found.iter().any(|problem| problem.message.contains(message)), "{keys}: {found:?}");
+}
+
+#[test]
+fn a_literal_path_keeps_its_final_slash_outside_the_key() {
+    let route = route_with("path: /api/, literal_path: true, check: {status: 200}");
+    assert_eq!(route.path, "/api");
+    assert_eq!(route.options.literal_path.as_deref(), Some("/api/"));
+    assert_eq!(route.options.check.unwrap().path, "/api/");
+
+    let route = route_with("path: /admin, literal_path: true, check: /admin.php");
+    assert_eq!(route.options.check.unwrap().path, "/admin.php");
+    assert_refused("path: /api/, literal_path: true, check: /api", "does not match");
+    assert_refused("path: /x, literal_path: true, exact_path: true, check: /x/", "does not match");
+}
+
+#[test]
+fn options_that_change_nothing_are_not_stored() {
+    for keys in ["literal_path: true", "path: /, literal_path: true", "forward_password: true"] {
+        assert_eq!(route_with(keys).options, RouteSettings::default(), "{keys}");
+    }
+    assert!(route_with("forward_password: true, basic_auth: {ann: a}").options.forward_password);
+}
+
+#[test]
+fn https_to_the_service_is_http_1_with_tls() {
+    let options = route_with("protocol: https").options;
+    assert!(options.upstream_tls);
+    assert_eq!(options.protocol, RouteProtocol::Http);
+}
+
+#[test]
+fn cors_rules_are_stored_as_browsers_write_them() {
+    let route = route_with(
+        "cors: {origins: ['HTTPS://App.example:443/', 'app://notes', 'http://[::1]:3000'], \
+         methods: [put, DELETE], headers: [Content-Length, '*'], expose_headers: ETag, \
+         credentials: true, max_age: 10m}",
+    );
+    let origins = ["app://notes", "http://[::1]:3000", "https://app.example"];
+    let mut expected = CorsPolicy::new(origins.map(str::to_owned).into());
+    expected.methods = vec!["DELETE".to_owned(), "PUT".to_owned()];
+    expected.headers = vec!["*".to_owned()];
+    expected.expose_headers = vec!["etag".to_owned()];
+    expected.credentials = true;
+    expected.max_age = Some(Span::secs(600));
+    assert_eq!(route.options.cors, Some(expected));
+}
+
+#[test]
+fn cors_rules_that_no_browser_would_follow_are_refused() {
+    for (rules, message) in [
+        ("{origins: '*', credentials: true}", "browsers reject"),
+        ("{origins: ['https://a.example', '*'], credentials: true}", "browsers reject"),
+        ("{methods: PUT}", "has no `origins`"),
+        ("{origins: []}", "is empty"),
+        ("{origins: a.example}", "a scheme and a host"),
+        ("{origins: 'https://a.example/app'}", "a scheme and a host"),
+        ("{origins: 'https://*.a.example'}", "cannot be a pattern"),
+        ("{origins: '*', methods: 'GET, PUT'}", "a method"),
+        ("{origins: '*', headers: 'X-*'}", "a header name"),
+        ("{origins: '*', max_age: 500ms}", "whole seconds"),
+        ("true", "must be a mapping"),
+    ] {
+        assert_refused(&format!("cors: {rules}"), message);
+    }
+}
+
+#[test]
+fn a_login_url_is_a_url_or_a_path_whose_host_no_client_chooses() {
+    let auth = |url| format!("auth: {{service: sso/proxy, port: 1, path: /, login_url: '{url}'}}");
+    for url in ["/oauth2/start?rd={url}", "https://sso.example", "https://sso.example/?rd={url}"] {
+        assert_eq!(route_with(&auth(url)).options.login_url.as_deref(), Some(url));
+    }
+    for (url, message) in [
+        ("https://{url}", "no valid host"),
+        ("https://sso.example{url}", "no valid host"),
+        ("{url}", "must begin with"),
+        ("//sso.example", "must begin with"),
+        ("/in?rd={uri}", "unknown placeholder"),
+        ("/log in", "invalid character"),
+    ] {
+        assert_refused(&auth(url), message);
+    }
+}
+
+#[test]
+fn a_login_page_needs_a_route_without_authentication() {
+    let guarded = "deployment: shop\nroutes:\n- {domain: a.test, service: web, port: 80, \
+                   auth: {service: web, port: 81, path: /auth, login_url: '/oauth2/start?{url}'}}\n";
+    let found = problems(guarded, WEB);
+    assert_eq!(found[0].message, "the login page `/oauth2/start` is itself behind `auth`");
+
+    let complete = format!("{guarded}- {{domain: a.test, path: /oauth2, service: web, port: 81}}");
+    assert_eq!(check(&jaco(&complete), &compose(WEB)).unwrap().warnings, []);
 }

@@ -95,6 +95,10 @@ fn what_the_reader_accepts_fits_the_schema() {
         "routes: [{service: web, port: 80, basic_auth: {ann: secret, bob: 123}, rate_limit: 10r/s}]\n",
         "routes: [{service: web, port: 80, rate_limit: {requests: 10, per: 1m, burst: 5}}]\n",
         "routes: [{service: web, port: 80, allow: [10.0.0.0/8, '::1'], deny: 10.1.0.0/16}]\n",
+        "routes: [{service: web, port: 80, path: /a/, literal_path: true, protocol: https}]\n",
+        "routes: [{service: web, port: 80, cors: {origins: '*', methods: [PUT], max_age: 1h}}]\n",
+        "routes: [{service: web, port: 80, cors: {origins: ['https://a.example'], headers: '*'}}]\n",
+        "routes: [{service: web, port: 80, auth: {service: a/b, port: 1, path: /, login_url: '/in?{url}'}}]\n",
     ] {
         let text = format!("{NAME}{more}");
         let read = check(&jaco(&text), &stack);
@@ -146,7 +150,9 @@ fn what_does_not_fit_is_refused_by_both() {
         "deployment: shop\nroutes: [{service: web, port: 80, rate_limit: {requests: 0}}]\n",
         "deployment: shop\nroutes: [{service: web, port: 80, allow: [shop.example]}]\n",
         "deployment: shop\nroutes: [{service: web, port: 80, deny: []}]\n",
-        "deployment: shop\nroutes: [{service: web, port: 80, protocol: https}]\n",
+        "deployment: shop\nroutes: [{service: web, port: 80, protocol: ftp}]\n",
+        "deployment: shop\nroutes: [{service: web, port: 80, cors: {methods: PUT}}]\n",
+        "deployment: shop\nroutes: [{service: web, port: 80, cors: {origins: a.example}}]\n",
         "- deployment: shop\n",
     ] {
         assert!(check(&jaco(text), &stack).is_err(), "{text}");

@@ -102,6 +102,9 @@ features! {
         JobDependencies,
         /// The state records problems, silences and filters of targets, and dates maintenance modes.
         ProblemRecords,
+        /// Routes can have literal paths, TLS to their service, CORS rules and a login URL, and can
+        /// forward passwords.
+        ProxyOptions,
         /// Routes can have checks, and services can opt out of the watch over their requests.
         RequestChecks,
         /// Nodes report when the writers of a standing copy stop, and how late they fence them.

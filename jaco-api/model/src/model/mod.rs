@@ -150,9 +150,11 @@ pub use registry::{RegistryLogin, RegistryPath};
 pub use replica::{Preparation, Replica, ReplicaEvent, Volume};
 pub use resource::{PortSummary, VolumeSummary};
 pub use route::{
-    ForwardAuth, HeaderChanges, HeaderRules, Hidden, NO_ROUTE_TIMEOUT, Password, PasswordScheme,
-    RedirectSpec, RequestRate, RouteProtocol, Stickiness, TlsMode, TlsPassthrough,
+    ForwardAuth, HeaderChanges, HeaderRules, Hidden, LOGIN_URL_PLACEHOLDER, NO_ROUTE_TIMEOUT,
+    Password, PasswordScheme, RedirectSpec, RequestRate, RouteProtocol, Stickiness, TlsMode,
+    TlsPassthrough,
     compat::{RouteExtras, RouteOptions, RouteSpec, UnreadableRoute},
+    cors::CorsPolicy,
     definition::{RouteCheck, RouteDefinition, RouteSettings},
 };
 pub use sealed::Sealed;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{
     ForwardAuth, HeaderRules, Hidden, RedirectSpec, RequestRate, RouteProtocol, Stickiness,
     TlsMode, TlsPassthrough,
+    cors::CorsPolicy,
     definition::{RouteCheck, RouteDefinition, RouteSettings, convert_passwords, format_url},
 };
 use crate::model::{Sealed, ServiceName, Span, container::is_default};
@@ -209,6 +210,28 @@ pub struct RouteExtras {
     /// Sends a request at regular times, so that an outage is noticed without clients.
     #[serde(skip_serializing_if = "is_default")]
     pub check: Option<RouteCheck>,
+    /// Compares paths with this text character by character, instead of by whole segments. It is
+    /// the route's path as it was written, with its final slash. The path `/` never has it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub literal_path: Option<String>,
+    /// Connects to the service with TLS and HTTP/1.1, without verifying its certificate. A manifest
+    /// writes this as `protocol: https`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub upstream_tls: bool,
+    /// Responds to CORS preflight requests, and adds the CORS headers to other responses.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<CorsPolicy>,
+    /// The URL or path to which a client is redirected if the service of `auth` responds with 401.
+    /// `{url}` stands for the encoded URL of the request.
+    #[serde(skip_serializing_if = "is_default")]
+    pub login_url: Option<String>,
+    /// Forwards the `Authorization` header of `basic_auth` to the service.
+    #[serde(skip_serializing_if = "is_default")]
+    pub forward_password: bool,
+    /// The lowest TCP port that the image exposes replaces `port` if it is lower, or if `port` is 0.
+    /// An apply resolves and clears this option.
+    #[serde(skip_serializing_if = "is_default")]
+    pub port_from_image: bool,
 }
 
 impl RouteExtras {
@@ -308,8 +331,19 @@ impl<P> RouteDefinition<P> {
             compress,
             protocol,
         } = options;
-        let RouteExtras { auth, allow_preflight, exact_path, passthrough, check } =
-            headers.take_extras();
+        let RouteExtras {
+            auth,
+            allow_preflight,
+            exact_path,
+            passthrough,
+            check,
+            literal_path,
+            upstream_tls,
+            cors,
+            login_url,
+            forward_password,
+            port_from_image,
+        } = headers.take_extras();
 
         let options = RouteSettings {
             strip_path,
@@ -329,6 +363,12 @@ impl<P> RouteDefinition<P> {
             exact_path,
             passthrough,
             check,
+            literal_path,
+            upstream_tls,
+            cors,
+            login_url,
+            forward_password,
+            port_from_image,
         };
         Self { domain, path, service, port, tls, options }
     }
@@ -367,8 +407,26 @@ impl<P> From<RouteDefinition<P>> for RouteSpec<P> {
             exact_path,
             passthrough,
             check,
+            literal_path,
+            upstream_tls,
+            cors,
+            login_url,
+            forward_password,
+            port_from_image,
         } = options;
-        headers.put_extras(&RouteExtras { auth, allow_preflight, exact_path, passthrough, check });
+        headers.put_extras(&RouteExtras {
+            auth,
+            allow_preflight,
+            exact_path,
+            passthrough,
+            check,
+            literal_path,
+            upstream_tls,
+            cors,
+            login_url,
+            forward_password,
+            port_from_image,
+        });
 
         let options = RouteOptions {
             strip_path,

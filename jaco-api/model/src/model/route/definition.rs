@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ForwardAuth, HeaderRules, Hidden, RedirectSpec, RequestRate, RouteProtocol, Stickiness,
-    TlsMode, TlsPassthrough,
+    TlsMode, TlsPassthrough, cors::CorsPolicy,
 };
 use crate::model::{Sealed, ServiceName, Span, container::is_default};
 
@@ -110,6 +110,12 @@ impl<P> RouteDefinition<P> {
             deny: options.deny,
             compress: options.compress,
             protocol: options.protocol,
+            literal_path: options.literal_path,
+            upstream_tls: options.upstream_tls,
+            cors: options.cors,
+            login_url: options.login_url,
+            forward_password: options.forward_password,
+            port_from_image: options.port_from_image,
         };
         Ok(RouteDefinition { domain, path, service, port, tls, options })
     }
@@ -178,6 +184,28 @@ pub struct RouteSettings<P = Sealed> {
     /// Sends a request at regular times, so that an outage is noticed without clients.
     #[serde(skip_serializing_if = "is_default")]
     pub check: Option<RouteCheck>,
+    /// Compares paths with this text character by character, instead of by whole segments. It is
+    /// the route's path as it was written, with its final slash. The path `/` never has it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub literal_path: Option<String>,
+    /// Connects to the service with TLS and HTTP/1.1, without verifying its certificate. A manifest
+    /// writes this as `protocol: https`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub upstream_tls: bool,
+    /// Responds to CORS preflight requests, and adds the CORS headers to other responses.
+    #[serde(skip_serializing_if = "is_default")]
+    pub cors: Option<CorsPolicy>,
+    /// The URL or path to which a client is redirected if the service of `auth` responds with 401.
+    /// `{url}` stands for the encoded URL of the request.
+    #[serde(skip_serializing_if = "is_default")]
+    pub login_url: Option<String>,
+    /// Forwards the `Authorization` header of `basic_auth` to the service.
+    #[serde(skip_serializing_if = "is_default")]
+    pub forward_password: bool,
+    /// The lowest TCP port that the image exposes replaces `port` if it is lower, or if `port` is 0.
+    /// An apply resolves and clears this option.
+    #[serde(skip_serializing_if = "is_default")]
+    pub port_from_image: bool,
 }
 
 /// A request that the cluster sends through a route at regular times.
@@ -228,6 +256,12 @@ impl<P> Default for RouteSettings<P> {
             compress: false,
             protocol: RouteProtocol::default(),
             check: None,
+            literal_path: None,
+            upstream_tls: false,
+            cors: None,
+            login_url: None,
+            forward_password: false,
+            port_from_image: false,
         }
     }
 }

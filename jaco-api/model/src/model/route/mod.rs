@@ -5,6 +5,7 @@
 //! log, snapshots and responses never contain a password in plain text.
 
 pub(super) mod compat;
+pub(super) mod cors;
 pub(super) mod definition;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,10 @@ use super::{DeploymentName, ProxyProtocol, ServiceName, Span, container::is_defa
 
 /// The value of `timeout: off`: a year, which nodes of every version understand.
 pub const NO_ROUTE_TIMEOUT: Span = Span::secs(31_557_600);
+
+/// The placeholder in a route's `login_url` for the encoded URL of the request.
+#[doc(hidden)]
+pub const LOGIN_URL_PLACEHOLDER: &str = "{url}";
 
 /// The TLS setting of a route.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
