@@ -51,7 +51,9 @@ pub fn diff(
     });
 
     let route = |address: &String| DifferenceSubject::Route { address: address.clone() };
-    compare(&mut out, route, &routes(old), &routes(new), show_secrets, |_, _| None);
+    compare(&mut out, route, &routes(old), &routes(new), show_secrets, |old, new| {
+        route_effect(old.copied(), new.copied())
+    });
 
     let page = |name: &&str| DifferenceSubject::Page { name: (*name).to_owned() };
     compare(&mut out, page, &pages(old), &pages(new), show_secrets, |_, _| None);
@@ -161,6 +163,21 @@ fn routes(document: &DeploymentDefinition) -> BTreeMap<String, &RouteDefinition<
         if r.domain.is_empty() { "*" } else { &r.domain }.to_owned()
     };
     document.routes.iter().map(|r| (format!("{}{}", domain(r), r.path), r)).collect()
+}
+
+/// Describes the guards of a new or changed route, so that a missing one is noticed.
+fn route_effect(
+    old: Option<&RouteDefinition<Password>>,
+    new: Option<&RouteDefinition<Password>>,
+) -> Option<String> {
+    if old == new {
+        return None;
+    }
+    let guards = new?.describe_guards();
+    Some(match old.map(RouteDefinition::describe_guards) {
+        Some(before) if before != guards => format!("guards: {before} → {guards}"),
+        _ => format!("guards: {guards}"),
+    })
 }
 
 /// Returns the ACME email address, by the subject of its difference.

@@ -77,8 +77,16 @@ fn nothing_changes_without_a_change() {
 fn everything_is_new_at_first() {
     let all = diff(None, &manifest(JACO, COMPOSE), false);
     let expected = "+ service db\n    1 replica started\n+ service web\n    3 replicas started\n\
-                    + network default\n+ volume data\n+ route shop.example/\n";
+                    + network default\n+ volume data\n+ route shop.example/\n    guards: HTTPS only\n";
     assert_eq!(transcript(&all), expected);
+}
+
+#[test]
+fn a_route_that_loses_a_guard_says_so() {
+    let guarded = JACO.replace("port: 80", "port: 80, basic_auth: {ann: hunter2}");
+    let open = JACO.replace("port: 80", "port: 80, tls: off");
+    let found = diff(Some(&manifest(&guarded, COMPOSE)), &manifest(&open, COMPOSE), true);
+    assert_eq!(found[0].effect.as_deref(), Some("guards: HTTPS; basic_auth ann → none"));
 }
 
 #[test]

@@ -249,7 +249,7 @@ pub struct Difference {
     /// Changed fields: path to (old, new). Secrets are replaced by `•••` unless requested.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub fields: BTreeMap<String, (Option<String>, Option<String>)>,
-    /// The effect on replicas, for example `2 replicas replaced, start-first`.
+    /// The effect on replicas, for example `2 replicas replaced, start-first`, or the guards of a route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effect: Option<String>,
 }

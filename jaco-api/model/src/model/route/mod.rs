@@ -7,6 +7,7 @@
 pub(super) mod compat;
 pub(super) mod cors;
 pub(super) mod definition;
+mod guards;
 #[cfg(test)]
 mod tests;
 

@@ -126,3 +126,41 @@ fn a_stored_route_with_an_unreadable_guard_is_an_error() {
     assert!(serde_json::from_str::<RouteDefinition<Hidden>>(&json).is_err());
     assert!(serde_json::from_str::<RouteSpec<Hidden>>(&json).is_err());
 }
+
+#[test]
+fn the_options_of_other_proxies_survive_protobuf_as_fields_that_0_1_2_skips() {
+    let json = GUARDED.replace(
+        r#""compress":true"#,
+        r#""literal_path":"/a/","upstream_tls":true,"cors":{"origins":["*"]},"login_url":"/in",
+           "forward_password":true,"port_from_image":true"#,
+    );
+    let route: RouteDefinition<Hidden> = serde_json::from_str(&json).unwrap();
+    let message = pb::Route::from(RouteSpec::from(route.clone()));
+
+    // That release refuses an unknown protocol, and ignores unknown keys of the extras.
+    let options = message.options.clone().unwrap();
+    assert_eq!(options.protocol(), pb::RouteProtocol::Unspecified);
+    assert!(options.extras.unwrap().contains(r#""upstream_tls":true"#));
+    assert_eq!(RouteDefinition::try_from(RouteSpec::try_from(message).unwrap()).unwrap(), route);
+}
+
+#[test]
+fn guards_are_described_without_passwords() {
+    let span = serde_json::to_string(&crate::model::Span::secs(1)).unwrap();
+    let mut guarded: RouteDefinition<Password> =
+        serde_json::from_str(&COMPLETE.replace("SPAN", &span)).unwrap();
+    assert_eq!(
+        guarded.describe_guards(),
+        "HTTPS; basic_auth ann; auth infra/sso except /up; allow_preflight; allow 192.0.2.0/24; \
+         deny 192.0.2.1/32; rate_limit 1 in 1s, 2 at once; max_body 9"
+    );
+
+    guarded.options = Default::default();
+    assert_eq!(guarded.describe_guards(), "HTTPS only");
+    guarded.tls = TlsMode::Off;
+    assert_eq!(guarded.describe_guards(), "none");
+    for (size, shown) in [(1500, "1500"), (3 << 30, "3g")] {
+        guarded.options.max_body = Some(size);
+        assert_eq!(guarded.describe_guards(), format!("no HTTPS; max_body {shown}"));
+    }
+}
