@@ -462,6 +462,8 @@ fn run(
     let mut compose_report = ProblemList::new(&compose.name, compose_text);
     let mut jaco_draft =
         yaml::read(jaco_text, &mut jaco_report).map(|root| jaco::decode(&root, &mut jaco_report));
+    let written = jaco_draft.iter().flat_map(|jaco| &jaco.routes);
+    let written_routes = written.map(|route| route.options.clone()).collect();
     let compose_root = yaml::read_file(0, compose_text, tags, &mut compose_report);
     let compose_draft = compose_root.map(|mut root| {
         fold(jaco_draft.as_ref(), &mut root, &mut jaco_report, &mut compose_report);
@@ -488,7 +490,7 @@ fn run(
     found.extend(compose_report.finish());
     match document.zip(compose_draft) {
         Some((document, draft)) if found.iter().all(|d| d.severity == Severity::Warning) => {
-            Ok((CheckedManifest { document, warnings: found }, draft))
+            Ok((CheckedManifest { document, warnings: found, written_routes }, draft))
         }
         _ => Err(found),
     }

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use jaco_model::model::DeploymentDefinition;
+use jaco_model::model::{DeploymentDefinition, Password, RouteSettings};
 
 use crate::{Diagnostic, Source, StorageBindings, StorageRequest, check_resolved, volumes};
 pub use crate::{
@@ -20,6 +20,8 @@ pub struct CheckedManifest {
     pub document: DeploymentDefinition,
     /// Things that are accepted but probably not intended.
     pub warnings: Vec<Diagnostic>,
+    /// The options of the routes that jaco.yaml lists itself. The others come from labels or ports.
+    pub written_routes: Vec<RouteSettings<Password>>,
 }
 
 // Manifests may contain secrets, so only names and sizes are shown.

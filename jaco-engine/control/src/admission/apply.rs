@@ -226,7 +226,7 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let CheckedManifest { mut document, mut warnings } = if has_mounts {
+        let CheckedManifest { mut document, mut warnings, .. } = if has_mounts {
             typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
                 .map_err(combine_errors)?
         } else {
