@@ -26,7 +26,7 @@ fn to_checked(checked: typed::CheckedManifest) -> Checked {
 /// # Errors
 /// All problems of both files, with warnings: those of `jaco.yaml` first, each ordered by position.
 pub fn check(jaco: &Source, compose: &Source) -> Result<Checked, Vec<Diagnostic>> {
-    let (checked, _) = check_resolved(jaco, compose, None)?;
+    let (checked, _) = check_resolved(jaco, compose, None, None)?;
     Ok(to_checked(checked))
 }
 
@@ -38,7 +38,7 @@ pub fn read_storage(
     jaco: &Source,
     compose: &Source,
 ) -> Result<(Checked, StorageRequest), Vec<Diagnostic>> {
-    let (checked, request) = typed::read_storage(jaco, compose)?;
+    let (checked, request) = typed::read_storage(jaco, compose, None)?;
     Ok((to_checked(checked), request))
 }
 
@@ -51,7 +51,7 @@ pub fn check_with_storage(
     compose: &Source,
     storage: &StorageBindings,
 ) -> Result<Checked, Vec<Diagnostic>> {
-    typed::check_with_storage(jaco, compose, storage).map(to_checked)
+    typed::check_with_storage(jaco, compose, storage, None).map(to_checked)
 }
 
 /// Replaces the passwords of routes by `•••`.

@@ -19,6 +19,7 @@ pub(super) mod paths;
 pub(crate) mod profiles;
 mod project;
 mod sent;
+mod traefik;
 mod variables;
 
 use std::rc::Rc;
@@ -71,6 +72,9 @@ pub(super) fn fold(
     folding.contents(root, &scope, options.checks_only, report);
     modes::set_modes(root, &folding.executable);
     folding.read_seccomp_profiles(root, options.checks_only, report);
+    if jaco.is_some_and(|jaco| jaco.routes_from_labels.is_some()) {
+        folding.attach_traefik_files(root);
+    }
     folding.send_client_paths(
         root,
         jaco.and_then(|jaco| jaco.deployment.as_ref()),

@@ -119,6 +119,11 @@ pub trait Files {
         self.read(path).map(String::into_bytes)
     }
 
+    /// Returns the names in a directory, or `None` if the path is not one or cannot be read.
+    fn list(&self, _path: &str) -> Option<Vec<String>> {
+        None
+    }
+
     /// Returns true if a file is executable. A secret or config with its content is then executable, too.
     fn is_executable(&self, _path: &str) -> bool {
         false
@@ -292,7 +297,9 @@ fn resolve_once(
     let mut folded = None;
     // Before an apply, the cluster itself reports the rights that the caller lacks.
     let rights_beyond = options.checks_only.then_some(&options.bind_allowlist);
-    let how = ReadOptions { tags: yaml::Tags::Merging, rights_beyond, storage: None };
+    let traefik_config = options.traefik_config.as_deref();
+    let how =
+        ReadOptions { tags: yaml::Tags::Merging, rights_beyond, storage: None, traefik_config };
     let (checked, _) = run(jaco, compose, how, |draft, root, jaco_report, report| {
         // An unreadable jaco.yaml may name the file of variables, so the variables are unknown.
         let variables = draft
@@ -323,8 +330,9 @@ fn check_resolved(
     jaco: &Source,
     compose: &Source,
     storage: Option<&StorageBindings>,
+    traefik_config: Option<&str>,
 ) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
-    let how = ReadOptions { tags: yaml::Tags::Plain, rights_beyond: None, storage };
+    let how = ReadOptions { tags: yaml::Tags::Plain, rights_beyond: None, storage, traefik_config };
     let mut result = run(jaco, compose, how, |_, _, _, _| {});
     let found = match &mut result {
         Ok((checked, _)) => &mut checked.warnings,
@@ -442,13 +450,15 @@ struct ReadOptions<'a> {
     rights_beyond: Option<&'a BindAllowlist>,
     /// The storage that the cluster has chosen.
     storage: Option<&'a StorageBindings>,
+    /// The cluster's setting of this name.
+    traefik_config: Option<&'a str>,
 }
 
 /// Reads both files, calls `fold` to change the tree of the compose file, decodes both and merges them.
 fn run(
     jaco: &Source,
     compose: &Source,
-    ReadOptions { tags, rights_beyond, storage }: ReadOptions<'_>,
+    ReadOptions { tags, rights_beyond, storage, traefik_config }: ReadOptions<'_>,
     fold: impl FnOnce(
         Option<&jaco::JacoDraft>,
         &mut yaml::YamlNode,
@@ -472,7 +482,8 @@ fn run(
             compose::ComposeDraft { preview, ..compose::decode(&root, &mut compose_report) };
         if let Some(jaco) = &mut jaco_draft {
             draft.pages = pages::read(&root, jaco, &mut jaco_report);
-            traefik::add_routes(jaco, &mut draft, &mut compose_report);
+            let context = traefik::LabelContext { root: &root, setting: traefik_config };
+            traefik::add_routes(jaco, &mut draft, context, &mut compose_report);
             preview::isolate_storage(jaco, &mut draft, &mut compose_report);
         }
         if let Some(bindings) = storage {
@@ -490,7 +501,11 @@ fn run(
     found.extend(compose_report.finish());
     match document.zip(compose_draft) {
         Some((document, draft)) if found.iter().all(|d| d.severity == Severity::Warning) => {
-            Ok((CheckedManifest { document, warnings: found, written_routes }, draft))
+            let has_label_routes = draft.has_label_routes;
+            Ok((
+                CheckedManifest { document, warnings: found, written_routes, has_label_routes },
+                draft,
+            ))
         }
         _ => Err(found),
     }

@@ -34,6 +34,8 @@ pub struct ResolveOptions {
     pub variable_files: Vec<Source>,
     /// The setting `bind_allowlist` of the cluster.
     pub bind_allowlist: BindAllowlist,
+    /// The setting `traefik_config` of the cluster, with which Traefik's labels become routes.
+    pub traefik_config: Option<String>,
     /// The name of this machine, if it is a node of the cluster. Then its directories are mounted, not sent.
     pub node: Option<NodeName>,
     /// The images that the client has built and sent to the cluster, by service. They replace `image` and `build`.
@@ -78,6 +80,7 @@ impl fmt::Debug for ResolveOptions {
             .field("env_file", &self.env_file)
             .field("variable_files", &self.variable_files)
             .field("bind_allowlist", &self.bind_allowlist)
+            .field("traefik_config", &self.traefik_config.as_ref().map(String::len))
             .field("node", &self.node)
             .field("images", &self.images)
             .field("task", &self.task)

@@ -7,10 +7,14 @@ use std::fmt;
 
 use jaco_model::model::{DeploymentDefinition, Password, RouteSettings};
 
-use crate::{Diagnostic, Source, StorageBindings, StorageRequest, check_resolved, volumes};
+use crate::{
+    Diagnostic, Source, StorageBindings, StorageRequest, check_resolved, report::ProblemList,
+    volumes, without_bom, yaml,
+};
 pub use crate::{
     diff::{diff, mask, mask_for_viewers, mask_passwords},
     privilege::host_rights,
+    traefik::{check_traefik_config, mask_traefik_config},
 };
 
 /// A valid manifest.
@@ -22,6 +26,8 @@ pub struct CheckedManifest {
     pub warnings: Vec<Diagnostic>,
     /// The options of the routes that jaco.yaml lists itself. The others come from labels or ports.
     pub written_routes: Vec<RouteSettings<Password>>,
+    /// True if some of its routes come from Traefik's labels.
+    pub has_label_routes: bool,
 }
 
 // Manifests may contain secrets, so only names and sizes are shown.
@@ -33,14 +39,16 @@ impl fmt::Debug for CheckedManifest {
 }
 
 /// Checks a resolved manifest, and returns it with the storage that it asks for.
+/// `traefik_config` is the cluster's setting of that name.
 ///
 /// # Errors
 /// The same as [`check`](crate::check).
 pub fn read_storage(
     jaco: &Source,
     compose: &Source,
+    traefik_config: Option<&str>,
 ) -> Result<(CheckedManifest, StorageRequest), Vec<Diagnostic>> {
-    let (checked, draft) = check_resolved(jaco, compose, None)?;
+    let (checked, draft) = check_resolved(jaco, compose, None, traefik_config)?;
     let request = volumes::request(&draft, &checked.document);
     Ok((checked, request))
 }
@@ -53,7 +61,17 @@ pub fn check_with_storage(
     jaco: &Source,
     compose: &Source,
     storage: &StorageBindings,
+    traefik_config: Option<&str>,
 ) -> Result<CheckedManifest, Vec<Diagnostic>> {
-    let (checked, _) = check_resolved(jaco, compose, Some(storage))?;
+    let (checked, _) = check_resolved(jaco, compose, Some(storage), traefik_config)?;
     Ok(checked)
+}
+
+/// Returns whether a `jaco.yaml` turns Traefik's labels into routes, and therefore depends on the
+/// setting `traefik_config`.
+#[must_use]
+pub fn translates_labels(jaco: &Source) -> bool {
+    let text = without_bom(&jaco.text);
+    let root = yaml::read(text, &mut ProblemList::new(&jaco.name, text));
+    root.is_some_and(|root| root.get("routes_from_labels").is_some_and(|value| !value.is_null()))
 }

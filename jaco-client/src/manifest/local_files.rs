@@ -73,6 +73,11 @@ impl Files for LocalFiles<'_> {
         read_bytes(Path::new(path)).map_err(problem)
     }
 
+    fn list(&self, path: &str) -> Option<Vec<String>> {
+        let entries = fs::read_dir(path).ok()?;
+        entries.map(|entry| entry.ok()?.file_name().into_string().ok()).collect()
+    }
+
     fn is_executable(&self, path: &str) -> bool {
         fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o100 != 0)
     }

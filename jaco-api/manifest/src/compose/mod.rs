@@ -77,6 +77,8 @@ pub(super) struct ComposeDraft {
     pub(super) describes_storage: bool,
     /// The HTML of the pages that `jaco.yaml` names.
     pub(super) pages: BTreeMap<String, String>,
+    /// True if Traefik's labels have become routes.
+    pub(super) has_label_routes: bool,
     pub(super) preview: Option<crate::PreviewRequest>,
 }
 

@@ -1,361 +1,373 @@
 //! Turns Traefik's labels into routes.
 //!
-//! Each router becomes entries of `routes`, which are decoded like those in jaco.yaml. An HTTP
-//! router that cannot be translated is an error: without its route, its paths would fall to a
+//! A route must never serve a request that Traefik refuses, nor send one to another service. So an
+//! HTTP router that cannot be translated is an error: without its route, its paths would fall to a
 //! shorter prefix that may lack its protection.
+//!
+//! ```text
+//! proxy, shared ─► settings ─┐
+//! containers ─► objects ─────┴─ router ─► candidates ─ priority ─► routes
+//! ```
 
-mod labels;
+mod containers;
+mod default_rule;
+mod entry;
+mod expression;
+mod messages;
 mod middleware;
+mod objects;
+mod options;
+mod priority;
+mod proxy;
 mod router;
+mod routes;
 mod rule;
+mod service;
+mod shared;
+mod vocabulary;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_model::model::{ServiceName, TlsMode, image_repository};
+use jaco_model::model::ServiceName;
 
+pub(super) use self::proxy::{attach_mount, is_traefik, runs_traefik};
+pub use self::shared::{check_traefik_config, mask_traefik_config};
 use self::{
-    labels::{TraefikConfig, TraefikObject, TraefikProtocol},
-    router::TranslatedRoute,
+    containers::{ContainerReading, LabelledContainer},
+    messages::LabelReport,
+    objects::{ObjectKind, ObjectTable, TraefikObject, TraefikProtocol},
+    options::Refusal,
+    priority::{Candidate, ChosenRoute, HostIndex},
+    proxy::ProxyConfig,
+    router::{MAX_COPIED_BYTES, Translator, describe_copy_limit},
+    shared::SharedConfig,
 };
 use crate::{
-    compose::{ComposeDraft, ServiceDraft},
+    compose::ComposeDraft,
     jaco::JacoDraft,
-    report::{Mark, ProblemList, cut},
-    route::{self, RouteDraft},
+    report::{Mark, ProblemList},
+    route::RouteDraft,
     yaml::YamlNode,
 };
 
 const MAX_ROUTES: usize = 1000;
+/// A route may come from a router for HTTP and one for HTTPS, each on two entry points.
+const MAX_CANDIDATES: usize = 4 * MAX_ROUTES;
+/// The limit of the candidates of all hosts, where one without a host counts for each host.
+const MAX_PAIRS: usize = 4 * MAX_CANDIDATES;
 
-/// Returns whether a service runs Traefik.
-pub(super) fn is_traefik(draft: &ServiceDraft) -> bool {
-    image_repository(&draft.spec.image) == "traefik"
-}
-
-/// A router of the labels.
+/// What the labels are translated with, besides the drafts of both files.
 #[derive(Clone, Copy)]
-struct LabelRouter<'a> {
-    protocol: TraefikProtocol,
-    name: &'a str,
-    object: &'a TraefikObject<'a>,
-    mark: Mark,
+pub(super) struct LabelContext<'a> {
+    /// The resolved compose document.
+    pub(super) root: &'a YamlNode,
+    /// The cluster's setting `traefik_config`.
+    pub(super) setting: Option<&'a str>,
 }
-
-impl LabelRouter<'_> {
-    /// Reports problems at the labels that define the router.
-    fn report<T>(
-        &self,
-        report: &mut ProblemList<'_>,
-        say: impl FnOnce(&mut ProblemList<'_>) -> T,
-    ) -> T {
-        report.within(&format!("services.{}.labels", self.object.owner), say)
-    }
-
-    fn refuse(&self, reason: &str, report: &mut ProblemList<'_>) {
-        let message = format!("the router `{}` cannot become a route: {reason}", cut(self.name));
-        let hint = format!(
-            "write the routes of `{}` in jaco.yaml; its labels are then ignored",
-            self.object.owner
-        );
-        self.report(report, |report| match self.protocol {
-            TraefikProtocol::Http => report.error_hint(self.mark, message, hint),
-            TraefikProtocol::Tcp | TraefikProtocol::Udp => {
-                report.warn(self.mark, message, Some("publish its port with `ports`".to_owned()));
-            }
-        });
-    }
-
-    /// Returns the priority that the labels set. Zero stands for the default.
-    fn explicit_priority(&self) -> Option<i64> {
-        let priority = self.object.options.get("priority")?.parse().ok()?;
-        if priority == 0 { None } else { Some(priority) }
-    }
-
-    /// Returns the priority in Traefik, which is the length of the rule by default.
-    fn priority(&self) -> i64 {
-        let rule_length = self.object.options.get("rule").map_or(0, |rule| rule.len());
-        self.explicit_priority().unwrap_or(rule_length as i64)
-    }
-
-    /// Returns whether a `priority` puts it before another router.
-    fn outranks(&self, other: &Self) -> bool {
-        let is_deliberate =
-            self.explicit_priority().is_some() || other.explicit_priority().is_some();
-        is_deliberate && self.priority() > other.priority()
-    }
-}
-
-struct LabelRoute<'a> {
-    router: LabelRouter<'a>,
-    translated: TranslatedRoute,
-    draft: RouteDraft,
-}
-
-/// The domain and the path of a route. The domain is empty for every domain.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct RoutePlace {
-    domain: String,
-    path: String,
-}
-
-impl RoutePlace {
-    fn of(draft: &RouteDraft) -> Self {
-        Self {
-            domain: draft.domain.as_ref().map(|(domain, _)| domain.clone()).unwrap_or_default(),
-            path: draft.path.clone().unwrap_or_else(|| "/".to_owned()),
-        }
-    }
-}
-
-type PlacedRoutes<'a> = BTreeMap<RoutePlace, LabelRoute<'a>>;
 
 /// Adds the routes of the labels if jaco.yaml asks for them, and otherwise warns about labels that
 /// route nothing.
 pub(super) fn add_routes(
     jaco: &mut JacoDraft,
     compose: &mut ComposeDraft,
+    context: LabelContext<'_>,
     report: &mut ProblemList<'_>,
 ) {
     let named = jaco.list_named_services();
-    let routed = jaco.list_routed_services();
-    let active = compose
-        .services
-        .iter()
-        .filter(|(name, draft)| draft.profiles.is_empty() || named.contains(name.as_str()));
-    let config = &TraefikConfig::new(active.collect());
-    let proxies: BTreeSet<ServiceName> = config
-        .services
-        .iter()
-        .filter(|(_, draft)| is_traefik(draft))
-        .map(|(name, _)| (*name).clone())
-        .collect();
-
-    // Routes in jaco.yaml replace a service's labels, and Traefik's own routers leave with it.
-    let mut routers = list_routers(config);
-    routers.retain(|router| {
-        let owner = router.object.owner;
-        !routed.contains(owner.as_str()) && !proxies.contains(owner)
+    let proxies = compose.services.iter().filter(|(name, draft)| {
+        is_traefik(draft) && (draft.profiles.is_empty() || named.contains(name.as_str()))
     });
+    let proxies: Vec<_> = proxies.map(|(name, _)| name.clone()).collect();
 
     let Some(mark) = jaco.routes_from_labels else {
         if proxies.is_empty() {
-            for router in &routers {
-                warn_unused(config, router, report);
-            }
+            warn_unused(jaco, compose, &mut LabelReport::new(compose, report));
         }
         return;
     };
-    if routers.is_empty() && routed.is_empty() {
-        let message = "no service has the labels of a router of Traefik 2 or 3";
-        report.warn(Mark::default(), message, None);
-    }
 
-    let routes = translate_all(config, &routers, report);
-    let routes = choose_routes(routes, report);
-    check_nested(&routes, report);
-    let routes = settle_tls(routes, jaco, mark);
-
+    let mut messages = LabelReport::new(compose, report);
+    let routes = translate_labels(jaco, compose, context, mark, &mut messages);
     if let Some(proxy) = proxies.iter().find(|proxy| named.contains(proxy.as_str())) {
-        report.error_hint(
-            compose.services[proxy].mark,
-            format!("`{proxy}` and the ingress would both serve the labels"),
-            format!("remove `{proxy}` or `routes_from_labels` from jaco.yaml"),
-        );
+        messages.refuse_named_proxy(proxy);
     } else {
         for proxy in &proxies {
-            leave_out(compose, proxy, report);
+            messages.announce_left_out(proxy);
+        }
+        for proxy in &proxies {
+            leave_out(compose, proxy);
         }
     }
+
+    compose.has_label_routes = !routes.is_empty();
     jaco.routes.extend(routes);
 }
 
-fn list_routers<'a>(config: &'a TraefikConfig<'a>) -> Vec<LabelRouter<'a>> {
-    let mut routers = Vec::new();
-    for (protocol, kind) in [
-        (TraefikProtocol::Http, "http.routers"),
-        (TraefikProtocol::Tcp, "tcp.routers"),
-        (TraefikProtocol::Udp, "udp.routers"),
-    ] {
-        for (name, object) in config.list(kind) {
-            let mark = config.services[object.owner].labels_at;
-            routers.push(LabelRouter { protocol, name, object, mark });
-        }
-    }
-    routers
-}
-
-fn warn_unused(config: &TraefikConfig<'_>, router: &LabelRouter<'_>, report: &mut ProblemList<'_>) {
-    router.report(report, |report| {
-        report.once("traefik labels".to_owned(), router.mark, |report| {
-            let mut hint = "add the line `routes_from_labels: traefik` to jaco.yaml".to_owned();
-            if let Some(example) = describe_first_route(config, router) {
-                hint.push_str(&format!(" to get routes such as `{example}`"));
-            }
-            let message = "these Traefik labels route nothing, unless you run Traefik yourself";
-            report.warn(router.mark, message, Some(hint));
-        });
-    });
-}
-
-/// Shows the first route of a router as in jaco.yaml, if the router can be translated.
-fn describe_first_route(config: &TraefikConfig<'_>, router: &LabelRouter<'_>) -> Option<String> {
-    let routes = config.translate(router.protocol, router.name, router.object).ok()?;
-    let entry = &routes.first()?.entry;
-    let show = |key: &str| cut(entry[key].to_string().trim_matches('"'));
-    Some(format!(
-        "{{domain: {}, service: {}, port: {}}}",
-        show("domain"),
-        show("service"),
-        show("port")
-    ))
-}
-
 /// Removes Traefik's service, and the references to it.
-fn leave_out(compose: &mut ComposeDraft, proxy: &ServiceName, report: &mut ProblemList<'_>) {
-    let Some(draft) = compose.services.remove(proxy) else { return };
+fn leave_out(compose: &mut ComposeDraft, proxy: &ServiceName) {
+    compose.services.remove(proxy);
     for service in compose.services.values_mut() {
         service.depends_on.retain(|dependency| dependency.service != proxy.as_str());
         service.links.retain(|link| link.service != proxy.as_str());
     }
-    let message = format!(
-        "`{proxy}` is left out with its own routers and configuration files: \
-         the ingress replaces it"
-    );
-    report.within(&format!("services.{proxy}"), |report| report.warn(draft.mark, message, None));
 }
 
-/// Translates and decodes the routes of all routers, and reports those that fail.
-fn translate_all<'a>(
-    config: &TraefikConfig<'_>,
-    routers: &[LabelRouter<'a>],
-    report: &mut ProblemList<'_>,
-) -> Vec<LabelRoute<'a>> {
-    let mut routes = Vec::new();
-    for (count, &router) in routers.iter().enumerate() {
-        if count.max(routes.len()) >= MAX_ROUTES {
-            report.error(router.mark, format!("the labels have more than {MAX_ROUTES} routes"));
-            break;
+/// The labels of a compose file, as a Traefik reads them.
+struct LabelSet<'a> {
+    containers: BTreeMap<&'a ServiceName, LabelledContainer<'a>>,
+    objects: ObjectTable,
+    /// The services whose labels Traefik uses.
+    exposed: BTreeSet<&'a ServiceName>,
+    /// The services whose labels cannot be used, with the reason.
+    invalid: BTreeMap<&'a ServiceName, Refusal>,
+}
+
+impl<'a> LabelSet<'a> {
+    fn read(jaco: &'a JacoDraft, compose: &'a ComposeDraft, proxy: &ProxyConfig) -> Self {
+        let settings = &proxy.settings;
+        let project = jaco.deployment.as_ref().map_or("", |name| name.as_str());
+        let named = jaco.list_named_services();
+        let mut containers = BTreeMap::new();
+        for (name, draft) in &compose.services {
+            // Traefik's own labels may define guards, even if a profile keeps it from running.
+            if draft.profiles.is_empty() || named.contains(name.as_str()) || is_traefik(draft) {
+                containers.insert(name, LabelledContainer::new(name, draft, project, settings));
+            }
         }
 
-        let translations = match config.translate(router.protocol, router.name, router.object) {
-            Ok(translations) => translations,
-            Err(reason) => {
-                router.refuse(&reason, report);
-                continue;
+        let mut objects = ObjectTable::new(settings.provider_suffix);
+        objects.extend(proxy.objects.clone());
+        let mut exposed = BTreeSet::new();
+        let mut invalid = BTreeMap::new();
+        let others_opt_in = containers.values().any(LabelledContainer::opts_in);
+        for (name, container) in &containers {
+            match container.read(settings, others_opt_in) {
+                Ok(ContainerReading::Unlabelled | ContainerReading::Hidden) => {}
+                Ok(ContainerReading::Exposed(own)) => {
+                    objects.extend(own);
+                    exposed.insert(*name);
+                }
+                Err(reason) => drop(invalid.insert(*name, reason)),
             }
-        };
+        }
+        Self { containers, objects, exposed, invalid }
+    }
+}
 
-        for translated in translations {
-            let node = YamlNode::from_json(router.mark, &translated.entry);
-            let draft = router.report(report, |report| route::route(&node, report));
-            if !draft.broken {
-                routes.push(LabelRoute { router, translated, draft });
+/// Returns the configuration of the Traefik in the file, or else of the one that the setting
+/// describes. Reports the reason if it is not understood.
+fn find_proxy_config(
+    compose: &ComposeDraft,
+    context: LabelContext<'_>,
+    messages: &mut LabelReport<'_, '_>,
+) -> Option<ProxyConfig> {
+    let Ok(shared) = context.setting.map(SharedConfig::parse).transpose() else {
+        messages.refuse_all("the cluster's setting `traefik_config` is invalid");
+        return None;
+    };
+
+    // One in an inactive profile still tells how the labels were served.
+    let mut proxies: Vec<_> = compose.services.iter().filter(|(_, own)| is_traefik(own)).collect();
+    if proxies.iter().any(|(_, own)| own.profiles.is_empty()) {
+        proxies.retain(|(_, own)| own.profiles.is_empty());
+    }
+
+    let mut config = match proxies[..] {
+        [] => ProxyConfig::from_setting(shared.as_ref())
+            .inspect_err(|reason| messages.refuse_all(reason))
+            .ok()?,
+        [(name, _)] => {
+            let config = ProxyConfig::from_service(name, compose, context.root, shared.as_ref());
+            let config = config.inspect_err(|reason| messages.refuse_proxy(name, reason)).ok()?;
+            for warning in &config.warnings {
+                messages.warn_about_proxy(name, warning);
             }
+            config
+        }
+        [(first, _), (second, _), ..] => {
+            messages.refuse_proxy(second, &format!("`{first}` runs Traefik, too"));
+            return None;
+        }
+    };
+
+    config.objects.extend(shared.iter().flat_map(SharedConfig::list_objects));
+    Some(config)
+}
+
+fn translate_labels(
+    jaco: &JacoDraft,
+    compose: &ComposeDraft,
+    context: LabelContext<'_>,
+    mark: Mark,
+    messages: &mut LabelReport<'_, '_>,
+) -> Vec<RouteDraft> {
+    // Routes in jaco.yaml replace the labels of their service.
+    let routed = jaco.list_routed_services();
+    let mut applications = compose.services.iter().filter(|(_, draft)| !is_traefik(draft));
+    if !applications
+        .any(|(name, own)| !routed.contains(name.as_str()) && containers::has_labels(own))
+    {
+        if routed.is_empty() {
+            messages.warn_about_no_routers();
+        }
+        return Vec::new();
+    }
+
+    let Some(proxy) = find_proxy_config(compose, context, messages) else { return Vec::new() };
+    let mut labels = LabelSet::read(jaco, compose, &proxy);
+    labels.exposed.retain(|name| !routed.contains(name.as_str()));
+    labels.invalid.retain(|name, _| !routed.contains(name.as_str()));
+    for (name, reason) in &labels.invalid {
+        messages.refuse_labels(name, reason);
+    }
+
+    let translator = Translator::new(&proxy, &labels.objects, &labels.containers);
+    let is_wanted = |router: &&TraefikObject| {
+        let is_replaced = router.origin.owner().is_some_and(|own| routed.contains(own.as_str()));
+        !is_replaced && !translator.is_irrelevant(router)
+    };
+    let routers: Vec<_> = labels.objects.list_routers().filter(is_wanted).collect();
+    let candidates = list_candidates(&translator, &routers, messages);
+    let routes = choose_routes(&candidates, jaco, mark, messages);
+
+    if !messages.has_refused() {
+        let served: BTreeSet<_> =
+            routes.iter().filter_map(|own| own.service.as_ref()).map(|(name, _)| &**name).collect();
+        for name in &labels.exposed {
+            let is_proxy = is_traefik(labels.containers[name].draft);
+            if !is_proxy && !served.contains(translator.find_listener(name)) {
+                messages.warn_about_no_route(name);
+            }
+        }
+        let settings = &proxy.settings;
+        if settings.default_rule.is_some() && settings.is_exposed_by_default == Some(true) {
+            for (name, container) in &labels.containers {
+                let draft = container.draft;
+                if !containers::has_labels(draft)
+                    && !is_traefik(draft)
+                    && !routed.contains(name.as_str())
+                {
+                    messages.warn_about_unlabelled(name);
+                }
+            }
+        }
+        if labels.exposed.is_empty() && routed.is_empty() {
+            messages.warn_about_no_routers();
         }
     }
     routes
 }
 
-/// Keeps one route for each domain and path. A router for HTTPS takes precedence over one for HTTP.
-fn choose_routes<'a>(
-    mut routes: Vec<LabelRoute<'a>>,
-    report: &mut ProblemList<'_>,
-) -> PlacedRoutes<'a> {
-    routes.retain(|route| !route.translated.is_upgrade);
-    routes.sort_by_key(|route| !route.translated.has_tls);
+/// Translates all routers, and reports those that fail. Returns nothing beyond a limit.
+fn list_candidates<'a>(
+    translator: &Translator<'a>,
+    routers: &[&'a TraefikObject],
+    messages: &mut LabelReport<'_, '_>,
+) -> Vec<Candidate<'a>> {
+    if routers.len() > 2 * MAX_ROUTES {
+        messages.refuse_all(&describe_route_limit());
+        return Vec::new();
+    }
 
-    let mut chosen = PlacedRoutes::new();
-    for route in routes {
-        let place = RoutePlace::of(&route.draft);
-        let Some(first) = chosen.get(&place) else {
-            chosen.insert(place, route);
-            continue;
-        };
-
-        let has_same_scheme = first.translated.has_tls == route.translated.has_tls;
-        if has_same_scheme && first.translated.entry != route.translated.entry {
-            let reason =
-                format!("the router `{}` has the same domain and path", cut(first.router.name));
-            route.router.refuse(&reason, report);
+    let mut candidates = translator.list_redirections();
+    for router in routers {
+        match translator.translate(router) {
+            Ok(own) => candidates.extend(own),
+            Err(reason) => messages.refuse_router(router, &reason),
+        }
+        if candidates.len() > MAX_CANDIDATES {
+            messages.refuse_all(&describe_route_limit());
+        }
+        if candidates.len() > MAX_CANDIDATES || translator.is_exhausted() {
+            return Vec::new();
         }
     }
-    chosen
+    candidates
 }
 
-/// Compares each route with the routes of its domain whose prefix contains it.
-fn check_nested(routes: &PlacedRoutes<'_>, report: &mut ProblemList<'_>) {
-    for (place, inner) in routes {
-        // A prefix sorts before the paths that begin with it.
-        let domain_start = RoutePlace { domain: place.domain.clone(), path: String::new() };
-        for (outer_place, outer) in routes.range(&domain_start..place) {
-            if place.path.starts_with(&outer_place.path) && !outer.draft.options.exact_path {
-                compare_nested(outer, inner, &place.path, report);
-            }
-        }
-    }
+fn describe_route_limit() -> Refusal {
+    format!("they have more than {MAX_ROUTES} routes")
 }
 
-/// Reports where the ingress would choose between two nested routes differently from Traefik.
-fn compare_nested(
-    outer: &LabelRoute<'_>,
-    inner: &LabelRoute<'_>,
-    path: &str,
-    report: &mut ProblemList<'_>,
-) {
-    let router = &inner.router;
-    let entry = &inner.translated.entry;
-    if outer.router.outranks(router) {
-        let winner = cut(outer.router.name);
-        let reason = format!("`{winner}` has a higher priority, but here the longer path wins");
-        router.refuse(&reason, report);
+fn choose_routes(
+    candidates: &[Candidate<'_>],
+    jaco: &JacoDraft,
+    mark: Mark,
+    messages: &mut LabelReport<'_, '_>,
+) -> Vec<RouteDraft> {
+    let index = HostIndex::new(candidates);
+    if index.count_pairs() > MAX_PAIRS {
+        messages.refuse_all(&describe_route_limit());
+        return Vec::new();
     }
 
-    let is_stricter = ["basic_auth", "auth", "allow"]
-        .iter()
-        .any(|key| !entry[key].is_null() && entry[key] != outer.translated.entry[key]);
-    if is_stricter && !inner.draft.options.exact_path && entry["path"] == path {
-        let message = format!(
-            "the router `{}` protects `{path}` and `{path}/…`, \
-             but unlike in Traefik not `{path}.php` or `{path}x`",
-            cut(router.name)
-        );
-        router.report(report, |report| {
-            report.warn(router.mark, message, Some("add such paths to its rule".to_owned()))
-        });
+    let choice = index.choose_routes();
+    for remark in &choice.refusals {
+        messages.refuse_router(remark.router, &remark.text);
     }
-}
-
-/// Gives all routes of a domain the same TLS mode, and a position in jaco.yaml for the checks that
-/// follow.
-fn settle_tls(routes: PlacedRoutes<'_>, jaco: &JacoDraft, mark: Mark) -> Vec<RouteDraft> {
-    // `None` leaves the mode to the default for the domain.
-    let mut modes: BTreeMap<String, Option<TlsMode>> = BTreeMap::new();
-    for (place, route) in &routes {
-        if route.translated.has_tls {
-            let mode = if place.domain.is_empty() { Some(TlsMode::Auto) } else { None };
-            modes.insert(place.domain.clone(), mode);
-        }
+    for remark in &choice.warnings {
+        messages.warn_about_router(remark.router, &remark.text);
+    }
+    if let Err(reason) = check_size(&choice.routes) {
+        messages.refuse_all(&reason);
+        return Vec::new();
     }
 
-    // A route in jaco.yaml decides for its domain.
-    for route in &jaco.routes {
-        let mode = route.tls.as_ref().map(|(mode, _)| mode.clone());
-        modes.insert(RoutePlace::of(route).domain, mode);
-    }
-
+    let mut entries = choice.routes.iter().filter_map(|route| route.candidate.entry());
+    let any_service = entries.find_map(|entry| entry.keys["service"].as_str());
     let mut drafts = Vec::new();
-    for (place, LabelRoute { mut draft, .. }) in routes {
-        let mode = match modes.get(&place.domain) {
-            Some(mode) if draft.options.passthrough.is_none() => mode.clone(),
-            _ => Some(TlsMode::Off),
+    for place in routes::group(&choice.routes).iter().filter(|place| !place.yields_to(jaco)) {
+        let Some(router) = place.first.candidate.router else { continue };
+        let decoded = match place.to_entry(any_service) {
+            Ok(entry) => messages.at_router(router, |at, report| routes::decode(entry, at, report)),
+            Err(reason) => {
+                messages.refuse_router(router, &reason);
+                continue;
+            }
         };
-        draft.tls = mode.map(|mode| (mode, mark));
-
-        draft.mark = mark;
-        for (_, position) in draft.domain.iter_mut().chain(&mut draft.service) {
-            *position = mark;
+        if let Some(mut draft) = decoded {
+            routes::settle(&mut draft, place.first.has_tls, jaco, mark);
+            drafts.push(draft);
         }
-        drafts.push(draft);
     }
     drafts
+}
+
+/// Checks the limits before a router without a host is copied to each domain.
+fn check_size(routes: &[ChosenRoute<'_, '_>]) -> Result<(), Refusal> {
+    if routes.len() > MAX_ROUTES {
+        return Err(describe_route_limit());
+    }
+    if routes.iter().map(|route| route.candidate.bytes).sum::<usize>() > MAX_COPIED_BYTES {
+        return Err(describe_copy_limit());
+    }
+    Ok(())
+}
+
+/// Warns about routers that nothing serves, and shows the route of the first one.
+fn warn_unused(jaco: &JacoDraft, compose: &ComposeDraft, messages: &mut LabelReport<'_, '_>) {
+    if !compose.services.values().any(containers::has_labels) {
+        return;
+    }
+    let Ok(proxy) = ProxyConfig::from_setting(None) else { return };
+    let labels = LabelSet::read(jaco, compose, &proxy);
+    let translator = Translator::new(&proxy, &labels.objects, &labels.containers);
+
+    let routers: Vec<_> =
+        labels.objects.list_routers().filter(|own| !translator.is_irrelevant(own)).collect();
+    let routed = jaco.list_routed_services();
+    let owners = routers.iter().filter_map(|router| router.origin.owner());
+    let owners = owners.chain(labels.invalid.keys().copied());
+    let mut unused: Vec<_> = owners.filter(|owner| !routed.contains(owner.as_str())).collect();
+    unused.retain(|owner| !is_traefik(labels.containers[owner].draft));
+
+    let first = routers.iter().find(|router| {
+        router.kind == ObjectKind::Router(TraefikProtocol::Http)
+            && router.origin.owner() == unused.first().copied()
+    });
+    let candidates = first.and_then(|router| translator.translate(router).ok()).unwrap_or_default();
+    let example = candidates.iter().find_map(messages::describe_example);
+    for owner in unused {
+        messages.warn_about_unused(owner, example.as_deref());
+    }
 }

@@ -1,192 +1,337 @@
-//! Translates a router into entries of `routes` in jaco.yaml.
+//! Translates a router into what it does with the requests that it matches, at each of its entry
+//! points.
 
-use jaco_model::model::Protocol;
-use serde_json::{Value as Json, json};
+use std::{
+    cell::{Cell, OnceCell},
+    collections::BTreeMap,
+};
+
+use jaco_model::model::ServiceName;
 
 use super::{
-    labels::{TraefikConfig, TraefikObject, TraefikProtocol, is_true, split_list},
-    middleware::MiddlewareChain,
-    rule,
+    containers::LabelledContainer,
+    default_rule,
+    entry::RouteEntry,
+    middleware::{MiddlewareChain, PublicAddress},
+    objects::{
+        ObjectKind, ObjectOrigin, ObjectProvider, ObjectTable, TraefikObject, TraefikProtocol,
+    },
+    options::{Refusal, is_listed, is_section_on, is_true, split_complete},
+    priority::{Candidate, Outcome, Scheme},
+    proxy::{EntryPoint, ProxyConfig, WebPort, is_traefik},
+    rule::{self, RuleMatch, RuleSyntax},
+    service::is_dashboard,
 };
-use crate::{
-    compose::{ServiceDraft, SharedNamespace},
-    report::cut,
-};
+use crate::report::cut;
+
+/// The limit of all middlewares together, counting each once for every route that has it.
+pub(super) const MAX_COPIED_BYTES: usize = 8 << 20;
 
 /// The options of a router that are translated, or make no difference here.
-const KNOWN_OPTIONS: [&str; 9] = [
-    "rule",
-    "rulesyntax",
+const KNOWN_OPTIONS: [&str; 11] = [
     "entrypoints",
     "middlewares",
-    "service",
+    "observability.*",
     "priority",
+    "rule",
+    "rulesyntax",
+    "service",
     "tls",
     "tls.certresolver",
-    "tls.passthrough",
+    "tls.domains*",
+    "tls.options",
 ];
-const KNOWN_PREFIXES: [&str; 2] = ["tls.domains", "observability."];
 
-/// A route as jaco.yaml would have it.
-pub(super) struct TranslatedRoute {
-    pub(super) entry: Json,
-    pub(super) has_tls: bool,
-    /// True if the router only sends plain HTTP on to HTTPS, which the ingress does by itself.
-    pub(super) is_upgrade: bool,
+/// The TLS options that keep no current client out. The ingress has TLS 1.2 and 1.3.
+const HARMLESS_TLS_OPTIONS: [&str; 8] = [
+    "alpnprotocols",
+    "ciphersuites",
+    "curvepreferences",
+    "disablesessiontickets",
+    "maxversion",
+    "minversion",
+    "preferserverciphersuites",
+    "snistrict",
+];
+
+/// Everything that Traefik knows, for translating its routers.
+pub(super) struct Translator<'a> {
+    pub(super) proxy: &'a ProxyConfig,
+    pub(super) objects: &'a ObjectTable,
+    pub(super) containers: &'a BTreeMap<&'a ServiceName, LabelledContainer<'a>>,
+    pub(super) public_addresses: OnceCell<Vec<PublicAddress<'a>>>,
+    copied_bytes: Cell<usize>,
 }
 
-impl TraefikConfig<'_> {
+/// The requests that a router matches.
+pub(super) struct RouterRule {
+    pub(super) alternatives: Vec<RuleMatch>,
+    pub(super) priority: i64,
+}
+
+impl<'a> Translator<'a> {
+    pub(super) fn new(
+        proxy: &'a ProxyConfig,
+        objects: &'a ObjectTable,
+        containers: &'a BTreeMap<&'a ServiceName, LabelledContainer<'a>>,
+    ) -> Self {
+        let public_addresses = OnceCell::new();
+        Self { proxy, objects, containers, public_addresses, copied_bytes: Cell::new(0) }
+    }
+
+    /// Counts bytes that are about to be copied into a route, and refuses them beyond the limit.
+    pub(super) fn charge(&self, bytes: usize) -> Result<(), Refusal> {
+        self.copied_bytes.set(self.copied_bytes.get() + bytes);
+        if self.is_exhausted() {
+            return Err(describe_copy_limit());
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.copied_bytes.get() > MAX_COPIED_BYTES
+    }
+
+    pub(super) fn belongs_to_proxy(&self, router: &TraefikObject) -> bool {
+        match &router.origin {
+            ObjectOrigin::Labels(owner) => is_traefik(self.containers[owner].draft),
+            ObjectOrigin::File(_) | ObjectOrigin::Setting => true,
+        }
+    }
+
+    /// Returns whether a router can be left out without a change for any application.
+    pub(super) fn is_irrelevant(&self, router: &TraefikObject) -> bool {
+        if router.option("service").is_some_and(is_dashboard) {
+            return true;
+        }
+
+        // Traefik makes up such a router for a container that has none. Its host is a name such as
+        // `web-shop`, unless `defaultRule` gives it a domain.
+        let is_implied = router.options.keys().all(|key| key == "service")
+            && self.find_container(router).is_some_and(|own| own.traefik_name == router.name);
+        let has_domain = self.proxy.settings.default_rule.is_some();
+        is_implied && (!has_domain || self.belongs_to_proxy(router))
+    }
+
+    fn find_container(&self, router: &TraefikObject) -> Option<&LabelledContainer<'a>> {
+        let ObjectOrigin::Labels(owner) = &router.origin else { return None };
+        self.containers.get(owner)
+    }
+
     /// Translates a router. Returns the reason if routes cannot do what it does.
     pub(super) fn translate(
         &self,
-        protocol: TraefikProtocol,
-        name: &str,
-        router: &TraefikObject<'_>,
-    ) -> Result<Vec<TranslatedRoute>, String> {
-        let option = |key: &str| router.options.get(key).copied();
-        if let Some(key) = router.options.keys().find(|key| !is_known_option(key)) {
+        router: &'a TraefikObject,
+    ) -> Result<Vec<Candidate<'a>>, Refusal> {
+        let is_http = router.kind == ObjectKind::Router(TraefikProtocol::Http);
+        let passes_tls = router.kind == ObjectKind::Router(TraefikProtocol::Tcp)
+            && router.option("tls.passthrough").is_some_and(is_true);
+        if !is_http && !passes_tls {
+            return Err("only routers for HTTP and for TLS passthrough become routes".to_owned());
+        }
+
+        let is_known =
+            |key: &str| is_listed(&KNOWN_OPTIONS, key) || (passes_tls && key == "tls.passthrough");
+        if let Some(key) = router.options.keys().find(|key| !is_known(key)) {
             return Err(format!("its option `{}` is not supported", cut(key)));
         }
-
-        let mut entry_points: Vec<_> = split_list(option("entrypoints").unwrap_or_default())
-            .map(str::to_ascii_lowercase)
-            .collect();
-        let is_everywhere = entry_points.is_empty();
-        if is_everywhere {
-            entry_points = self.list_public_entry_points();
-        }
-        if entry_points.is_empty() {
-            // The settings show no public entry point, so one with a usual name must be public.
-            self.is_https("websecure").or_else(|_| self.is_https("web"))?;
+        if self.objects.list_namesakes(router).iter().any(|own| own.options != router.options) {
+            return Err("another service has a different router of this name".to_owned());
         }
 
-        let mut has_tls = match option("tls") {
-            Some(tls) => tls.is_empty() || is_true(tls),
-            None => router.options.keys().any(|key| key.starts_with("tls.")),
+        if is_http { self.translate_http(router) } else { self.translate_passthrough(router) }
+    }
+
+    fn translate_http(&self, router: &'a TraefikObject) -> Result<Vec<Candidate<'a>>, Refusal> {
+        let target = self.find_target(TraefikProtocol::Http, router)?;
+        let entry_points = self.proxy.settings.choose_entry_points(router.option("entrypoints"));
+        let entry_points = match entry_points {
+            Ok(entry_points) => entry_points,
+            // It serves nothing that stays, and takes no public request from another router.
+            Err(_) if target.is_none() && self.belongs_to_proxy(router) => return Ok(Vec::new()),
+            Err(reason) => return Err(reason),
         };
+        let rule = self.read_rule(router)?;
 
-        // The middlewares of the entry points come before the router's own.
-        let mut middlewares = Vec::new();
+        let mut candidates = Vec::new();
         for entry_point in &entry_points {
-            has_tls |= self.is_https(entry_point)?;
-            let setting = |key| self.setting(&format!("entrypoints.{entry_point}.http.{key}"));
-            if setting("tls.options").is_some() {
-                return Err(format!(
-                    "the TLS options of the entry point `{}` are unknown",
-                    cut(entry_point)
-                ));
-            }
-            if protocol == TraefikProtocol::Http {
-                middlewares.extend(split_list(setting("middlewares").unwrap_or_default()));
+            entry_point.check()?;
+            let scheme = self.find_scheme(router, entry_point)?;
+            for matcher in &rule.alternatives {
+                let before = self.copied_bytes.get();
+                let outcome =
+                    self.find_outcome(router, entry_point, matcher, target.as_ref(), scheme)?;
+                candidates.push(Candidate {
+                    router: Some(router),
+                    matcher: matcher.clone(),
+                    priority: rule.priority,
+                    scheme,
+                    outcome,
+                    bytes: self.copied_bytes.get() - before,
+                });
             }
         }
-        middlewares.extend(split_list(option("middlewares").unwrap_or_default()));
-
-        let mut target = self.find_target(protocol, name, router)?;
-        if protocol != TraefikProtocol::Http {
-            if !option("tls.passthrough").is_some_and(is_true) {
-                return Err(
-                    "only routers for HTTP and for TLS passthrough become routes".to_owned()
-                );
-            }
-            target["tls"] = "passthrough".into();
-        }
-
-        let rule = option("rule").ok_or("it has no rule")?;
-        let mut routes = Vec::new();
-        for alternative in rule::parse(rule)? {
-            let mut chain = MiddlewareChain::new(self, protocol, &alternative, target.clone());
-            for middleware in &middlewares {
-                chain.add(middleware)?;
-            }
-
-            // A router on all entry points also serves the requests that it redirects to HTTPS.
-            let has_tls = has_tls || (is_everywhere && chain.requires_https);
-            let is_upgrade = !has_tls && chain.requires_https;
-            routes.push(TranslatedRoute { entry: chain.route, has_tls, is_upgrade });
-        }
-        Ok(routes)
+        Ok(candidates)
     }
 
-    /// Returns the keys of a route that say where a router's requests go.
-    fn find_target(
+    fn find_outcome(
         &self,
-        protocol: TraefikProtocol,
-        name: &str,
-        router: &TraefikObject<'_>,
-    ) -> Result<Json, String> {
-        let kind = format!("{protocol}.services");
-        let own: Vec<_> =
-            self.list(&kind).filter(|(_, service)| service.owner == router.owner).collect();
-        let balancer = match (router.options.get("service").copied(), &own[..]) {
-            (Some(reference), _) => Some(self.find(&kind, reference)?),
-            (None, []) => None,
-            (None, [(_, only)]) => Some(*only),
-            // Among several, the one with the router's name applies.
-            (None, _) => Some(self.find(&kind, name)?),
+        router: &TraefikObject,
+        entry_point: &EntryPoint,
+        matcher: &RuleMatch,
+        target: Option<&RouteEntry>,
+        scheme: Scheme,
+    ) -> Result<Outcome, Refusal> {
+        let start = target.cloned().unwrap_or_else(RouteEntry::new);
+        let mut chain = MiddlewareChain::new(self, TraefikProtocol::Http, matcher, start);
+        let finished = chain
+            .add_all(&entry_point.list_middlewares()?, self.proxy.provider)
+            .and_then(|()| chain.add_all(&list_middlewares(router)?, router.origin.provider()))
+            .and_then(|()| chain.check_complete());
+
+        // What follows a redirect is never reached.
+        if chain.requires_https && scheme == Scheme::Http && !self.is_exhausted() {
+            return Ok(Outcome::Upgrade);
+        }
+        match finished {
+            Ok(()) if target.is_some() || chain.entry.has("redirect_to") => {
+                Ok(Outcome::Route(chain.entry))
+            }
+            Err(reason) if target.is_some() || self.is_exhausted() => Err(reason),
+            _ => Ok(Outcome::Lost),
+        }
+    }
+
+    fn translate_passthrough(
+        &self,
+        router: &'a TraefikObject,
+    ) -> Result<Vec<Candidate<'a>>, Refusal> {
+        let entry_points = self.proxy.settings.choose_entry_points(router.option("entrypoints"))?;
+        let secure = entry_points.iter().find(|own| own.port == Some(WebPort::Https));
+        secure.ok_or("it is not on the public port 443")?.check()?;
+
+        let target = self.find_target(TraefikProtocol::Tcp, router)?;
+        let mut target = target.ok_or("it leads to Traefik itself")?;
+        if !target.has("port") {
+            return Err("its port is unknown without `loadbalancer.server.port`".to_owned());
+        }
+        target.has_image_port = false;
+        target.remove("timeout");
+        target.keys["tls"] = "passthrough".into();
+
+        let mut candidates = Vec::new();
+        for matcher in self.read_rule(router)?.alternatives {
+            let mut chain =
+                MiddlewareChain::new(self, TraefikProtocol::Tcp, &matcher, target.clone());
+            chain.add_all(&list_middlewares(router)?, router.origin.provider())?;
+            let outcome = Outcome::Route(chain.entry);
+            candidates.push(Candidate {
+                router: Some(router),
+                matcher,
+                // The ingress sees no request of such a connection.
+                priority: i64::MAX,
+                scheme: Scheme::Https,
+                outcome,
+                bytes: 0,
+            });
+        }
+        Ok(candidates)
+    }
+
+    /// Lists the redirections of the entry points, which compete with the routers.
+    pub(super) fn list_redirections(&self) -> Vec<Candidate<'a>> {
+        let entry_points = self.proxy.settings.entry_points.iter();
+        let plain = entry_points.filter(|own| own.port == Some(WebPort::Http));
+        let redirect = |priority| Candidate {
+            router: None,
+            matcher: RuleMatch::everything(),
+            priority,
+            scheme: Scheme::Http,
+            outcome: Outcome::Upgrade,
+            bytes: 0,
+        };
+        plain.filter_map(EntryPoint::find_redirect_priority).map(redirect).collect()
+    }
+
+    pub(super) fn read_rule(&self, router: &TraefikObject) -> Result<RouterRule, Refusal> {
+        let settings = &self.proxy.settings;
+        let written = router.option("rule").filter(|rule| !rule.is_empty());
+        let text = match (written, &settings.default_rule, self.find_container(router)) {
+            (Some(rule), ..) => rule.to_owned(),
+            (None, Some(template), Some(container)) => default_rule::fill(template, container)?,
+            (None, ..) => return Err("it has no rule, and no `defaultRule` is known".to_owned()),
         };
 
-        // A sidecar listens in the network of its main service.
-        let owner = balancer.map_or(router.owner, |balancer| balancer.owner);
-        let draft = self.services[owner];
-        let join = draft.joins.iter().find(|join| join.shared == SharedNamespace::Network);
-        let service = join.map_or(owner.as_str(), |join| &join.service);
+        let own_syntax = router.option("rulesyntax").map(RuleSyntax::parse).transpose()?;
+        let alternatives = rule::parse(&text, own_syntax.or(settings.rule_syntax))?;
 
-        let mut route = json!({"service": service, "port": find_lowest_tcp_port(draft)});
-        if let Some(balancer) = balancer {
-            for (key, value) in &balancer.options {
-                apply_balancer_option(&mut route, key, value)?;
+        // By default, the longer rule wins.
+        let priority = match router.option("priority").map(str::parse) {
+            None | Some(Ok(0)) => text.len() as i64,
+            Some(Ok(priority)) => priority,
+            Some(Err(_)) => return Err("its `priority` is not a number".to_owned()),
+        };
+        Ok(RouterRule { alternatives, priority })
+    }
+
+    /// Returns how clients reach a router at an entry point, and checks the options of its TLS.
+    fn find_scheme(
+        &self,
+        router: &TraefikObject,
+        entry_point: &EntryPoint,
+    ) -> Result<Scheme, Refusal> {
+        let has_tls = is_section_on(&router.options, "tls")? || entry_point.has_tls()?;
+        let is_secure_port = entry_point.port == Some(WebPort::Https);
+        let scheme = match (has_tls, is_secure_port) {
+            (true, true) => Scheme::Https,
+            (true, false) => Scheme::MaybeHttps,
+            (false, true) if entry_point.is_known => Scheme::HttpOnPort443,
+            (false, true) => Scheme::MaybeHttps,
+            (false, false) => return Ok(Scheme::Http),
+        };
+
+        self.check_tls_options(router.option("tls.options"), router.origin.provider())?;
+        self.check_tls_options(entry_point.tls_options(), self.proxy.provider)?;
+        Ok(scheme)
+    }
+
+    /// Checks that a set of TLS options asks for no certificates of clients.
+    fn check_tls_options(
+        &self,
+        reference: Option<&str>,
+        from: ObjectProvider,
+    ) -> Result<(), Refusal> {
+        let found = match reference {
+            None | Some("default") => {
+                // It need not be defined.
+                let Ok(found) = self.objects.find(ObjectKind::TlsOptions, "default@file", from)
+                else {
+                    return Ok(());
+                };
+                found
             }
-        }
+            Some(reference) => self
+                .objects
+                .find(ObjectKind::TlsOptions, reference, from)
+                .map_err(|reason| format!("it has `tls.options`, and {reason}"))?,
+        };
 
-        if route["port"].is_null() {
-            return Err(format!(
-                "its port is unknown without `expose` or the label \
-         `traefik.{kind}.{}.loadbalancer.server.port`",
-                cut(name)
-            ));
+        match found.options.keys().find(|key| !is_listed(&HARMLESS_TLS_OPTIONS, key)) {
+            None => Ok(()),
+            Some(key) => Err(format!(
+                "`{}` of the TLS options `{}` is not supported",
+                cut(key),
+                cut(&found.name)
+            )),
         }
-        Ok(route)
     }
 }
 
-fn is_known_option(key: &str) -> bool {
-    KNOWN_OPTIONS.contains(&key) || KNOWN_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+pub(super) fn list_middlewares(router: &TraefikObject) -> Result<Vec<&str>, Refusal> {
+    router.option("middlewares").map_or(Ok(Vec::new()), |list| split_complete("middlewares", list))
 }
 
-/// Returns the port that a route uses if the labels name none.
-fn find_lowest_tcp_port(draft: &ServiceDraft) -> Option<u16> {
-    let mut ports = Vec::new();
-    for (port, _) in draft.ports.iter().chain(&draft.web_ports) {
-        if port.protocol == Protocol::Tcp {
-            ports.push(port.target);
-        }
-    }
-    for (port, _) in &draft.bound_ports {
-        if port.protocol == Protocol::Tcp {
-            ports.push(port.target);
-        }
-    }
-
-    let exposed =
-        draft.spec.expose.iter().filter_map(|port| port.strip_suffix("/tcp")?.parse().ok());
-    ports.into_iter().chain(exposed).min()
-}
-
-/// Translates an option of one of Traefik's services into keys of a route.
-fn apply_balancer_option(route: &mut Json, key: &str, value: &str) -> Result<(), String> {
-    match key.trim_start_matches("loadbalancer.") {
-        "server.port" => route["port"] = value.into(),
-        "server.scheme" if matches!(value, "http" | "h2c") => route["protocol"] = value.into(),
-        "passhostheader" if is_true(value) => {}
-        option if option.starts_with("sticky") => {
-            if value != "false" {
-                route["sticky"] = "cookie".into();
-            }
-        }
-        option if option.starts_with("healthcheck.") => {}
-        option if option.starts_with("responseforwarding.") => {}
-        _ => return Err(format!("`{}={}` of its service is not supported", cut(key), cut(value))),
-    }
-    Ok(())
+pub(super) fn describe_copy_limit() -> Refusal {
+    let limit = MAX_COPIED_BYTES >> 20;
+    format!("the middlewares of all routes together have more than {limit} MiB")
 }

@@ -1,153 +1,184 @@
-//! Parses the rule of a router into the domains and paths that it matches.
+//! Turns the rule of a router into the hosts and paths that it matches.
+
+use super::{
+    expression::{self, Expression, FunctionCall},
+    options::Refusal,
+};
+use crate::report::cut;
 
 const MAX_ALTERNATIVES: usize = 100;
-const MAX_DEPTH: usize = 16;
+/// The limit of a host or a path. Each is copied into up to [`MAX_ALTERNATIVES`] alternatives.
+const MAX_ARGUMENT_BYTES: usize = 1024;
 
-/// One alternative of a rule. A part that is absent matches everything.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct RuleMatch {
-    pub(super) host: Option<String>,
-    pub(super) path: Option<String>,
+/// The patterns of `HostRegexp` that match every host. Those with braces are Traefik 2's.
+const EVERY_HOST: [&str; 2] = [".+", ".*"];
+
+/// The version of Traefik's syntax for rules.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RuleSyntax {
+    V2,
+    V3,
+}
+
+impl RuleSyntax {
+    pub(super) fn parse(text: &str) -> Result<Self, Refusal> {
+        match text {
+            "v2" => Ok(Self::V2),
+            "v3" => Ok(Self::V3),
+            _ => Err(format!("the syntax `{}` for rules is neither `v2` nor `v3`", cut(text))),
+        }
+    }
+}
+
+/// The paths that an alternative matches. Traefik compares characters, not segments.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PathMatch {
+    pub(super) text: String,
     pub(super) is_exact: bool,
 }
 
-/// The alternatives of a rule, or the reason why routes cannot express it.
-type Alternatives = Result<Vec<RuleMatch>, String>;
-
-/// The functions that a rule may call.
-#[derive(Clone, Copy)]
-enum MatcherKind {
-    Host,
-    PathPrefix,
-    Path,
-}
-
-impl MatcherKind {
-    fn from_name(name: &str) -> Option<Self> {
-        match name.trim().to_ascii_lowercase().as_str() {
-            "host" | "hostheader" | "hostsni" => Some(Self::Host),
-            "pathprefix" => Some(Self::PathPrefix),
-            "path" => Some(Self::Path),
-            _ => None,
-        }
+impl PathMatch {
+    pub(super) fn everything() -> Self {
+        Self { text: "/".to_owned(), is_exact: false }
     }
 
-    fn to_match(self, argument: &str) -> RuleMatch {
-        let everything = RuleMatch::default();
-        match self {
-            Self::Host => RuleMatch { host: Some(argument.to_ascii_lowercase()), ..everything },
-            Self::PathPrefix => RuleMatch { path: Some(argument.to_owned()), ..everything },
-            Self::Path => {
-                RuleMatch { path: Some(argument.to_owned()), is_exact: true, ..everything }
+    pub(super) fn exactly(path: &str) -> Self {
+        Self { text: path.to_owned(), is_exact: true }
+    }
+
+    /// Returns whether it matches every path that another one matches.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        if self.is_exact { self == other } else { other.text.starts_with(&self.text) }
+    }
+
+    /// Returns the path without a final slash. A domain can have only one route for it.
+    pub(super) fn key(&self) -> &str {
+        self.text.trim_end_matches('/')
+    }
+}
+
+/// One alternative of a rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct RuleMatch {
+    /// A name, a wildcard such as `*.shop.example`, or `None` for every host.
+    pub(super) host: Option<String>,
+    pub(super) path: PathMatch,
+}
+
+impl RuleMatch {
+    pub(super) fn everything() -> Self {
+        Self { host: None, path: PathMatch::everything() }
+    }
+
+    /// Returns whether it applies to all requests for a host.
+    pub(super) fn covers_host(&self, host: Option<&str>) -> bool {
+        let Some(own) = self.host.as_deref() else { return true };
+        let Some(host) = host else { return false };
+        let parent = host.split_once('.').map(|(_, parent)| parent);
+        own == host || (parent.is_some() && own.strip_prefix("*.") == parent)
+    }
+}
+
+/// Returns the alternatives of a rule, or the reason why routes cannot express it. Without a
+/// `syntax`, it accepts both.
+pub(super) fn parse(rule: &str, syntax: Option<RuleSyntax>) -> Result<Vec<RuleMatch>, Refusal> {
+    expression::parse(rule)
+        .and_then(|expression| list_alternatives(&expression, syntax))
+        .map_err(|reason| format!("its rule {reason}"))
+}
+
+fn list_alternatives(
+    expression: &Expression,
+    syntax: Option<RuleSyntax>,
+) -> Result<Vec<RuleMatch>, Refusal> {
+    match expression {
+        Expression::Not(_) => Err("has a `!`, which routes cannot express".to_owned()),
+        Expression::Call(call) => {
+            check_count(call.arguments.len())?;
+            if call.arguments.len() > 1 && syntax == Some(RuleSyntax::V3) {
+                let name = cut(&call.name);
+                return Err(format!("gives `{name}` several values, which Traefik 3 refuses"));
             }
+            call.arguments.iter().map(|argument| read_matcher(call, argument)).collect()
+        }
+        Expression::Any(terms) => {
+            let mut alternatives = Vec::new();
+            for term in terms {
+                alternatives.extend(list_alternatives(term, syntax)?);
+                check_count(alternatives.len())?;
+            }
+            Ok(alternatives)
+        }
+        Expression::All(terms) => {
+            let mut alternatives = vec![RuleMatch::everything()];
+            for term in terms {
+                alternatives = multiply(&alternatives, &list_alternatives(term, syntax)?)?;
+            }
+            Ok(alternatives)
         }
     }
 }
 
-/// Returns the alternatives of a rule, or the reason why routes cannot express it.
-pub(super) fn parse(rule: &str) -> Alternatives {
-    let mut parser = RuleParser { rest: rule };
-    let matches = parser.read_any(0)?;
-    if !parser.rest.trim().is_empty() {
-        return Err(parser.describe_rest());
+fn check_count(alternatives: usize) -> Result<(), Refusal> {
+    if alternatives > MAX_ALTERNATIVES {
+        return Err(format!("has more than {MAX_ALTERNATIVES} alternatives"));
     }
-    Ok(matches)
+    Ok(())
 }
 
-/// Reads a rule by recursive descent. `&&` binds more tightly than `||`.
-struct RuleParser<'a> {
-    rest: &'a str,
+fn read_matcher(call: &FunctionCall, argument: &str) -> Result<RuleMatch, Refusal> {
+    let name = cut(&call.name);
+    if argument.len() > MAX_ARGUMENT_BYTES {
+        return Err(format!("has a `{name}` of more than {MAX_ARGUMENT_BYTES} bytes"));
+    }
+    // An unset variable must not make a route for every domain.
+    if argument.trim_matches('.').is_empty() {
+        return Err(format!("has an empty `{name}`, perhaps because a variable is not set"));
+    }
+
+    let everything = RuleMatch::everything();
+    let is_host = call.is("Host") || call.is("HostHeader") || call.is("HostSNI");
+    let host = argument.strip_suffix('.').unwrap_or(argument).to_ascii_lowercase();
+    if is_host && host != "*" {
+        return Ok(RuleMatch { host: Some(host), ..everything });
+    }
+    if call.is("HostRegexp") && matches_every_host(argument) {
+        return Ok(everything);
+    }
+
+    // The ingress would decode a `%`, and Traefik does not.
+    let is_path = argument.starts_with('/') && !argument.contains('%');
+    if is_path && (call.is("Path") || call.is("PathPrefix")) {
+        let path = PathMatch { text: argument.to_owned(), is_exact: call.is("Path") };
+        return Ok(RuleMatch { path, ..everything });
+    }
+    Err(format!("is not supported at `{name}({})`", cut(argument)))
 }
 
-impl RuleParser<'_> {
-    /// Consumes a token if it is next, and returns whether it was.
-    fn take(&mut self, token: &str) -> bool {
-        let Some(rest) = self.rest.trim_start().strip_prefix(token) else { return false };
-        self.rest = rest;
-        true
-    }
+fn matches_every_host(pattern: &str) -> bool {
+    let group = pattern.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
+    let pattern = group.and_then(|group| group.split_once(':')).map_or(pattern, |(_, own)| own);
+    EVERY_HOST.contains(&pattern.trim_start_matches('^').trim_end_matches('$'))
+}
 
-    fn describe_rest(&self) -> String {
-        format!("its rule is not supported at `{}`", crate::report::cut(self.rest.trim()))
-    }
+/// Returns the alternatives of `left && right`.
+fn multiply(left: &[RuleMatch], right: &[RuleMatch]) -> Result<Vec<RuleMatch>, Refusal> {
+    check_count(left.len() * right.len())?;
 
-    /// Reads terms that are joined by `||`.
-    fn read_any(&mut self, depth: usize) -> Alternatives {
-        let mut matches = self.read_all(depth)?;
-        while matches.len() < MAX_ALTERNATIVES && self.take("||") {
-            matches.extend(self.read_all(depth)?);
-        }
-        Ok(matches)
-    }
-
-    /// Reads terms that are joined by `&&`, and multiplies their alternatives out.
-    fn read_all(&mut self, depth: usize) -> Alternatives {
-        let mut matches = self.read_one(depth)?;
-        while self.take("&&") {
-            let right = self.read_one(depth)?;
-            if matches.len() * right.len() > MAX_ALTERNATIVES {
-                return Err(format!("its rule has more than {MAX_ALTERNATIVES} alternatives"));
+    let every_path = PathMatch::everything();
+    let mut product = Vec::new();
+    for a in left {
+        for b in right {
+            let has_two_hosts = a.host.is_some() && b.host.is_some();
+            let has_two_paths = a.path != every_path && b.path != every_path;
+            if has_two_hosts || has_two_paths {
+                return Err("requires two hosts or two paths at the same time".to_owned());
             }
 
-            let mut combined = Vec::new();
-            for left in &matches {
-                for right in &right {
-                    combined.push(combine(left.clone(), right.clone())?);
-                }
-            }
-            matches = combined;
+            let host = a.host.clone().or_else(|| b.host.clone());
+            let path = if a.path == every_path { b.path.clone() } else { a.path.clone() };
+            product.push(RuleMatch { host, path });
         }
-        Ok(matches)
     }
-
-    /// Reads a matcher, or a rule in parentheses.
-    fn read_one(&mut self, depth: usize) -> Alternatives {
-        let matches = if depth < MAX_DEPTH && self.take("(") {
-            self.read_any(depth + 1)?
-        } else {
-            self.read_matcher().ok_or_else(|| self.describe_rest())?
-        };
-
-        if !self.take(")") {
-            return Err(self.describe_rest());
-        }
-        Ok(matches)
-    }
-
-    /// Reads a matcher up to its closing parenthesis.
-    fn read_matcher(&mut self) -> Option<Vec<RuleMatch>> {
-        let (name, rest) = self.rest.split_once('(')?;
-        let kind = MatcherKind::from_name(name)?;
-        self.rest = rest;
-
-        let mut matches = vec![kind.to_match(self.read_argument()?)];
-        while matches.len() < MAX_ALTERNATIVES && self.take(",") {
-            matches.push(kind.to_match(self.read_argument()?));
-        }
-        Some(matches)
-    }
-
-    /// Reads a string in backticks or double quotes.
-    fn read_argument(&mut self) -> Option<&str> {
-        let quote = ["`", "\""].into_iter().find(|quote| self.take(quote))?;
-        let (value, rest) = self.rest.split_once(quote)?;
-
-        // An unset variable must not make a route for every domain.
-        if matches!(value.trim_end_matches('.'), "" | "*") {
-            return None;
-        }
-        self.rest = rest;
-        Some(value)
-    }
-}
-
-fn combine(a: RuleMatch, b: RuleMatch) -> Result<RuleMatch, String> {
-    if (a.host.is_some() && b.host.is_some()) || (a.path.is_some() && b.path.is_some()) {
-        return Err("its rule requires two hosts or two paths at the same time".to_owned());
-    }
-    Ok(RuleMatch {
-        host: a.host.or(b.host),
-        path: a.path.or(b.path),
-        is_exact: a.is_exact || b.is_exact,
-    })
+    Ok(product)
 }

@@ -121,7 +121,7 @@ impl<'a> RequestedManifest<'a> {
     ) -> Result<Self, ApiError> {
         let members = state.nodes().map(|n| n.name.clone()).collect();
         let unknown = manifest::unknown_hosts(jaco, &members);
-        let (proposed, storage) = match typed::read_storage(jaco, compose) {
+        let (proposed, storage) = match typed::read_storage(jaco, compose, None) {
             Ok(read) => read,
             Err(problems) => {
                 return Err(combine_errors(problems.into_iter().chain(unknown).collect()));
@@ -227,7 +227,7 @@ impl<'a> RequestedManifest<'a> {
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
         let CheckedManifest { mut document, mut warnings, .. } = if has_mounts {
-            typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings)
+            typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings, None)
                 .map_err(combine_errors)?
         } else {
             self.proposed.clone()
