@@ -13,8 +13,8 @@ use super::{
     upstream::endpoint::{EndpointRegistry, UpstreamReplicas},
 };
 use crate::route::{
-    IngressConfig, IngressRouteOptions, LeftOut, Route, RoutePolicies, RoutePolicy, Sticky, Table,
-    normal,
+    IngressConfig, IngressRouteOptions, LeftOut, PrefixEnd, Route, RoutePolicies, RoutePolicy,
+    Sticky, Table, find_cut_rest, normal,
 };
 
 /// A route with its state on this node. The fields that every request reads come first, so that they share a cache
@@ -40,6 +40,7 @@ pub(crate) struct LiveRoute {
 /// The policy of a route with its state on this node.
 #[derive(Debug)]
 pub(super) struct LivePolicy {
+    /// The rules, whose literal path is normalized.
     pub(super) rules: RoutePolicy,
     /// The headers that authentication sets on any route to the same service; absent if none of them has it.
     pub(super) identity_headers: Option<Vec<HeaderName>>,
@@ -51,10 +52,11 @@ pub(super) struct LivePolicy {
 impl LivePolicy {
     fn new(
         route: &Route,
-        rules: RoutePolicy,
+        mut rules: RoutePolicy,
         identity_headers: Option<Vec<HeaderName>>,
         endpoints: &EndpointRegistry,
     ) -> Self {
+        rules.literal_path = rules.literal_path.map(|path| normal(&path).into_owned());
         let auth = rules.auth.as_ref().map(|auth| {
             let OptionsCache { options, access } = OptionsCache::default();
             let replica = auth.upstreams.first().map(|upstream| &upstream.replica);
@@ -79,6 +81,39 @@ impl LivePolicy {
 }
 
 impl LiveRoute {
+    /// Returns whether it matches a normalized path that begins with its prefix.
+    fn matches(&self, path: &str, end: PrefixEnd) -> bool {
+        let is_exact = self.policy.as_ref().is_some_and(|policy| policy.rules.exact_path);
+        match self.literal_path() {
+            Some(literal) if is_exact => path == literal,
+            Some(literal) => path.starts_with(literal),
+            None if is_exact => path.trim_end_matches('/') == &*self.prefix,
+            None => end == PrefixEnd::SegmentBorder,
+        }
+    }
+
+    pub(super) fn literal_path(&self) -> Option<&str> {
+        self.policy.as_ref()?.rules.literal_path.as_deref()
+    }
+
+    pub(super) fn has_upstream_tls(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.rules.upstream_tls)
+    }
+
+    pub(super) fn forwards_password(&self) -> bool {
+        self.policy.as_ref().is_some_and(|policy| policy.rules.forward_password)
+    }
+
+    /// Returns the `Path` of a cookie that browsers send with every request for this route.
+    pub(super) fn cookie_path(&self) -> &str {
+        // Browsers match whole segments, so a cookie for `/admin` would miss `/admin.php`.
+        let path = match self.literal_path() {
+            Some(literal) => literal.rsplit_once('/').map_or("", |(parent, _)| parent),
+            None => &self.prefix,
+        };
+        if path.is_empty() { "/" } else { path }
+    }
+
     /// Returns whether its service terminates TLS.
     pub(super) fn passes_tls(&self) -> bool {
         self.policy.as_ref().is_some_and(|policy| policy.tls_replicas.is_some())
@@ -121,13 +156,27 @@ impl LiveConfig {
 
     /// Returns the route for a host and a normalized path.
     pub(super) fn find_route(&self, host: &str, path: &str) -> Option<&Arc<LiveRoute>> {
-        let mut route = self.table.find(host, path)?;
-        while route.policy.as_ref().is_some_and(|policy| policy.rules.exact_path)
-            && path.trim_end_matches('/') != &*route.prefix
-        {
-            route = self.table.find(host, &route.prefix[..=route.prefix.rfind('/')?])?;
+        self.table.find_accepted(host, path, |route, end| route.matches(path, end))
+    }
+
+    /// Returns whether stripping a literal path would lead around another route to the same service,
+    /// and so around its guards: `/appadmin` would reach the service as `/app/admin` does.
+    pub(super) fn bypasses_other_route(
+        &self,
+        route: &Arc<LiveRoute>,
+        host: &str,
+        path: &str,
+    ) -> bool {
+        if route.literal_path().is_none() || !route.options.strip_path {
+            return false;
         }
-        Some(route)
+        let Some(rest) = find_cut_rest(path, &route.prefix) else { return false };
+
+        self.find_route(host, &format!("{}/{rest}", route.prefix)).is_some_and(|other| {
+            !Arc::ptr_eq(other, route)
+                && other.deployment == route.deployment
+                && other.service == route.service
+        })
     }
 
     pub(super) fn from_config(
@@ -191,7 +240,8 @@ impl LiveConfig {
         let routes: Vec<_> =
             config.routes.iter().map(|r| (RouteKey::from_route(r), build_route(r))).collect();
         let entries = routes.iter().map(|(key, live)| (&*key.domain, &*key.path, Arc::clone(live)));
-        let (table, left_out) = Table::compile(entries);
+        let (table, left_out) =
+            Table::compile_with_literals(entries, |route| route.literal_path().is_some());
         let passes_tls = policies.values().any(|policy| policy.passthrough.is_some());
         let config = Arc::new(config);
         (Self { config, policies, passes_tls, table, routes, access: limited }, left_out)

@@ -39,18 +39,26 @@ impl<T> Table<T> {
     pub fn compile<'a>(
         routes: impl IntoIterator<Item = (&'a str, &'a str, T)>,
     ) -> (Self, Vec<LeftOut>) {
+        Self::compile_with_literals(routes, |_| false)
+    }
+
+    /// Works like [`compile`](Self::compile). The path of a literal route may end within a segment.
+    pub(crate) fn compile_with_literals<'a>(
+        routes: impl IntoIterator<Item = (&'a str, &'a str, T)>,
+        is_literal: impl Fn(&T) -> bool,
+    ) -> (Self, Vec<LeftOut>) {
         let mut table =
             Self { exact: HostMap::default(), wildcard: HostMap::default(), any: None, routes: 0 };
         let mut left_out = Vec::new();
         for (domain, path, target) in routes {
-            if let Err(reason) = table.add(domain, path, target) {
+            if let Err(reason) = table.add(domain, path, is_literal(&target), target) {
                 left_out.push(LeftOut { domain: domain.into(), path: path.into(), reason });
             }
         }
         (table, left_out)
     }
 
-    fn add(&mut self, domain: &str, path: &str, target: T) -> Result<(), Reason> {
+    fn add(&mut self, domain: &str, path: &str, is_literal: bool, target: T) -> Result<(), Reason> {
         let pattern = HostPattern::parse(domain)?;
         let prefix = normalize_prefix(path).ok_or(Reason::Path)?;
         let paths = match pattern {
@@ -58,7 +66,7 @@ impl<T> Table<T> {
             HostPattern::Exact(name) => self.exact.get_or_insert_default(&name),
             HostPattern::Wildcard(parent) => self.wildcard.get_or_insert_default(&parent),
         };
-        if !paths.add(prefix, target) {
+        if !paths.add(prefix, is_literal, target) {
             return Err(Reason::Taken);
         }
         self.routes += 1;

@@ -22,9 +22,10 @@ pub use host::{InvalidHost, host_of};
 pub use options::{
     Credential, HeaderEdits, IngressRouteOptions, RateLimit, Redirect, Sticky, UpstreamProtocol,
 };
-pub(crate) use path::strip_prefix;
+pub(crate) use path::{find_cut_rest, strip_literal, strip_prefix};
 pub use path::{normal, without_prefix};
 pub use policy::{AuthEndpoint, PassthroughTarget, RoutePolicies, RoutePolicy};
+pub(crate) use table::PrefixEnd;
 pub use table::Table;
 
 /// The complete HTTP configuration of one node. A new value replaces the previous one as a whole.

@@ -121,6 +121,25 @@ pub(crate) fn strip_prefix<'a>(path: &'a str, prefix: &str) -> Cow<'a, str> {
     }
 }
 
+/// Works like [`strip_prefix`] for a prefix that may end within a segment: `/appx` without `/app` is
+/// `/x`. Returns `None` if that would create a `.` or `..`, as in `/app../secret`.
+pub(crate) fn strip_literal<'a>(path: &'a str, prefix: &str) -> Option<Cow<'a, str>> {
+    let normalized = normal(path);
+    let Some(rest) = find_cut_rest(&normalized, prefix) else {
+        return Some(strip_prefix(path, prefix));
+    };
+    // Some servers also read `..;` and `..%2F` as the parent directory.
+    if rest.starts_with("..") || rest.split(['/', ';', '%']).next() == Some(".") {
+        return None;
+    }
+    Some(Cow::Owned(format!("/{rest}")))
+}
+
+/// Returns the rest of a normalized path if the prefix ends within one of its segments.
+pub(crate) fn find_cut_rest<'a>(path: &'a str, prefix: &str) -> Option<&'a str> {
+    path.strip_prefix(prefix).filter(|rest| !rest.is_empty() && !rest.starts_with('/'))
+}
+
 fn is_dot_segment(segment: &str) -> bool {
     segment.starts_with(['.', '%']) && matches!(&*normalize_escapes(segment.as_bytes()), "." | "..")
 }

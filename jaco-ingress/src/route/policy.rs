@@ -1,10 +1,11 @@
-//! Defines what a route does beyond its options: forward authentication, TLS passthrough, maintenance and error pages.
+//! Defines what a route does beyond its options: forward authentication, CORS, TLS passthrough, maintenance and error pages.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::{HeaderName, StatusCode};
 use ipnet::IpNet;
+use jaco_model::model::CorsPolicy;
 
 use super::{Credential, Upstream};
 use crate::proxy::ProxyHeader;
@@ -18,6 +19,18 @@ pub type RoutePolicies = BTreeMap<(String, String), RoutePolicy>;
 pub struct RoutePolicy {
     /// Matches only the path itself. The paths below it go to the route with the next shorter prefix.
     pub exact_path: bool,
+    /// Compares paths with this text character by character, instead of by whole segments. It must
+    /// be the route's path, with or without a final slash.
+    pub literal_path: Option<String>,
+    /// Connects to the replicas with TLS and HTTP/1.1, without verifying their certificates.
+    pub upstream_tls: bool,
+    /// Responds to CORS preflight requests, and adds the CORS headers to other responses.
+    pub cors: Option<CorsPolicy>,
+    /// Forwards the `Authorization` header although the route has `basic_auth`.
+    pub forward_password: bool,
+    /// The URL or path to which a client is redirected if the service of `auth` responds with 401.
+    /// `{url}` stands for the encoded URL of the request.
+    pub login_url: Option<String>,
     /// More users for `basic_auth`, whose passwords are hashes of `htpasswd`.
     pub hashed_users: Vec<Credential>,
     /// Lets CORS preflight requests pass without authentication.

@@ -80,7 +80,7 @@ impl AccessControl {
         Ok(())
     }
 
-    /// Returns true if the route requires a password. The `Authorization` header is then not forwarded to the service.
+    /// Returns true if the route requires a password.
     pub(crate) fn requires_password(&self) -> bool {
         self.digests.is_some()
     }

@@ -8,15 +8,19 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, header, request::Parts};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header, request::Parts,
+};
 use http_body::Body as _;
+use jaco_model::model::LOGIN_URL_PLACEHOLDER;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
     RequestContext,
     body::RequestBody,
     forwarded::{self, ForwardingContext},
     headers,
-    response::{ProxyRefusal, RequestRecord, ResponseBody},
+    response::{ProxyRefusal, RequestRecord, ResponseBody, redirect},
 };
 use crate::{
     proxy::{
@@ -29,6 +33,9 @@ use crate::{
 const AUTH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of frames of an unwanted body that are read in order to reuse its connection.
 const MAX_DRAINED_FRAMES: usize = 4;
+
+/// The characters that are escaped in a URL within another URL.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Authentication services and their applications trust the headers that begin like this.
 const TRUSTED_PREFIXES: [&str; 9] = [
@@ -148,6 +155,36 @@ impl RequestContext<'_> {
             Err(refusal) => refusal.status(),
         };
         result.map_err(|_| ProxyRefusal::NoAuth)
+    }
+
+    /// Turns the authentication service's `refusal` of a request into a redirect to the login page.
+    pub(super) fn redirect_to_login(
+        &self,
+        login_url: &str,
+        asked: &RequestRecord,
+        refusal: Response<ResponseBody>,
+    ) -> Response<ResponseBody> {
+        let scheme = if self.client.secure { "https" } else { "http" };
+        let origin =
+            format!("{scheme}://{}", String::from_utf8_lossy(asked.authority.raw.as_bytes()));
+        let uri = &asked.request.uri;
+
+        // A login page that is itself behind the authentication would redirect for ever.
+        let page = login_url.split(['?', '#']).next().unwrap_or(login_url);
+        if page.strip_prefix(&origin).unwrap_or(page) == uri.path() {
+            return refusal;
+        }
+
+        let url = format!("{origin}{}", uri.path_and_query().map_or("/", |target| target.as_str()));
+        let encoded = utf8_percent_encode(&url, RESERVED).to_string();
+        let location = login_url.replace(LOGIN_URL_PLACEHOLDER, &encoded);
+        let mut response = redirect(StatusCode::FOUND, &location);
+
+        // The service may have deleted an expired session.
+        for cookie in into_headers(refusal).get_all(header::SET_COOKIE) {
+            response.headers_mut().append(header::SET_COOKIE, cookie.clone());
+        }
+        response
     }
 }
 

@@ -13,6 +13,7 @@ use super::{
     body::RequestBody,
     forwarded::ClientInfo,
     response::{ProxyRefusal, RequestRecord},
+    upstream_protocol,
 };
 use crate::proxy::{
     Ingress,
@@ -100,7 +101,7 @@ impl RequestContext<'_> {
             repeatable: true,
             progress: None,
             upgrade: None,
-            protocol: options.protocol,
+            protocol: upstream_protocol(route, None),
             response_timeout: options.timeout.map_or(CHECK_TIMEOUT, |own| own.min(CHECK_TIMEOUT)),
             timers: self.peer.timers.clone(),
         };

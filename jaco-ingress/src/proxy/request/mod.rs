@@ -7,6 +7,7 @@ pub(super) mod authority;
 pub(super) mod body;
 pub(super) mod check;
 pub(super) mod compress;
+mod cors;
 pub(super) mod forwarded;
 pub(super) mod hashes;
 pub(super) mod headers;
@@ -44,9 +45,10 @@ use super::{
     live::LiveRoute,
     upstream::{self, Outbound},
 };
-use crate::route::{IngressRouteOptions, UpstreamProtocol, normal, strip_prefix};
+use crate::route::{UpstreamProtocol, normal, strip_literal, strip_prefix};
 
 const CHALLENGE_PREFIX: &str = "/.well-known/acme-challenge/";
+const AMBIGUOUS_PATH: ProxyRefusal = ProxyRefusal::BadRequest("ambiguous path");
 /// A gRPC stream sends its head with its first message, and its client sets the deadline. This time stands for no limit.
 const GRPC_RESPONSE_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -146,6 +148,9 @@ fn match_request(
         _ => {}
     }
     let route = route.ok_or(ProxyRefusal::NoRoute)?;
+    if live.bypasses_other_route(route, &authority.host, &path) {
+        return Err(AMBIGUOUS_PATH);
+    }
     Ok(MatchedRequest::Route(Arc::clone(route), authority))
 }
 
@@ -221,7 +226,7 @@ impl RequestContext<'_> {
         let gzip = options.compress && compress::accepts_gzip(&head.headers);
         let target = self.rewrite(route, record, upgrade.as_deref())?;
         let limits = &self.server.shared.limits;
-        let protocol = upstream_protocol(options, upgrade.as_deref());
+        let protocol = upstream_protocol(route, upgrade.as_deref());
         // In a gRPC call both sides may be silent before the first response.
         let is_grpc =
             protocol == UpstreamProtocol::H2c && headers::is_grpc(&record.request.headers);
@@ -273,8 +278,8 @@ impl RequestContext<'_> {
         let options = &*route.options;
         let RequestRecord { request, authority, forwarding_headers, .. } = record;
         let strips = options.strip_path && !route.prefix.is_empty();
-        let http2 = upstream_protocol(options, upgrade) == UpstreamProtocol::H2c;
-        let strip = strips.then_some(&*route.prefix);
+        let http2 = upstream_protocol(route, upgrade) == UpstreamProtocol::H2c;
+        let strip = strips.then_some(route);
         let target = rewrite_target(&request.uri, authority, strip, http2)?;
         request.extensions.clear();
         let map = &mut request.headers;
@@ -286,11 +291,11 @@ impl RequestContext<'_> {
                 trusted: self.peer.trusted,
                 client: self.client,
                 authority: &authority.raw,
-                prefix: strip,
+                prefix: strip.map(|route| &*route.prefix),
                 random: rand::random(),
             },
         );
-        if route.access.requires_password() {
+        if route.access.requires_password() && !route.forwards_password() {
             map.remove(header::AUTHORIZATION);
         }
         if !http2 {
@@ -315,13 +320,11 @@ impl RequestContext<'_> {
 }
 
 /// Returns the protocol that is used with the replica.
-fn upstream_protocol(
-    options: &IngressRouteOptions,
-    upgrade: Option<&ProtocolUpgrade>,
-) -> UpstreamProtocol {
-    match upgrade {
-        Some(_) => UpstreamProtocol::Http1,
-        None => options.protocol,
+fn upstream_protocol(route: &LiveRoute, upgrade: Option<&ProtocolUpgrade>) -> UpstreamProtocol {
+    if upgrade.is_some() || route.has_upstream_tls() {
+        UpstreamProtocol::Http1
+    } else {
+        route.options.protocol
     }
 }
 
@@ -340,11 +343,11 @@ fn redirect_to_https(authority: &RequestAuthority, port: u16, uri: &Uri) -> Resp
 fn rewrite_target(
     uri: &Uri,
     authority: &RequestAuthority,
-    strip: Option<&str>,
+    strip: Option<&LiveRoute>,
     http2: bool,
 ) -> Result<Option<Uri>, ProxyRefusal> {
     let path = match (uri.path_and_query(), strip) {
-        (Some(path), Some(prefix)) => strip_route_prefix(path, prefix)?,
+        (Some(path), Some(route)) => strip_route_prefix(path, route)?,
         _ if !http2 => return Ok(None),
         (Some(path), None) => path.clone(),
         (None, _) => PathAndQuery::from_static("/"),
@@ -393,8 +396,15 @@ fn finish_response(
     response
 }
 
-fn strip_route_prefix(path: &PathAndQuery, prefix: &str) -> Result<PathAndQuery, ProxyRefusal> {
-    let rest = strip_prefix(path.path(), prefix);
+fn strip_route_prefix(
+    path: &PathAndQuery,
+    route: &LiveRoute,
+) -> Result<PathAndQuery, ProxyRefusal> {
+    let rest = if route.literal_path().is_some() {
+        strip_literal(path.path(), &route.prefix).ok_or(AMBIGUOUS_PATH)?
+    } else {
+        strip_prefix(path.path(), &route.prefix)
+    };
     let text = match path.query() {
         Some(query) => format!("{rest}?{query}"),
         None => rest.into_owned(),

@@ -1,13 +1,13 @@
-//! Applies the policy of a route to a request: maintenance, hashed passwords, forward
+//! Applies the policy of a route to a request: maintenance, hashed passwords, CORS, forward
 //! authentication and error pages.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method, Response, header};
+use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use http_body::Body as _;
 use hyper::body::Incoming;
 
 use super::{
-    RequestContext, auth,
+    RequestContext, auth, cors,
     response::{ProxyRefusal, RequestRecord, ResponseBody},
 };
 use crate::{
@@ -44,10 +44,21 @@ impl RequestContext<'_> {
         body: Incoming,
         record: &mut RequestRecord,
     ) -> Response<ResponseBody> {
-        match self.enforce(route, policy, body, record).await {
+        // The request's headers are gone when the response arrives.
+        let rules = policy.rules.cors.as_ref();
+        let origin =
+            rules.and_then(|rules| cors::find_allowed_origin(rules, &record.request.headers));
+
+        let mut response = match self.enforce(route, policy, body, record).await {
             Ok(response) => response,
             Err(refusal) => render_refusal(refusal, &policy.rules),
+        };
+
+        // Refusals get the headers too, so that a script can tell a 401 from a network error.
+        if let Some(rules) = rules {
+            cors::add_headers(rules, origin, response.headers_mut());
         }
+        response
     }
 
     async fn enforce(
@@ -60,15 +71,23 @@ impl RequestContext<'_> {
         let rules = &policy.rules;
         let request = &record.request;
 
-        // Browsers send no credentials with a preflight request.
-        let is_preflight = rules.allow_preflight
-            && request.method == Method::OPTIONS
-            && body.is_end_stream()
-            && request.headers.contains_key(header::ORIGIN)
-            && request.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+        let access = route.access.check(self.client.address, &request.headers);
 
-        match route.access.check(self.client.address, &request.headers) {
-            Err(ProxyRefusal::Unauthorized) if is_preflight => {}
+        // Browsers send no credentials with a preflight request.
+        if let Some(cors) = &rules.cors
+            && cors::is_preflight(request)
+            && matches!(access, Ok(()) | Err(ProxyRefusal::Unauthorized))
+        {
+            return Ok(cors::respond_to_preflight(cors, &request.headers));
+        }
+        let is_preflight =
+            rules.allow_preflight && cors::is_preflight(request) && body.is_end_stream();
+
+        match access {
+            // The service must not take an unchecked password for a checked one.
+            Err(ProxyRefusal::Unauthorized) if is_preflight => {
+                record.request.headers.remove(header::AUTHORIZATION);
+            }
             // The route's own check knows only the users with plain passwords.
             Err(ProxyRefusal::Unauthorized) => {
                 self.server.shared.hashes.check(&rules.hashed_users, &request.headers).await?
@@ -84,9 +103,14 @@ impl RequestContext<'_> {
         if let Some(endpoint) = &rules.auth
             && let Some(auth_route) = &policy.auth
             && !is_preflight
-            && !auth::is_exempt(endpoint, request.uri.path())
+            && !auth::is_exempt(endpoint, record.request.uri.path())
         {
             let response = self.ask_auth(endpoint, auth_route, record).await?;
+            if response.status() == StatusCode::UNAUTHORIZED
+                && let Some(login_url) = &rules.login_url
+            {
+                return Ok(self.redirect_to_login(login_url, record, response));
+            }
             if !response.status().is_success() {
                 // The client gets the service's refusal, which may lead it to a login page.
                 return Ok(response);

@@ -341,6 +341,8 @@ pub(crate) enum ProxyRefusal {
     TooSlow,
     NoReplica,
     Unreachable,
+    /// The TLS handshake with the replica failed.
+    NoTls,
     Broken,
     TimedOut,
     /// The service that authenticates the request gave no answer.
@@ -370,7 +372,7 @@ impl ProxyRefusal {
             Self::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Self::TooSlow => StatusCode::REQUEST_TIMEOUT,
             Self::NoReplica | Self::NoAuth | Self::Maintenance => StatusCode::SERVICE_UNAVAILABLE,
-            Self::Unreachable | Self::Broken => StatusCode::BAD_GATEWAY,
+            Self::Unreachable | Self::NoTls | Self::Broken => StatusCode::BAD_GATEWAY,
             Self::TimedOut => StatusCode::GATEWAY_TIMEOUT,
         }
     }
@@ -390,6 +392,7 @@ impl ProxyRefusal {
             Self::NoAuth => "the authentication service is unavailable",
             Self::Maintenance => "down for maintenance",
             Self::Unreachable => "cannot connect to the replica",
+            Self::NoTls => "the TLS handshake with the replica failed",
             Self::Broken => "invalid or incomplete response from the replica",
             Self::TimedOut => "the replica did not respond in time",
         }

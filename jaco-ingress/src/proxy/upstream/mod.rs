@@ -8,6 +8,7 @@ pub(super) mod endpoint;
 pub(super) mod http1;
 pub(super) mod http2;
 pub(super) mod pool;
+mod tls;
 
 use std::{
     future::Future,
@@ -24,7 +25,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::{
     endpoint::{InFlight, UpstreamReplica},
     http2::{Http2Body, Http2Connection},
-    pool::{ConnectionRequirements, UpstreamConnection},
+    pool::{ConnectError, ConnectionRequirements, UpstreamConnection},
 };
 use super::{
     deadline_timer::TimerPool,
@@ -174,6 +175,7 @@ async fn send_to_replica(
     for stale in 0..=MAX_STALE_RETRIES {
         let requirements = ConnectionRequirements {
             protocol: outbound.protocol,
+            tls: route.has_upstream_tls(),
             // An upgrade cannot be retried, so it gets a new connection.
             fresh: stale > 0 || outbound.upgrade.is_some(),
             verify_open: !outbound.repeatable,
@@ -189,7 +191,11 @@ async fn send_to_replica(
                     reason,
                     "cannot connect to the replica"
                 );
-                return Err(FailedAttempt { retryable: true, refusal: ProxyRefusal::Unreachable });
+                let refusal = match error {
+                    ConnectError::Tls(_) => ProxyRefusal::NoTls,
+                    _ => ProxyRefusal::Unreachable,
+                };
+                return Err(FailedAttempt { retryable: true, refusal });
             }
         };
         let mut failed = match send(server, connection, outbound, record).await {
@@ -333,7 +339,7 @@ fn set_sticky_cookie(
     tag: &str,
     route: &LiveRoute,
 ) {
-    let path = if route.prefix.is_empty() { "/" } else { &*route.prefix };
+    let path = route.cookie_path();
     let secure = if route.has_certificate { "; Secure" } else { "" };
     let cookie = format!("{name}={tag}; Path={path}; HttpOnly; SameSite=Lax{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {

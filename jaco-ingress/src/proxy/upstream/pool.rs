@@ -17,6 +17,7 @@ use super::{
     endpoint::UpstreamEndpoint,
     http1,
     http2::{Http2Connection, Http2Connections},
+    tls,
 };
 use crate::route::UpstreamProtocol;
 
@@ -52,6 +53,8 @@ impl fmt::Debug for UpstreamConnection {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ConnectionRequirements {
     pub(crate) protocol: UpstreamProtocol,
+    /// True if the connection must have TLS, and false if it must not. Only HTTP/1.1 can have it.
+    pub(crate) tls: bool,
     /// True if the connection must be new.
     pub(crate) fresh: bool,
     /// True if the request cannot be retried. The kernel is then asked if the upstream has closed the connection.
@@ -67,6 +70,8 @@ pub(crate) enum ConnectError {
     TimedOut,
     #[error("the upstream does not speak the protocol of the route")]
     Handshake(#[source] hyper::Error),
+    #[error("the TLS handshake with the upstream failed")]
+    Tls(#[source] io::Error),
 }
 
 #[derive(Default)]
@@ -98,9 +103,11 @@ fn is_kept(connection: &http1::Http1Connection, since: Instant) -> bool {
 }
 
 impl ConnectionPool {
-    fn take_idle(&self, verify_open: bool) -> Option<Box<http1::Http1Connection>> {
+    fn take_idle(&self, tls: bool, verify_open: bool) -> Option<Box<http1::Http1Connection>> {
         let mut idle = self.idle.lock_anyway();
-        while let Some((connection, since)) = idle.connections.pop() {
+        // Two routes may disagree about the protocol of a port, for example while one is corrected.
+        while let Some(at) = idle.connections.iter().rposition(|(own, _)| own.has_tls() == tls) {
+            let (connection, since) = idle.connections.remove(at);
             let usable = is_kept(&connection, since) && connection.is_open();
             if usable && (!verify_open || connection.is_open_now()) {
                 return Some(connection);
@@ -164,13 +171,14 @@ impl UpstreamEndpoint {
         match requirements.protocol {
             UpstreamProtocol::Http1 => {
                 if !requirements.fresh
-                    && let Some(connection) = self.pool.take_idle(requirements.verify_open)
+                    && let Some(connection) =
+                        self.pool.take_idle(requirements.tls, requirements.verify_open)
                 {
                     return Ok((UpstreamConnection::Http1(connection), true));
                 }
                 // Boxed, like below: otherwise every request would reserve memory that few requests need.
-                let stream = Box::pin(self.dial(timeout)).await?;
-                Ok((UpstreamConnection::Http1(http1::Http1Connection::new(stream)), false))
+                let connection = Box::pin(self.open_http1(requirements.tls, timeout)).await?;
+                Ok((UpstreamConnection::Http1(connection), false))
             }
             UpstreamProtocol::H2c => {
                 // A closed connection is never returned, so `fresh` does not matter here.
@@ -188,6 +196,19 @@ impl UpstreamEndpoint {
                 Ok((UpstreamConnection::Http2(connection), false))
             }
         }
+    }
+
+    async fn open_http1(
+        &self,
+        tls: bool,
+        timeout: Duration,
+    ) -> Result<Box<http1::Http1Connection>, ConnectError> {
+        let stream = self.dial(timeout).await?;
+        if !tls {
+            return Ok(http1::Http1Connection::new(stream));
+        }
+        let stream = Box::pin(tls::handshake(stream)).await.map_err(ConnectError::Tls)?;
+        Ok(http1::Http1Connection::from_tls(stream))
     }
 
     /// Opens a TCP connection and records its success or failure.
@@ -234,7 +255,8 @@ mod tests {
         let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let protocol = UpstreamProtocol::Http1;
-        let fresh = ConnectionRequirements { protocol, fresh: true, verify_open: false };
+        let fresh =
+            ConnectionRequirements { protocol, tls: false, fresh: true, verify_open: false };
         let mut held = Vec::new();
         for _ in 0..2 {
             let (connection, reused) = endpoint.acquire(fresh, TIMEOUT).await.expect("accepted");
@@ -257,7 +279,7 @@ mod tests {
             };
             tokio::time::timeout(TIMEOUT, gone).await.expect("it is removed");
         }
-        assert!(endpoint.pool.take_idle(false).is_none());
+        assert!(endpoint.pool.take_idle(false, false).is_none());
     }
 
     #[tokio::test]
@@ -278,10 +300,10 @@ mod tests {
             let idle = Duration::from_secs(seconds);
             endpoint.release_connection(connection);
             tokio::time::advance(idle - Duration::from_millis(10)).await;
-            let connection = endpoint.pool.take_idle(true).expect("it is kept");
+            let connection = endpoint.pool.take_idle(false, true).expect("it is kept");
             endpoint.release_connection(connection);
             tokio::time::advance(idle).await;
-            assert!(endpoint.pool.take_idle(true).is_none(), "{keep_alive:?}");
+            assert!(endpoint.pool.take_idle(false, true).is_none(), "{keep_alive:?}");
         }
     }
 
@@ -291,7 +313,7 @@ mod tests {
         let listener = TcpListener::bind(reserve_address()).await.expect("a free port");
         let endpoint = Arc::new(UpstreamEndpoint::new(listener.local_addr().expect("bound")));
         let protocol = UpstreamProtocol::H2c;
-        let any = ConnectionRequirements { protocol, fresh: false, verify_open: false };
+        let any = ConnectionRequirements { protocol, tls: false, fresh: false, verify_open: false };
         let (first, reused) = endpoint.acquire(any, TIMEOUT).await.expect("accepted");
         assert!(!reused);
         let (second, reused) = endpoint.acquire(any, TIMEOUT).await.expect("accepted");

@@ -1,9 +1,11 @@
 //! Tests the reverse proxy over real sockets on loopback.
 
 mod balance;
+mod cors;
 mod http1;
 mod http2;
 mod limits;
+mod literal_paths;
 mod options;
 mod outcomes;
 mod policies;
@@ -12,3 +14,4 @@ mod smuggling;
 mod stopping;
 mod support;
 mod tls;
+mod upstream_tls;

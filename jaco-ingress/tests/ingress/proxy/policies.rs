@@ -18,7 +18,7 @@ use super::{
 const SESSION: &str = "Cookie: session=ann\r\n";
 
 /// Serves routes, the first of which has a policy.
-async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
+pub(super) async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> TestSite {
     let site = TestSite::new(config([])).await;
     let mut policy = RoutePolicy::default();
     change(&mut policy);
@@ -27,7 +27,7 @@ async fn serve(routes: Vec<Route>, change: impl FnOnce(&mut RoutePolicy)) -> Tes
     site
 }
 
-fn status(answer: &str) -> &str {
+pub(super) fn status(answer: &str) -> &str {
     &answer[9..12]
 }
 
@@ -302,4 +302,63 @@ async fn passthrough_keeps_every_byte_and_respects_denied_clients() {
         stream.write_all(b"not a TLS").await.expect("an open connection");
         assert_eq!(read_to_end(&mut stream).await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_password_is_forwarded_only_on_request_and_only_if_it_was_checked() {
+    let mut locked = route("a.test", "/", &[echo("app").await]);
+    let ann = Credential { user: "ann".to_owned(), password: "s3cret".to_owned().into() };
+    locked.options.basic_auth = Some(vec![ann]);
+    let credentials = STANDARD.encode("ann:s3cret");
+
+    for forward_password in [false, true] {
+        let site = serve(vec![locked.clone()], |policy| {
+            policy.forward_password = forward_password;
+            policy.allow_preflight = true;
+        })
+        .await;
+        let answer =
+            site.get("a.test", "/", &format!("Authorization: Basic {credentials}\r\n")).await;
+        assert_eq!(status(&answer), "200");
+        assert_eq!(answer.contains(&credentials), forward_password, "{answer}");
+
+        let preflight = "OPTIONS / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\
+                         Origin: http://b.test\r\nAccess-Control-Request-Method: PUT\r\n\
+                         Authorization: Basic unchecked\r\n\r\n";
+        let answer = site.raw(preflight).await;
+        assert!(status(&answer) == "200" && !answer.contains("unchecked"), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn only_a_401_of_the_authentication_service_leads_to_the_login_page() {
+    let portal = server(|request| async move {
+        let mut response = text("");
+        let verdict = request.headers().get("x-verdict").map_or(&b"401"[..], |own| own.as_bytes());
+        *response.status_mut() = http::StatusCode::from_bytes(verdict).unwrap();
+        response.headers_mut().insert("set-cookie", http::HeaderValue::from_static("session="));
+        response
+    })
+    .await;
+    let auth = AuthEndpoint {
+        upstreams: vec![upstream(portal, 9)],
+        path: "/oauth2/auth".to_owned(),
+        ..AuthEndpoint::default()
+    };
+    let site = serve(vec![route("a.test", "/", &[echo("app").await])], |policy| {
+        policy.auth = Some(auth);
+        policy.login_url = Some("/oauth2/start?rd={url}".to_owned());
+    })
+    .await;
+
+    let answer = site.get("a.test:8080", "/a%20b?c=d&e", "X-Forwarded-Host: b.test\r\n").await;
+    let location =
+        "location: /oauth2/start?rd=http%3A%2F%2Fa.test%3A8080%2Fa%2520b%3Fc%3Dd%26e\r\n";
+    assert_eq!(status(&answer), "302");
+    assert!(answer.contains(location) && answer.contains("set-cookie: session="), "{answer}");
+
+    assert_eq!(status(&site.get("a.test", "/", "X-Verdict: 403\r\n").await), "403");
+    assert!(site.get("a.test", "/", "X-Verdict: 202\r\n").await.contains("by app"));
+    // The login page has no route of its own here, so a redirect would never end.
+    assert_eq!(status(&site.get("a.test", "/oauth2/start?rd=x", "").await), "401");
 }

@@ -4,11 +4,11 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Bytes, BytesMut};
 use http_body::{Frame, SizeHint};
-use tokio::net::TcpStream;
 
 use super::{
     Http1Connection, Http1Error,
     decoder::{Decoded, Decoder},
+    stream::UpstreamStream,
 };
 
 /// The body of a response, with the connection from which it is read.
@@ -34,7 +34,7 @@ impl Http1Body {
     }
 
     /// Returns the connection for another protocol, with the bytes that were already read from it.
-    pub(crate) fn into_parts(self) -> Option<(TcpStream, BytesMut)> {
+    pub(crate) fn into_parts(self) -> Option<(UpstreamStream, BytesMut)> {
         self.connection?.into_parts()
     }
 

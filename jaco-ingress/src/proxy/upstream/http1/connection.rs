@@ -3,7 +3,6 @@
 use std::{
     future::poll_fn,
     io,
-    os::fd::AsFd as _,
     pin::Pin,
     task::{Context, Poll, ready},
     time::Duration,
@@ -11,11 +10,8 @@ use std::{
 
 use bytes::BytesMut;
 use http::{Method, Response};
-use rustix::net::{RecvFlags, recv};
-use tokio::net::{
-    TcpStream,
-    tcp::{OwnedReadHalf, OwnedWriteHalf},
-};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 use tokio_util::io::poll_read_buf;
 
 use super::{
@@ -23,6 +19,7 @@ use super::{
     header_cache::HeadCache,
     request::RequestHead,
     response::{self, MAX_HEAD_BYTES, ResponseHead},
+    stream::{UpstreamReader, UpstreamStream, UpstreamWriter, split_tls},
     upload::Upload,
 };
 use crate::proxy::request::body::RequestBody;
@@ -33,9 +30,9 @@ const READ_BYTES_RANGE: (usize, usize) = (16 * 1024, 128 * 1024);
 /// A connection that takes one request at a time. Boxed because it is moved often.
 #[derive(Debug)]
 pub(crate) struct Http1Connection {
-    read: OwnedReadHalf,
+    read: UpstreamReader,
     /// `None` while a request is being written.
-    write: Option<OwnedWriteHalf>,
+    write: Option<UpstreamWriter>,
     /// Bytes that were read and not yet used.
     pub(crate) buffer: BytesMut,
     read_bytes: usize,
@@ -47,6 +44,15 @@ pub(crate) struct Http1Connection {
 impl Http1Connection {
     pub(crate) fn new(stream: TcpStream) -> Box<Self> {
         let (read, write) = stream.into_split();
+        Self::from_halves(UpstreamReader::Plain(read), UpstreamWriter::Plain(write))
+    }
+
+    pub(crate) fn from_tls(stream: TlsStream<TcpStream>) -> Box<Self> {
+        let (read, write) = split_tls(stream);
+        Self::from_halves(read, write)
+    }
+
+    fn from_halves(read: UpstreamReader, write: UpstreamWriter) -> Box<Self> {
         Box::new(Self {
             read,
             write: Some(write),
@@ -57,17 +63,19 @@ impl Http1Connection {
         })
     }
 
+    pub(crate) fn has_tls(&self) -> bool {
+        matches!(self.read, UpstreamReader::Tls(_))
+    }
+
     /// Returns false if this process knows that the replica has closed the connection.
     pub(crate) fn is_open(&self) -> bool {
         // Data that arrives before a request is not a response.
-        would_block(self.read.try_read(&mut [0]))
+        self.read.is_silent()
     }
 
     /// Returns false if the kernel knows that the replica has closed the connection.
     pub(crate) fn is_open_now(&self) -> bool {
-        let stream: &TcpStream = self.read.as_ref();
-        let seen = recv(stream.as_fd(), &mut [0_u8], RecvFlags::PEEK | RecvFlags::DONTWAIT);
-        would_block(seen.map(|(length, _)| length).map_err(Into::into))
+        self.read.is_silent_now()
     }
 
     /// Prepares the connection for the next request. Returns `None` if it cannot take one.
@@ -89,16 +97,14 @@ impl Http1Connection {
     }
 
     /// Returns the stream, with the bytes that were already read from it.
-    pub(crate) fn into_parts(self) -> Option<(TcpStream, BytesMut)> {
-        let stream = self.read.reunite(self.write?).ok()?;
-        Some((stream, self.buffer))
+    pub(crate) fn into_parts(self) -> Option<(UpstreamStream, BytesMut)> {
+        Some((tokio::io::join(self.read, self.write?), self.buffer))
     }
 
     /// Reads more bytes. Returns zero if the replica has closed the connection.
     pub(crate) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let stream: &TcpStream = self.read.as_ref();
         // The buffer is only allocated when there is data to read.
-        ready!(stream.poll_read_ready(cx))?;
+        ready!(self.read.poll_ready(cx))?;
         self.buffer.reserve(self.read_bytes);
         let available = self.buffer.capacity() - self.buffer.len();
         let length = ready!(poll_read_buf(Pin::new(&mut self.read), cx, &mut self.buffer))?;
@@ -131,10 +137,6 @@ impl Http1Connection {
             }
         }
     }
-}
-
-fn would_block(read: io::Result<usize>) -> bool {
-    read.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
 }
 
 /// A response whose head has arrived.

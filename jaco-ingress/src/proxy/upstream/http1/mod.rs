@@ -9,6 +9,7 @@ pub(super) mod decoder;
 pub(super) mod header_cache;
 pub(super) mod request;
 pub(super) mod response;
+pub(super) mod stream;
 pub(super) mod upload;
 
 pub(crate) use body::Http1Body;

@@ -10,11 +10,12 @@ use std::{
 use bytes::{Buf as _, Bytes, BytesMut};
 use http::HeaderName;
 use http_body::{Body as _, Frame};
-use tokio::{io::AsyncWrite as _, net::tcp::OwnedWriteHalf};
+use tokio::io::AsyncWrite as _;
 
 use super::{
     Http1Error,
     request::{self, Framing, RequestHead},
+    stream::UpstreamWriter,
 };
 use crate::proxy::request::body::{BodyFault, RequestBody};
 
@@ -26,7 +27,7 @@ const MAX_COPIED_BYTES: usize = 4096;
 /// The sending half of an exchange.
 #[derive(Debug)]
 pub(crate) struct Upload {
-    write: OwnedWriteHalf,
+    write: UpstreamWriter,
     body: RequestBody,
     framing: Framing,
     announced: Vec<HeaderName>,
@@ -37,12 +38,14 @@ pub(crate) struct Upload {
     ended: bool,
     /// True if anything was written.
     begun: bool,
+    /// True if written data may still be in the buffer of TLS.
+    unflushed: bool,
     /// True if anything was read from the body.
     body_started: bool,
 }
 
 impl Upload {
-    pub(crate) fn new(write: OwnedWriteHalf, request: &RequestHead<'_>, body: RequestBody) -> Self {
+    pub(crate) fn new(write: UpstreamWriter, request: &RequestHead<'_>, body: RequestBody) -> Self {
         let framing = Framing::from_body(&body);
         let ended = framing == Framing::Empty;
         Self {
@@ -57,6 +60,7 @@ impl Upload {
             part: Bytes::new(),
             ended,
             begun: false,
+            unflushed: false,
             body_started: false,
             body,
         }
@@ -64,7 +68,7 @@ impl Upload {
 
     /// Returns true if everything was written.
     pub(crate) fn is_done(&self) -> bool {
-        self.ended && self.is_written()
+        self.ended && self.is_written() && !self.unflushed
     }
 
     fn is_written(&self) -> bool {
@@ -80,7 +84,7 @@ impl Upload {
         (!self.begun && !self.body_started).then_some(self.body)
     }
 
-    pub(crate) fn into_write(self) -> OwnedWriteHalf {
+    pub(crate) fn into_write(self) -> UpstreamWriter {
         self.write
     }
 
@@ -101,6 +105,8 @@ impl Upload {
         loop {
             let gathered = self.gather(cx)?;
             if self.is_written() {
+                ready!(Pin::new(&mut self.write).poll_flush(cx))?;
+                self.unflushed = false;
                 return match gathered {
                     Poll::Ready(()) => Poll::Ready(Ok(())),
                     Poll::Pending => Poll::Pending,
@@ -179,6 +185,7 @@ impl Upload {
             return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
         }
         self.begun = true;
+        self.unflushed = true;
         let of_out = written.min(self.out.len());
         self.out.advance(of_out);
         if !self.part.is_empty() {
