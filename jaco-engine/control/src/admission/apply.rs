@@ -19,7 +19,7 @@ use prost::Message as _;
 use super::{
     StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
-    open_definition, permit_change, reach, sealing, shared,
+    open_definition, permit_change, proxy_options, reach, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
@@ -226,7 +226,7 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let CheckedManifest { mut document, mut warnings, .. } = if has_mounts {
+        let CheckedManifest { mut document, mut warnings, written_routes, .. } = if has_mounts {
             typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings, None)
                 .map_err(combine_errors)?
         } else {
@@ -251,6 +251,7 @@ impl<'a> RequestedManifest<'a> {
         };
         let grant = gate::review(state, who, facts, proposal)?;
         shared::refuse_unknown_to_members(state, &document)?;
+        warnings.extend(proxy_options::adapt_to_members(state, &mut document, &written_routes)?);
         choice.review(&document)?;
         warnings.extend(grant.warnings);
         warnings.extend(shared::find_duplicate_names(state, &document));

@@ -20,6 +20,7 @@ mod method;
 mod node;
 mod paths;
 mod permit;
+mod proxy_options;
 mod reach;
 mod rollback_target;
 mod sealing;
