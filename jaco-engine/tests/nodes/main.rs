@@ -27,6 +27,7 @@ mod released_backup;
 mod remote;
 mod restarting;
 mod restoring;
+mod route_options;
 mod sandbox;
 mod scheduled_backups;
 mod simulated;

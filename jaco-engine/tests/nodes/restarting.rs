@@ -140,7 +140,7 @@ async fn clients_that_come_during_a_restart_are_answered() {
 }
 
 /// The engine in memory, but its containers have the address of this host.
-struct LocalContainers(Arc<FakeRuntime>);
+pub(super) struct LocalContainers(pub(super) Arc<FakeRuntime>);
 
 #[async_trait]
 impl Delegate for LocalContainers {

@@ -27,6 +27,11 @@ pub(super) fn build_policies(
         let mut policy = with_pages.get(&route.deployment).cloned().unwrap_or_default();
         let options = &front.spec.options;
         policy.exact_path = options.exact_path;
+        policy.literal_path.clone_from(&options.literal_path);
+        policy.upstream_tls = options.upstream_tls;
+        policy.cors.clone_from(&options.cors);
+        policy.forward_password = options.forward_password;
+        policy.login_url.clone_from(&options.login_url);
         policy.allow_preflight = options.allow_preflight;
         policy.maintenance = served.extras.maintenance.get(&route.deployment).cloned();
         if let Some(users) = &mut route.options.basic_auth {
