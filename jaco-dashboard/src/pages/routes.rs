@@ -4,7 +4,7 @@ use jaco_client::{
     Error, StatusQuery,
     model::{
         CertificateSummary, DeploymentName, DeploymentStatus, Hidden, PortSummary, ProblemSubject,
-        RouteSpec, ServiceName,
+        RouteDefinition, RouteSpec, ServiceName,
     },
 };
 use maud::{Markup, html};
@@ -23,7 +23,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
         routes.extend(deployment.routes.iter().map(|route| list_route(visit, deployment, route)));
     }
     let routes = table(
-        ["Route", "State", "Target", "Healthy", "TLS"],
+        ["Route", "State", "Target", "Healthy", "Guards"],
         routes,
         "There are no routes. Add `routes` to jaco.yaml to serve a domain.",
     );
@@ -81,9 +81,12 @@ fn list_route(
         Some(redirect) => plain(&redirect.url),
         None => render_target(&deployment.name, &route.service, route.port),
     };
-    let tls = if route.has_https() { "on" } else { "off" };
+    let guards = match RouteDefinition::try_from(route.clone()) {
+        Ok(route) => route.describe_guards(),
+        Err(error) => error.to_string(),
+    };
 
-    [route_link(route), state, target, plain(healthy), plain(tls)]
+    [route_link(route), state, target, plain(healthy), plain(guards)]
 }
 
 fn list_certificate(visit: &Visit, row: &CertificateSummary) -> [Markup; 5] {

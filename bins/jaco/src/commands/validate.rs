@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueHint};
 use jaco_api::{
     manifest::{self, Explanation, ManifestFile, Resolved, explain},
-    model::{BindAllowlist, ManifestDocument, MountSource, NetworkSpec},
+    model::{BindAllowlist, ManifestDocument, MountSource, NetworkSpec, Password, RouteDefinition},
 };
 use jaco_client::Manifest;
 
@@ -129,13 +129,22 @@ fn describe_plan(document: &ManifestDocument) -> Vec<String> {
                 .map(|port| format!("  port {port}: {name}:{}", port.target)),
         );
     }
-    lines.extend(
-        document
-            .routes
-            .iter()
-            .map(|route| format!("  route {}: {}:{}", route.url(), route.service, route.port)),
-    );
+    for route in &document.routes {
+        lines.push(describe_route(&RouteDefinition::from_spec_or_deny(route.clone())));
+    }
     lines
+}
+
+fn describe_route(route: &RouteDefinition<Password>) -> String {
+    let service = &route.service;
+    let target = match (route.options.port_from_image, route.port) {
+        (false, port) => format!("{service}:{port}"),
+        (true, 0) => format!("{service}, at the lowest port that its image exposes"),
+        (true, port) => format!("{service}:{port}, or a lower port that its image exposes"),
+    };
+    let has_slash = route.options.literal_path.as_ref().is_some_and(|path| path.ends_with('/'));
+    let slash = if has_slash { "/" } else { "" };
+    format!("  route {}{slash}: {target} (guards: {})", route.url(), route.describe_guards())
 }
 
 /// Formats explanations for people, separated by blank lines.
@@ -152,4 +161,25 @@ fn format_explanations(all: &[Explanation]) -> String {
         text
     };
     all.iter().map(one).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_route_is_shown_with_its_guards_and_the_origin_of_its_port() {
+        let mut route = RouteDefinition::new("shop.example", "/api", "web".parse().unwrap(), 8080);
+        route.options.literal_path = Some("/api/".to_owned());
+        route.options.basic_auth.insert("ann".to_owned(), Password("hunter2".to_owned()));
+        assert_eq!(
+            describe_route(&route),
+            "  route https://shop.example/api/: web:8080 (guards: HTTPS; basic_auth ann)"
+        );
+
+        route.options.port_from_image = true;
+        assert!(describe_route(&route).contains("web:8080, or a lower port that its image"));
+        route.port = 0;
+        assert!(describe_route(&route).contains("web, at the lowest port that its image"));
+    }
 }
