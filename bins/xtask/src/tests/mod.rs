@@ -280,6 +280,9 @@ fn tell_what_is_skipped() {
     if !has("docker-compose") {
         say::loud("SKIPPED comparing manifests with docker-compose: `cargo xtask setup`");
     }
+    if !has("traefik") && std::env::var_os("JACO_TEST_TRAEFIK").is_none() {
+        say::loud("SKIPPED comparing routes from labels with Traefik: see docs/development.md");
+    }
     if !(is_root() && has("ip") && has("nft")) {
         say::loud("SKIPPED sending packets through the firewall: needs root, `ip` and `nft`");
     }
