@@ -3,14 +3,15 @@
 use std::{
     io,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use async_trait::async_trait;
 use jaco_api::{
     error::ApiError,
     model::{
-        CertificateSource, Domain, IssuancePhase, IssuanceProgress, Span, StoredCertificate,
-        Timestamp,
+        CertificateSource, ChallengeKind, Domain, IssuancePhase, IssuanceProgress, Span,
+        StoredCertificate, Timestamp,
     },
 };
 use jaco_engine::{
@@ -27,7 +28,9 @@ use jaco_engine::{
     },
     watch::{StatePublisher, channel},
 };
-use jaco_ingress::{Certificate, MemoryCertStore, acme::AcmeClient};
+use jaco_ingress::{
+    Certificate, MemoryCertStore, acme::AcmeClient, dns::PropagatedDns, testing::FakeDns,
+};
 use jaco_test_machine::reserve_address;
 use rcgen::{CertificateParams, KeyPair};
 use rustls_pki_types::PrivatePkcs8KeyDer;
@@ -40,7 +43,7 @@ use zeroize::Zeroizing;
 
 const SHOP: &str = "shop.example.com";
 
-/// A CA that only has accounts. It records all requests.
+/// A CA that has accounts, and refuses every challenge. It records all requests.
 struct FakeCa {
     url: String,
     root: String,
@@ -125,6 +128,32 @@ impl FakeCa {
             "post /account" => {
                 let number = self.count(request);
                 (format!("201 Created\r\nlocation: {url}/account/{number}"), valid)
+            }
+            "post /order" | "post /order/1" => {
+                let order = serde_json::json!({
+                    "status": "pending",
+                    "authorizations": [format!("{url}/authorization")],
+                    "finalize": format!("{url}/finalize"),
+                });
+                (format!("201 Created\r\nlocation: {url}/order/1"), order.to_string())
+            }
+            "post /authorization" => {
+                let authorization = serde_json::json!({
+                    "identifier": {"type": "dns", "value": SHOP},
+                    "status": "pending",
+                    "challenges": [{
+                        "type": "dns-01",
+                        "url": format!("{url}/challenge"),
+                        "token": "token",
+                        "status": "pending",
+                    }],
+                });
+                ("200 OK".to_owned(), authorization.to_string())
+            }
+            "post /challenge" => {
+                let kind = "urn:ietf:params:acme:error:unauthorized";
+                let problem = serde_json::json!({"type": kind, "detail": "No TXT records found"});
+                ("403 Forbidden".to_owned(), problem.to_string())
             }
             _ => ("200 OK".to_owned(), valid),
         }
@@ -318,4 +347,26 @@ async fn an_unused_certificate_is_removed_when_it_has_expired() {
     assert_eq!(left, ["new.example.com"]);
     let expiry = state.certificates().find(&name::<Domain>("new.example.com")).unwrap().not_after;
     assert_eq!(due, Some(expiry));
+}
+
+#[tokio::test]
+async fn a_refused_dns_challenge_says_that_no_name_server_could_be_asked() {
+    let ca = FakeCa::start(false).await;
+    let provider = Arc::new(FakeDns::new("example.com"));
+    let dns = PropagatedDns::new(provider, Vec::new(), Some(Duration::ZERO));
+    let options = AcmeOptions {
+        directory: format!("{}/dir", ca.url),
+        extra_roots: Some(ca.root.clone()),
+        challenge: Some(ChallengeKind::Dns01),
+        dns: Some(Arc::new(dns)),
+        ..AcmeOptions::default()
+    };
+    let context = context(options, |_| ());
+    pass(&context).await;
+    context.finish_attempt(name(SHOP)).await;
+
+    let state = context.state.newest();
+    let row = format!("{:?}", state.issuances().find(&name::<Domain>(SHOP)).unwrap().row);
+    assert!(row.contains("No TXT records found"), "{row}");
+    assert!(row.contains("; no name server of the zone could be asked"), "{row}");
 }

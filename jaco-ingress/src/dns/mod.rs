@@ -34,6 +34,16 @@ pub trait DnsProvider: Send + Sync {
     /// The provider is not responsible for the zone, or the server refuses the change.
     async fn publish(&self, record: &TxtRecord) -> Result<(), DnsError>;
 
+    /// Publishes a record like [`Self::publish`], and returns whether the name servers were seen to
+    /// have it.
+    ///
+    /// # Errors
+    /// See [`Self::publish`].
+    async fn publish_and_confirm(&self, record: &TxtRecord) -> Result<RecordVisibility, DnsError> {
+        self.publish(record).await?;
+        Ok(RecordVisibility::Confirmed)
+    }
+
     /// Removes this record only. Succeeds if the record does not exist.
     ///
     /// # Errors
@@ -59,6 +69,37 @@ pub trait DnsProvider: Send + Sync {
     /// Returns how long publishing may wait for name servers. An order gets that much extra time.
     fn propagation_timeout(&self) -> Duration {
         Duration::ZERO
+    }
+}
+
+/// What is known about a published record when the CA is asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RecordVisibility {
+    /// Every name server that could be asked has it.
+    Confirmed,
+    /// No name server could be asked, and this time has passed instead.
+    Unchecked(Duration),
+    /// This name server still lacked it at the time limit.
+    MissingAt(SocketAddr),
+}
+
+impl RecordVisibility {
+    /// Explains why the CA may not find the record. Returns `None` if it should.
+    #[must_use]
+    pub fn describe_doubt(self) -> Option<String> {
+        match self {
+            Self::Confirmed => None,
+            Self::Unchecked(waited) => Some(format!(
+                "no name server of the zone could be asked, so JACO waited {} s for the record; \
+                 allow outgoing DNS, or set `acme_dns.resolvers` or `acme_dns.propagation_timeout`",
+                waited.as_secs()
+            )),
+            Self::MissingAt(server) => Some(format!(
+                "the name server {server} still lacked the record; \
+                 `acme_dns.propagation_timeout` sets a longer wait"
+            )),
+        }
     }
 }
 

@@ -7,14 +7,18 @@ use hickory_proto::{
     op::ResponseCode,
     rr::{Name, RData, RecordType},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
-    DnsError, DnsProvider, TxtRecord,
+    DnsError, DnsProvider, RecordVisibility, TxtRecord,
     query::{ask, has_text},
 };
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(10);
+/// The time that a record gets by default if no name server can be asked.
+const UNCHECKED_DELAY: Duration = Duration::from_mins(2);
+/// An anycast address shows only the nearest of many servers, and the CA asks from other places.
+const SETTLING_DELAY: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_CNAMES: usize = 8;
 const DNS_PORT: u16 = 53;
@@ -24,6 +28,17 @@ pub struct PropagatedDns {
     provider: Arc<dyn DnsProvider>,
     resolvers: Vec<SocketAddr>,
     timeout: Option<Duration>,
+    settling_delay: Duration,
+    /// The port of the name servers, which their records do not contain.
+    port: u16,
+}
+
+/// The result of polling one name server.
+enum ServerCheck {
+    HasRecord,
+    LacksRecord,
+    /// It does not respond, or not with authority.
+    NoAuthority,
 }
 
 impl fmt::Debug for PropagatedDns {
@@ -35,14 +50,15 @@ impl fmt::Debug for PropagatedDns {
 impl PropagatedDns {
     /// Finds CNAMEs and name servers through `resolvers`, and fails if a server lacks the record
     /// after `timeout`. Without a timeout, it lets the CA try after ten minutes, because the
-    /// resolvers may show an internal view of the zone.
+    /// resolvers may show an internal view of the zone. If no server can be asked, it waits for
+    /// `timeout`, or else for two minutes.
     #[must_use]
     pub fn new(
         provider: Arc<dyn DnsProvider>,
         resolvers: Vec<SocketAddr>,
         timeout: Option<Duration>,
     ) -> Self {
-        Self { provider, resolvers, timeout }
+        Self { provider, resolvers, timeout, settling_delay: SETTLING_DELAY, port: DNS_PORT }
     }
 
     /// Returns the records of exactly this name, from the first resolver that knows.
@@ -98,44 +114,68 @@ impl PropagatedDns {
             for kind in [RecordType::A, RecordType::AAAA] {
                 let records = self.look_up(&server, kind).await;
                 let addresses = records.iter().filter_map(RData::ip_addr);
-                servers.extend(addresses.map(|address| SocketAddr::new(address, DNS_PORT)));
+                servers.extend(addresses.map(|address| SocketAddr::new(address, self.port)));
             }
         }
         servers
     }
 
-    /// Polls a name server until it has a TXT record. Returns false if it still lacks the record at
-    /// the time limit.
+    /// Waits until the name servers have a TXT record, or for a fixed time if none can be asked.
+    async fn wait_for_name_servers(&self, name: &Name, value: &str) -> RecordVisibility {
+        tracing::info!(%name, "waiting until the name servers have the challenge");
+        let began = Instant::now();
+        let mut is_confirmed = false;
+        for server in self.find_name_servers(name).await {
+            match self.wait_for_record(server, name, value, began).await {
+                ServerCheck::HasRecord => is_confirmed = true,
+                ServerCheck::LacksRecord => return RecordVisibility::MissingAt(server),
+                // A server that this host cannot reach, for example over IPv6, does not count.
+                ServerCheck::NoAuthority => tracing::debug!(
+                    %server,
+                    %name,
+                    "skipping a name server that gives no authoritative answer"
+                ),
+            }
+        }
+
+        if is_confirmed {
+            sleep(self.settling_delay).await;
+            return RecordVisibility::Confirmed;
+        }
+
+        let delay = self.timeout.unwrap_or(UNCHECKED_DELAY);
+        tracing::warn!(
+            %name,
+            seconds = delay.as_secs(),
+            "cannot ask any name server of the zone for the challenge; waiting for a fixed time"
+        );
+        sleep_until(began + delay).await;
+        RecordVisibility::Unchecked(delay)
+    }
+
+    /// Polls a name server until it has a TXT record, or until the time limit.
     async fn wait_for_record(
         &self,
         server: SocketAddr,
         name: &Name,
         value: &str,
         began: Instant,
-    ) -> bool {
-        // A server that this host cannot reach, for example over IPv6, does not count.
-        let mut response = match ask(server, name, RecordType::TXT).await {
-            Some(response) if response.authoritative => response,
-            _ => {
-                tracing::debug!(
-                    %server,
-                    %name,
-                    "skipping a name server that gives no authoritative answer"
-                );
-                return true;
-            }
+    ) -> ServerCheck {
+        let first = ask(server, name, RecordType::TXT).await;
+        let Some(mut response) = first.filter(|response| response.authoritative) else {
+            return ServerCheck::NoAuthority;
         };
 
         while !has_text(&response, value) {
             if began.elapsed() >= self.propagation_timeout() {
-                return false;
+                return ServerCheck::LacksRecord;
             }
             sleep(POLL_INTERVAL).await;
             if let Some(newer) = ask(server, name, RecordType::TXT).await {
                 response = newer;
             }
         }
-        true
+        ServerCheck::HasRecord
     }
 }
 
@@ -147,29 +187,27 @@ fn format_name(name: &Name) -> String {
 #[async_trait]
 impl DnsProvider for PropagatedDns {
     async fn publish(&self, record: &TxtRecord) -> Result<(), DnsError> {
+        self.publish_and_confirm(record).await?;
+        Ok(())
+    }
+
+    async fn publish_and_confirm(&self, record: &TxtRecord) -> Result<RecordVisibility, DnsError> {
         let name = self.follow_cnames(record).await?;
         let target = format_name(&name);
         self.provider.publish_at(&target, record).await?;
 
-        tracing::info!(%name, "waiting until the name servers have the challenge");
-        let began = Instant::now();
-        for server in self.find_name_servers(&name).await {
-            if self.wait_for_record(server, &name, &record.value, began).await {
-                continue;
+        let visibility = self.wait_for_name_servers(&name, &record.value).await;
+        if let RecordVisibility::MissingAt(server) = visibility {
+            if let Some(waited) = self.timeout {
+                return Err(DnsError::NotPropagated { name: target, server, waited });
             }
-            return match self.timeout {
-                Some(waited) => Err(DnsError::NotPropagated { name: target, server, waited }),
-                None => {
-                    tracing::warn!(
-                        %server,
-                        %name,
-                        "a name server still lacks the challenge; asking the CA anyway"
-                    );
-                    Ok(())
-                }
-            };
+            tracing::warn!(
+                %server,
+                %name,
+                "a name server still lacks the challenge; asking the CA anyway"
+            );
         }
-        Ok(())
+        Ok(visibility)
     }
 
     async fn withdraw(&self, record: &TxtRecord) -> Result<(), DnsError> {
@@ -181,3 +219,6 @@ impl DnsProvider for PropagatedDns {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,10 +1,16 @@
 //! Makes one attempt to obtain a domain's certificate, from its present row to the next one.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
-use jaco_api::model::{
-    CertificateSource, CertificateValidity, ChallengeKind, Domain, IssuanceAttempt,
-    IssuanceProgress, StoredCertificate,
+use jaco_api::{
+    model::{
+        CertificateSource, CertificateValidity, ChallengeKind, Domain, IssuanceAttempt,
+        IssuanceProgress, StoredCertificate,
+    },
+    sync::LockExt as _,
 };
 use jaco_ingress::{
     Certificate,
@@ -70,8 +76,23 @@ impl IssuerContext {
         let directory = directory.ok_or_else(|| local("no staging CA is configured".to_owned()))?;
         let challenge = self.issuer.choose_challenge(domain, row.failures)?;
         let client = self.issuer.client(directory).map_err(|error| error.failure())?;
-        let recorder = Recorder { context: self, domain, attempt: row.attempt, directory };
-        self.order(&client, &recorder, row, challenge, attempt).await
+        let recorder = Recorder {
+            context: self,
+            domain,
+            attempt: row.attempt,
+            directory,
+            doubt: Mutex::default(),
+        };
+        let mut result = self.order(&client, &recorder, row, challenge, attempt).await;
+
+        // The CA only says that it has found no record.
+        if let Err(failure) = &mut result
+            && failure.kind == IssuanceFailureKind::Refused
+            && let Some(doubt) = recorder.doubt.lock_anyway().take()
+        {
+            failure.reason = format!("{}; {doubt}", failure.reason);
+        }
+        result
     }
 
     async fn order(

@@ -1,9 +1,12 @@
 //! Writes the progress of an attempt to the log: its order, and the challenge of the domain.
 
-use std::time::Duration;
+use std::{sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
-use jaco_api::model::{AcmeOrder, Challenge, Domain};
+use jaco_api::{
+    model::{AcmeOrder, Challenge, Domain},
+    sync::LockExt as _,
+};
 use jaco_ingress::acme::{Cause, PlacedOrder, Publisher, challenge::CHALLENGE_LIFE};
 use prost::Message as _;
 use zeroize::Zeroizing;
@@ -27,6 +30,8 @@ pub(super) struct Recorder<'a> {
     pub(super) attempt: u32,
     /// The directory of the CA.
     pub(super) directory: &'a str,
+    /// The reason why the CA may not find the record of a DNS challenge.
+    pub(super) doubt: Mutex<Option<String>>,
 }
 
 impl Recorder<'_> {
@@ -83,7 +88,9 @@ impl Publisher for Recorder<'_> {
     async fn publish(&self, challenge: &Challenge) -> Result<(), Cause> {
         if let Challenge::Dns01(record) = challenge {
             let dns = self.context.issuer.options.dns.as_ref().ok_or("there is no DNS provider")?;
-            return Ok(dns.publish(record).await?);
+            let visibility = dns.publish_and_confirm(record).await?;
+            *self.doubt.lock_anyway() = visibility.describe_doubt();
+            return Ok(());
         }
         let until = self.context.clock.now().after(CHALLENGE_LIFE);
         let command = Command::PublishChallenge(PublishChallenge {

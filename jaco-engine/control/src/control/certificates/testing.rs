@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
-use jaco_api::{error::ApiError, model::Timestamp};
+use jaco_api::{
+    error::ApiError,
+    model::{Domain, Timestamp},
+};
 use jaco_ingress::{
     Certificate,
     acme::{AcmeClient, AcmeError, phase::IssuanceFailure},
 };
 use zeroize::Zeroizing;
 
-use super::{AccountLocks, Certs, Issuer, IssuerContext, certificate};
+use super::{AccountLocks, Certs, Issuer, IssuerContext, attempt::run_attempt, certificate};
 use crate::{
     clock::Clock,
     control::{Propose, Sessions, driver::Task as _},
@@ -73,6 +76,13 @@ impl TermIssuer {
     /// The reason for the failure.
     pub async fn pass(&self) -> Result<Option<Timestamp>, ApiError> {
         Certs::new(self.context.clone()).pass(self.state.newest()).await
+    }
+
+    /// Runs the attempt that a pass has begun for a domain, until its result is written.
+    pub async fn finish_attempt(&self, domain: Domain) {
+        let state = self.state.newest();
+        let Some(issuance) = state.issuances().find(&domain) else { return };
+        Box::pin(run_attempt(self.context.clone(), domain, issuance.row.attempt)).await;
     }
 }
 
