@@ -12,7 +12,10 @@ use reqwest::{
     ClientBuilder, NoProxy, Proxy, Response,
     redirect::{Action, Attempt, Policy},
 };
-use rustls::{ClientConfig, crypto::aws_lc_rs::default_provider, pki_types::CertificateDer};
+pub use rustls::pki_types::CertificateDer;
+use rustls::{ClientConfig, crypto::aws_lc_rs::default_provider};
+
+pub use self::verifier::verify_server;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REDIRECTS: usize = 5;

@@ -12,6 +12,25 @@ use rustls::{
     server::ParsedCertificate,
 };
 
+/// Checks the certificates that a server has presented in a handshake of another TLS client, by the
+/// same rules as for HTTPS. That client must have verified the signature of the handshake.
+///
+/// # Errors
+/// Fails unless the first certificate is trusted, valid now, and issued for `host`.
+pub fn verify_server(
+    roots: Vec<CertificateDer<'static>>,
+    chain: Vec<Vec<u8>>,
+    host: &str,
+) -> Result<(), Error> {
+    let chain: Vec<_> = chain.into_iter().map(CertificateDer::from).collect();
+    let (leaf, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
+    let name = ServerName::try_from(host).map_err(|_| Error::UnsupportedNameType)?;
+
+    let verifier = TrustedCertificates::new(roots);
+    verifier.verify_server_cert(leaf, intermediates, &name, &[], UnixTime::now())?;
+    Ok(())
+}
+
 #[derive(Debug)]
 pub(crate) struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,

@@ -4,6 +4,7 @@ use std::error::Error;
 
 use http::StatusCode;
 use jaco_https::HttpsError;
+use jaco_model::model::NotificationKind;
 
 /// The reason why a channel is invalid or has not accepted a message. It contains neither the URL,
 /// which is a secret, nor the body of a response.
@@ -33,6 +34,9 @@ pub enum ChannelError {
     /// The mail could not be built, or the mail server has not accepted it.
     #[error(transparent)]
     Mail(Box<dyn Error + Send + Sync>),
+    /// The mail server has responded with a permanent error, for example to the login.
+    #[error(transparent)]
+    MailRefused(Box<dyn Error + Send + Sync>),
     /// This build has no mail sender.
     #[error("the node cannot send e-mail: it was built without the feature `mail` of jaco-engine")]
     MailLeftOut,
@@ -42,6 +46,21 @@ pub enum ChannelError {
 }
 
 impl ChannelError {
+    /// Returns whether a target of this kind will refuse every attempt until a person changes
+    /// something. Servers ban the addresses of clients that keep trying.
+    #[must_use]
+    pub fn is_refusal(&self, kind: NotificationKind) -> bool {
+        use NotificationKind::{Discord, Heartbeat, Slack, Telegram};
+        match self {
+            Self::MailRefused(_) | Self::Status(StatusCode::UNAUTHORIZED) => true,
+            // A pause of the heartbeats would raise an alarm of its own.
+            Self::Status(StatusCode::FORBIDDEN | StatusCode::GONE) => kind != Heartbeat,
+            // A server of one's own may be behind a proxy that lacks its route during a restart.
+            Self::Status(StatusCode::NOT_FOUND) => matches!(kind, Slack | Discord | Telegram),
+            _ => false,
+        }
+    }
+
     /// Returns whether the target will never take this message, but may take the next.
     #[must_use]
     pub fn is_about_message(&self) -> bool {
@@ -53,5 +72,29 @@ impl ChannelError {
                     | StatusCode::UNPROCESSABLE_ENTITY
             )
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_a_status_that_no_retry_changes() {
+        use NotificationKind::{Discord, Heartbeat, Ntfy, Slack, Webhook};
+        for (kind, status, expected) in [
+            (Webhook, 401, true),
+            (Ntfy, 403, true),
+            (Slack, 410, true),
+            (Discord, 404, true),
+            (Heartbeat, 401, true),
+            (Webhook, 404, false),
+            (Slack, 429, false),
+            (Webhook, 503, false),
+            (Heartbeat, 403, false),
+        ] {
+            let error = ChannelError::Status(StatusCode::from_u16(status).unwrap());
+            assert_eq!(error.is_refusal(kind), expected, "{kind} {status}");
+        }
     }
 }

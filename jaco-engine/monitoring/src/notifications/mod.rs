@@ -32,7 +32,7 @@ pub fn check(channel: &NotificationChannel) -> Result<String, ChannelError> {
     match channel.kind {
         NotificationKind::Webhook => webhook::check(channel)?,
         #[cfg(feature = "mail")]
-        NotificationKind::Email => mail::check(channel, url.clone())?,
+        NotificationKind::Email => mail::check(channel, &url)?,
         #[cfg(not(feature = "mail"))]
         NotificationKind::Email => return Err(ChannelError::MailLeftOut),
         NotificationKind::Telegram => {
@@ -78,7 +78,7 @@ async fn deliver(
                 #[cfg(not(feature = "mail"))]
                 NotificationKind::Email => return Err(ChannelError::MailLeftOut),
                 #[cfg(feature = "mail")]
-                NotificationKind::Email => return mail::send(channel, url, message, &text).await,
+                NotificationKind::Email => return mail::send(channel, &url, message, &text).await,
                 NotificationKind::Slack => chats::post_to_slack(&client, url, &text),
                 NotificationKind::Discord => chats::post_to_discord(&client, url, &text),
                 NotificationKind::Ntfy => chats::post_to_ntfy(&client, url, &text),
