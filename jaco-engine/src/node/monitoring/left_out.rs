@@ -71,7 +71,9 @@ pub(super) mod usage {
 
 #[cfg(not(feature = "notifications"))]
 pub(super) mod senders {
-    use jaco_api::model::{MessageOrigin, NotificationChannel, QueuedMessage, Timestamp};
+    use jaco_api::model::{
+        MessageOrigin, NotificationChannel, NotificationKind, QueuedMessage, Timestamp,
+    };
 
     use crate::node::optional::OptionalPart;
 
@@ -83,6 +85,11 @@ pub(super) mod senders {
     impl ChannelError {
         /// Returns false, so that the message stays queued for a leader that can send it.
         pub(crate) fn is_about_message(&self) -> bool {
+            false
+        }
+
+        /// Returns false, because no target was asked.
+        pub(crate) fn is_refusal(&self, _kind: NotificationKind) -> bool {
             false
         }
     }

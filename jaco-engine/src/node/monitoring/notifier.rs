@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use jaco_api::model::{Actor, NotificationKind};
-use tokio::time::sleep;
+use jaco_api::model::{Actor, NotificationKind, Sealed};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
@@ -26,6 +26,8 @@ const MESSAGE_INTERVAL: Duration = Duration::from_secs(1);
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(30);
 const FIRST_RETRY_DELAY: Duration = Duration::from_secs(5);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// Servers ban an address after a few refused logins, and with it the applications of the node.
+pub(super) const REFUSAL_DELAY: Duration = Duration::from_hours(1);
 
 impl NodeMonitoring {
     /// Runs a delivery for each target while this node leads, so that a slow target delays no other.
@@ -50,6 +52,7 @@ impl NodeMonitoring {
                         clock: Arc::clone(&clock),
                         name: name.clone(),
                         last_sent: None,
+                        pause: None,
                     };
                     AbortOnDropHandle::new(tokio::spawn(delivery.run()))
                 });
@@ -74,6 +77,25 @@ struct TargetDelivery {
     name: String,
     /// The id of the last message that the target has accepted.
     last_sent: Option<String>,
+    /// Present if the last attempt was refused.
+    pause: Option<RefusalPause>,
+}
+
+/// The time after a refusal in which a target gets no attempt. A new leader makes one attempt of
+/// its own, because the refusal may concern only this node's address.
+struct RefusalPause {
+    until: Instant,
+    channel: Sealed,
+    /// True if the state has the failure.
+    is_recorded: bool,
+}
+
+impl RefusalPause {
+    /// Returns false once the time is over, the target was replaced, or a test has reached it.
+    fn applies_to(&self, target: &StoredTarget) -> bool {
+        let has_passed_test = self.is_recorded && target.failure.is_none();
+        Instant::now() < self.until && target.channel == self.channel && !has_passed_test
+    }
 }
 
 /// The result of one round of a delivery.
@@ -81,6 +103,7 @@ enum DeliveryOutcome {
     Idle,
     SentMessage,
     SentHeartbeat,
+    MissedHeartbeat,
     Failed,
 }
 
@@ -89,11 +112,18 @@ impl TargetDelivery {
         let mut retries = Backoff::new(FIRST_RETRY_DELAY, MAX_RETRY_DELAY);
         loop {
             sleep(MESSAGE_INTERVAL).await;
+
+            // The period of heartbeats includes the time that their requests take.
+            let next_heartbeat = Instant::now() + HEARTBEAT_INTERVAL - MESSAGE_INTERVAL;
             match self.send_next().await {
                 DeliveryOutcome::Idle => {}
                 DeliveryOutcome::SentMessage => retries.reset(),
                 DeliveryOutcome::SentHeartbeat => {
-                    sleep(HEARTBEAT_INTERVAL - MESSAGE_INTERVAL).await
+                    retries.reset();
+                    sleep_until(next_heartbeat).await;
+                }
+                DeliveryOutcome::MissedHeartbeat => {
+                    sleep_until(next_heartbeat.min(Instant::now() + retries.pause())).await;
                 }
                 DeliveryOutcome::Failed => sleep(retries.pause()).await,
             }
@@ -134,36 +164,52 @@ impl TargetDelivery {
         if result.is_ok() {
             self.last_sent = id;
         }
-        self.record_attempt(target, result.as_ref().err()).await;
+        let is_recorded = self.record_attempt(target, result.as_ref().err()).await;
+
+        self.pause = None;
+        let is_heartbeat = target.kind == NotificationKind::Heartbeat;
         match result {
-            Ok(()) if target.kind == NotificationKind::Heartbeat => DeliveryOutcome::SentHeartbeat,
+            Ok(()) if is_heartbeat => DeliveryOutcome::SentHeartbeat,
             Ok(()) => DeliveryOutcome::SentMessage,
+            Err(error) if error.is_refusal(target.kind) => {
+                let until = Instant::now() + REFUSAL_DELAY;
+                let channel = target.channel.clone();
+                self.pause = Some(RefusalPause { until, channel, is_recorded });
+                DeliveryOutcome::Idle
+            }
+            Err(_) if is_heartbeat => DeliveryOutcome::MissedHeartbeat,
             Err(_) => DeliveryOutcome::Failed,
         }
     }
 
     fn has_work(&self, state: &State) -> bool {
-        state.monitoring().targets.get(&self.name).is_some_and(|target| {
-            target.kind == NotificationKind::Heartbeat || !target.outbox.is_empty()
-        })
+        let Some(target) = state.monitoring().targets.get(&self.name) else { return false };
+        let is_paused = self.pause.as_ref().is_some_and(|pause| pause.applies_to(target));
+        !is_paused && (target.kind == NotificationKind::Heartbeat || !target.outbox.is_empty())
     }
 
     /// Dequeues a message that needs no further attempt, and records when a target begins or ceases
-    /// to fail. Repeated failures write nothing to the raft log.
-    async fn record_attempt(&self, target: &StoredTarget, failure: Option<&ChannelError>) {
+    /// to fail or to refuse. Other repeated failures write nothing to the raft log. Returns false
+    /// if the log could not be written.
+    async fn record_attempt(&self, target: &StoredTarget, failure: Option<&ChannelError>) -> bool {
         let is_final = failure.is_none_or(ChannelError::is_about_message);
         let done = target.outbox.front().filter(|_| is_final).map(|message| message.id());
-        if done.is_none() && failure.is_some() == target.failure.is_some() {
-            return;
+        let is_refusal = failure.is_some_and(|error| error.is_refusal(target.kind));
+        let is_unchanged = failure.is_some() == target.failure.is_some();
+        if done.is_none() && is_unchanged && !is_refusal && self.pause.is_none() {
+            return true;
         }
 
         let name = self.name.clone();
-        match failure {
+        let mut error = failure.map(ToString::to_string);
+        if is_refusal && let Some(error) = &mut error {
+            *error += &format!("; retrying hourly, or once `jaco notify test {name}` succeeds");
+        }
+        match &error {
             Some(error) => tracing::warn!(name, %error, "cannot notify a target"),
             None => tracing::info!(name, "notified a target"),
         }
-        let error = failure.map(ToString::to_string);
-        submit(&self.membership, UpdateMonitoring::Attempt { target: name, done, error }).await;
+        submit(&self.membership, UpdateMonitoring::Attempt { target: name, done, error }).await
     }
 }
 

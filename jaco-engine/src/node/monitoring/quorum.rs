@@ -4,7 +4,11 @@
 //! A node cannot tell whether the others have lost their quorum, or it has lost them. The message is
 //! true in both cases.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use jaco_api::model::{
@@ -12,7 +16,11 @@ use jaco_api::model::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{NodeMonitoring, notifier::submit, senders};
+use super::{
+    NodeMonitoring,
+    notifier::{REFUSAL_DELAY, submit},
+    senders,
+};
 use crate::{
     clock::Clock,
     command::{ProblemChange, UpdateMonitoring},
@@ -32,6 +40,8 @@ struct Outage {
     message: Notification,
     /// The targets that have accepted the message, and not its resolution.
     told: BTreeSet<String>,
+    /// The targets that have refused this node, with the time of the next attempt.
+    paused: BTreeMap<String, Instant>,
     /// The time since which there is a leader again.
     recovered: Option<Instant>,
     is_recorded: bool,
@@ -40,7 +50,13 @@ struct Outage {
 impl Outage {
     const fn begin(problem: ClusterProblem, now: Timestamp) -> Self {
         let message = Notification { at: now, is_resolved: false, problem };
-        Self { message, told: BTreeSet::new(), recovered: None, is_recorded: false }
+        Self {
+            message,
+            told: BTreeSet::new(),
+            paused: BTreeMap::new(),
+            recovered: None,
+            is_recorded: false,
+        }
     }
 
     /// Notes that there is still no leader, or none again. Other voters may be missing by now.
@@ -97,7 +113,7 @@ impl QuorumWatch {
         let state = self.membership.state.newest();
         let mut waiting = list_interested(&state, &outage.message.problem, now);
         waiting.retain(|name| !outage.told.contains(name));
-        outage.told.extend(self.send(&waiting, &outage.message).await);
+        outage.told.extend(self.send(&waiting, &outage.message, &mut outage.paused).await);
         Some(outage)
     }
 
@@ -115,7 +131,7 @@ impl QuorumWatch {
         if !outage.is_recorded {
             outage.is_recorded = self.record(resolution.problem.clone()).await;
         }
-        let reached = self.send(&outage.told, &resolution).await;
+        let reached = self.send(&outage.told, &resolution, &mut outage.paused).await;
         outage.told.retain(|name| !reached.contains(name));
         (!outage.is_finished()).then_some(outage)
     }
@@ -135,8 +151,14 @@ impl QuorumWatch {
         submit(&self.membership, UpdateMonitoring::Track(vec![open, close])).await
     }
 
-    /// Sends a message to some targets, and returns the ones that have accepted it.
-    async fn send(&self, names: &BTreeSet<String>, message: &Notification) -> BTreeSet<String> {
+    /// Sends a message to some targets, and returns the ones that have accepted it. Skips the
+    /// `paused` targets, and adds those that refuse.
+    async fn send(
+        &self,
+        names: &BTreeSet<String>,
+        message: &Notification,
+        paused: &mut BTreeMap<String, Instant>,
+    ) -> BTreeSet<String> {
         let state = self.membership.state.newest();
         let origin = self.monitoring.describe_origin(&state);
         let message = QueuedMessage::from(message.clone());
@@ -145,14 +167,27 @@ impl QuorumWatch {
             let target = state.monitoring().targets.get(name)?;
             let channel = open_channel(&self.membership, target).ok()?;
             let result = senders::send(&channel, Some(&message), &origin, self.clock.now()).await;
-            result
-                .inspect_err(|error| tracing::debug!(name, %error, "cannot notify a target"))
-                .ok()?;
-            tracing::info!(name, "notified a target without the leader");
-            Some(name.clone())
+            Some((name.clone(), target.kind, result))
         };
-        let attempts: Vec<_> = names.iter().map(send_to).collect();
-        join_all(attempts).await.into_iter().flatten().collect()
+        paused.retain(|_, until| Instant::now() < *until);
+        let due = names.iter().filter(|name| !paused.contains_key(*name));
+        let attempts: Vec<_> = due.map(send_to).collect();
+
+        let mut reached = BTreeSet::new();
+        for (name, kind, result) in join_all(attempts).await.into_iter().flatten() {
+            match result {
+                Ok(()) => {
+                    tracing::info!(name, "notified a target without the leader");
+                    reached.insert(name);
+                }
+                Err(error) if error.is_refusal(kind) => {
+                    tracing::warn!(name, %error, "a target refuses this node; retrying hourly");
+                    paused.insert(name, Instant::now() + REFUSAL_DELAY);
+                }
+                Err(error) => tracing::debug!(name, %error, "cannot notify a target"),
+            }
+        }
+        reached
     }
 }
 

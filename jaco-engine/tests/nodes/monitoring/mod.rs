@@ -2,6 +2,7 @@
 
 mod dashboard;
 mod notifications;
+mod pacing;
 
 use futures::TryStreamExt as _;
 use jaco_api::model::{ClusterProblem, ProblemKind, Role, Timestamp};
