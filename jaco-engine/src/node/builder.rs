@@ -36,7 +36,7 @@ use super::{
     restore,
     sockets::{NodeSockets, SocketStore},
     start::{AssembledNode, start_node},
-    status::{host::read_host_facts, readiness::Readiness},
+    status::{host::read_host_facts, ports::DaemonPorts, readiness::Readiness},
     supervisor::{NodeSupervisor, SupervisorHandle},
     upgrades::{NodeUpgrades, version::VersionHold},
     watchdog::Watchdog,
@@ -294,6 +294,13 @@ impl Builder {
             Some(address) => Some(MetricsListener::bind(address).await?),
             None => None,
         };
+        let daemon_ports = DaemonPorts::default();
+        let for_metrics = metrics_listener.iter().map(|listener| listener.address);
+        let for_routes = ingress.iter().flat_map(|options| [options.http, options.https]).flatten();
+        let for_names = names.iter().flat_map(|naming| &naming.host).copied();
+        for address in for_metrics.chain(for_routes).chain(for_names) {
+            daemon_ports.add(address);
+        }
         let data_dir = DataDirectory::open(&config.data_dir)?;
         let staged = restore::find_staged(&data_dir)?;
         let storage = open_storage(&data_dir.raft()).map_err(NodeError::Storage)?;
@@ -432,6 +439,7 @@ impl Builder {
                 mesh_controller,
                 counters,
                 sockets,
+                daemon_ports,
             },
             open_storage,
             storage,

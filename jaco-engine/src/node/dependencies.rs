@@ -18,7 +18,7 @@ use super::{
     mounts::MountReader,
     network::{dns_zone::Naming, doctor::ManagedNetwork, mesh::Mesh, mesh_api::MeshController},
     sockets::NodeSockets,
-    status::readiness::Readiness,
+    status::{ports::DaemonPorts, readiness::Readiness},
 };
 use crate::{
     clock::Clock,
@@ -83,6 +83,8 @@ pub(crate) struct NodeDependencies {
     pub(crate) counters: Arc<NodeCounters>,
     /// Opens the sockets for clients, containers and members.
     pub(crate) sockets: NodeSockets,
+    /// The ports of the daemon's own listeners.
+    pub(crate) daemon_ports: DaemonPorts,
 }
 
 impl NodeDependencies {

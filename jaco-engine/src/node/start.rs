@@ -69,6 +69,7 @@ impl AssembledNode {
             resolver: Arc::clone(&dependencies.node_ingress.resolver),
             certificate: parts.data_dir.path().join("web.pem"),
             url: Arc::clone(&parts.dependencies.monitoring.dashboard_url),
+            ports: dependencies.daemon_ports.clone(),
         };
         let sockets = dependencies.sockets.clone();
         let until = parts.stop.clone();

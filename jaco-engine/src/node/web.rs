@@ -24,6 +24,7 @@ use tokio::{
     sync::{mpsc, watch},
 };
 
+use super::status::ports::DaemonPorts;
 use crate::{
     control::open_certificate,
     durable, pki,
@@ -40,6 +41,7 @@ pub struct WebAccess {
     /// a node.
     pub(super) certificate: PathBuf,
     pub(super) url: Arc<Mutex<Option<String>>>,
+    pub(super) ports: DaemonPorts,
 }
 
 #[derive(Debug)]
@@ -120,7 +122,7 @@ impl WebAccess {
     }
 
     /// Accepts TLS connections, with the cluster's certificate for the requested name, or else with
-    /// a self-signed one.
+    /// a self-signed one. The cluster then protects the listener's port from being published.
     ///
     /// # Errors
     /// Fails if the self-signed certificate cannot be stored.
@@ -139,6 +141,8 @@ impl WebAccess {
             .map_err(io::Error::other)?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(certificates));
+
+        self.ports.add(listener.local_addr()?);
 
         // A connection that fails before it is handed over concerns only its client.
         let incoming = pki::incoming(listener, Arc::new(config));

@@ -11,7 +11,7 @@ use super::InvalidSetting;
 
 /// Maximum length of a list in a setting.
 const MAX_LIST_BYTES: usize = 16 << 10;
-/// The entry of `protected_ports` that stands for the ports of the nodes' APIs, raft and mesh.
+/// The entry of `protected_ports` that stands for the ports on which the daemons listen.
 const CLUSTER_PORTS: &str = "cluster";
 
 /// A kind of resource that an administrator can share with all deployments.
@@ -121,7 +121,7 @@ pub struct AccessSettings {
     pub shared_resources: BTreeSet<ResourceName>,
     /// The ports that only privileged callers may publish.
     pub protected_ports: Vec<RangeInclusive<u16>>,
-    /// True if the ports of the nodes' APIs, raft and mesh are protected too.
+    /// True if the ports on which the daemons listen are protected too.
     pub protects_cluster_ports: bool,
     /// The number of replicas at which a node stops accepting replicas of large deployments.
     pub node_replica_limit: u32,

@@ -88,8 +88,12 @@ features! {
         WatchedRollouts,
     }
     (0, 1, 3) => {
+        /// Nodes report the ports on which their daemons listen.
+        DaemonPorts,
         /// Data has a lineage, is deleted only on a tombstone, and keeps its protection in a row of its own.
         DataLineage,
+        /// The cluster has a setting that assigns domains to deployments.
+        DomainOwners,
         /// The cluster has a setting for the downloads from buckets.
         DownloadBudget,
         /// The state records where backups are and which data they cover, and nodes test new targets.

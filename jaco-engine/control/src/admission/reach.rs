@@ -139,12 +139,18 @@ impl Reach<'_> {
         let own = &document.deployment;
         let mut taken = state.bound_ports();
         taken.retain(|(owner, ..)| *owner != own);
+        // A port that runs stays, also if a daemon or the setting has begun to protect it.
+        let is_running = |port: &BoundPort| {
+            let services = state.active_revision(own).into_iter().flat_map(|r| r.services.values());
+            let mut ports = services.flat_map(|planned| &planned.schedule.bound_ports);
+            ports.any(|had| had.address == port.address && had.protocol == port.protocol)
+        };
         let is_reserved = |port: &BoundPort| {
             let pools = settings.address_pools.iter().map(|pool| pool.prefix());
             let mut pools =
                 pools.chain([settings.service_pool.prefix(), settings.mesh_pool.prefix()]);
             pools.any(|pool| pool.contains(&port.address.ip()))
-                || is_protected(state, port.address.port())
+                || (is_protected(state, port.address.port()) && !is_running(port))
         };
         for (schedule, _) in document.services.values_mut() {
             let reserved =

@@ -181,6 +181,7 @@ impl MemberTasks {
         background.spawn(guide_starts(m(), agent.offline(), catching_up.clone(), dependencies));
         background.spawn(sync_data_keys(m()));
         background.spawn(logins.follow());
+        background.spawn(node.dependencies.daemon_ports.clone().report(Arc::clone(&membership)));
         let reporter = start_monitoring(node, &membership, &background);
         background.spawn(sync_contents(
             Arc::clone(&node.api),

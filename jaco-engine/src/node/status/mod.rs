@@ -3,5 +3,6 @@
 pub(super) mod disk;
 pub(super) mod host;
 pub(super) mod load;
+pub(super) mod ports;
 pub(super) mod readiness;
 pub(super) mod report;

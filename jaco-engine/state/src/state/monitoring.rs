@@ -1,6 +1,6 @@
 //! The problems on record, the targets of notifications, and what they have been told.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use jaco_model::{
     convert::InvalidMessage,
@@ -53,6 +53,10 @@ pub struct MonitoringState {
     /// The times at which scheduled services have last succeeded in a run that an operator started.
     #[serde(default, skip_serializing_if = "is_default")]
     pub manual_runs: BTreeMap<DeploymentName, BTreeMap<ServiceName, Timestamp>>,
+    /// The ports on which each daemon listens besides those in its node's facts. The key is the
+    /// name, which a node keeps when its cluster is restored.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub daemon_ports: BTreeMap<NodeName, BTreeSet<u16>>,
     /// The settings for messages.
     #[serde(default, skip_serializing_if = "is_default")]
     pub settings: MonitoringSettings,
@@ -139,6 +143,12 @@ impl State {
             Some(oldest) if name.is_empty() => oldest.name.to_string(),
             _ => name.clone(),
         }
+    }
+
+    /// Returns the ports that a node's daemon has reported, such as that of its dashboard.
+    #[must_use]
+    pub fn daemon_ports_of(&self, node: &NodeName) -> Option<&BTreeSet<u16>> {
+        self.monitoring.daemon_ports.get(node)
     }
 
     /// Returns the problems on record and the notifications.

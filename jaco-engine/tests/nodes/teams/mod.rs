@@ -2,6 +2,7 @@
 
 mod markers;
 mod owners;
+mod ports;
 mod reach;
 mod secrets;
 mod table;

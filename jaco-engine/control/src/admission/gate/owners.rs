@@ -194,6 +194,7 @@ pub(in crate::admission) fn is_protected(state: &State, port: u16) -> bool {
     let is_of_cluster = state.nodes().any(|node| {
         let mesh = node.facts.mesh.iter().map(|mesh| mesh.endpoint);
         mesh.chain([node.facts.api_addr, node.facts.raft_addr]).any(|own| own.port() == port)
+            || state.daemon_ports_of(&node.name).is_some_and(|ports| ports.contains(&port))
     });
     settings.protected_ports.iter().any(|range| range.contains(&port))
         || (settings.protects_cluster_ports && is_of_cluster)

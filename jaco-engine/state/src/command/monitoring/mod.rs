@@ -4,9 +4,11 @@
 mod messages;
 mod problems;
 
+use std::collections::BTreeSet;
+
 use jaco_model::{
     convert::InvalidMessage,
-    model::{ClusterProblem, NodeId, Timestamp},
+    model::{ClusterProblem, NodeId, NodeName, Timestamp},
     pb,
 };
 use serde::{Deserialize, Serialize};
@@ -43,6 +45,8 @@ pub enum UpdateMonitoring {
     Track(Vec<ProblemChange>),
     /// Turns the messages of the problem with this id off until a time, or on again.
     Silence(String, Option<Timestamp>),
+    /// Replaces the ports on which a node's daemon listens.
+    ReportPorts(NodeName, BTreeSet<u16>),
 }
 
 impl From<UpdateMonitoring> for Command {
@@ -79,9 +83,19 @@ impl UpdateMonitoring {
                 }
             }
             Self::Silence(id, until) => problems::set_silence(tx, id, *until),
+            Self::ReportPorts(node, ports) => record_ports(tx, node, ports),
         }
         Ok(Outcome::Done)
     }
+}
+
+/// Records the ports of a node, and forgets those of the nodes that have left.
+fn record_ports(tx: &mut Transaction<'_>, node: &NodeName, ports: &BTreeSet<u16>) {
+    let view = tx.view();
+    let mut all = view.monitoring().daemon_ports.clone();
+    all.insert(node.clone(), ports.clone());
+    all.retain(|name, ports| !ports.is_empty() && view.node_named(name).is_some());
+    tx.edit_monitoring().daemon_ports = all;
 }
 
 impl Row for UpdateMonitoring {
