@@ -125,6 +125,9 @@ pub struct AccessSettings {
     pub protects_cluster_ports: bool,
     /// The number of replicas at which a node stops accepting replicas of large deployments.
     pub node_replica_limit: u32,
+    /// The globs of the deployments that may route a domain and the names below it, by domain. A
+    /// key such as `*.shop.example` stands only for the names below.
+    pub domain_owners: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Default for AccessSettings {
@@ -134,26 +137,37 @@ impl Default for AccessSettings {
             protected_ports: vec![22..=22],
             protects_cluster_ports: true,
             node_replica_limit: 500,
+            domain_owners: BTreeMap::new(),
         }
     }
 }
 
 impl AccessSettings {
     /// The keys of these settings.
-    pub const KEYS: &[&str] = &["node_replica_limit", "protected_ports", "shared_resources"];
+    pub const KEYS: &[&str] =
+        &["domain_owners", "node_replica_limit", "protected_ports", "shared_resources"];
 
     /// Returns every key with its current value as text.
     #[must_use]
     pub fn entries(&self) -> BTreeMap<&'static str, String> {
-        let Self { shared_resources, protected_ports, protects_cluster_ports, node_replica_limit } =
-            self;
+        let Self {
+            shared_resources,
+            protected_ports,
+            protects_cluster_ports,
+            node_replica_limit,
+            domain_owners,
+        } = self;
         let ports = protected_ports.iter().map(|range| match (range.start(), range.end()) {
             (first, last) if first == last => first.to_string(),
             (first, last) => format!("{first}-{last}"),
         });
         let ports = ports.chain(protects_cluster_ports.then(|| CLUSTER_PORTS.to_owned()));
         let shared = shared_resources.iter().map(ToString::to_string);
+        let owners = domain_owners
+            .iter()
+            .flat_map(|(domain, globs)| globs.iter().map(move |glob| format!("{domain}={glob}")));
         BTreeMap::from([
+            ("domain_owners", owners.collect::<Vec<_>>().join(",")),
             ("node_replica_limit", node_replica_limit.to_string()),
             ("protected_ports", ports.collect::<Vec<_>>().join(",")),
             ("shared_resources", shared.collect::<Vec<_>>().join(",")),
@@ -189,6 +203,16 @@ impl AccessSettings {
         let mut next = self.clone();
         let items = value.split(',').map(str::trim).filter(|item| !item.is_empty());
         match key {
+            "domain_owners" => {
+                let expected = "a comma-separated list of <domain>=<deployments>, \
+                                such as blog.shop.example=blog,*.apps.example.com=team-*";
+                next.domain_owners.clear();
+                for item in items {
+                    let (domain, glob) =
+                        parse_domain_owner(item).ok_or_else(|| invalid(item, expected))?;
+                    next.domain_owners.entry(domain).or_default().insert(glob);
+                }
+            }
             "node_replica_limit" => {
                 let limit =
                     value.trim().parse().ok().filter(|limit| (10..=100_000).contains(limit));
@@ -218,6 +242,21 @@ impl AccessSettings {
     }
 }
 
+/// Parses `<domain>=<glob>`. Refuses what no route or deployment could match.
+fn parse_domain_owner(text: &str) -> Option<(String, String)> {
+    let text = text.to_ascii_lowercase();
+    let (domain, glob) = text.split_once('=')?;
+    let domain = domain.trim().trim_end_matches('.');
+    let glob = glob.trim();
+
+    let consists_of = |name: &str, also: &[u8]| {
+        !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || also.contains(&b))
+    };
+    let mut labels = domain.strip_prefix("*.").unwrap_or(domain).split('.');
+    let is_valid = labels.all(|label| consists_of(label, b"-_")) && consists_of(glob, b"-_*?");
+    is_valid.then(|| (domain.to_owned(), glob.to_owned()))
+}
+
 fn parse_ports(text: &str) -> Option<RangeInclusive<u16>> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let range = first.trim().parse().ok()?..=last.trim().parse().ok()?;
@@ -238,6 +277,8 @@ mod tests {
         assert_eq!(shared.unwrap(), "volume:Media,domain:shop.example");
         assert_eq!(set("protected_ports", "CLUSTER, 22, 80 - 90").unwrap(), "22,80-90,cluster");
         assert_eq!(set("protected_ports", "").unwrap(), "");
+        let owners = set("domain_owners", "Shop.Example. = shop*, *.a.example=*,shop.example=ci");
+        assert_eq!(owners.unwrap(), "*.a.example=*,shop.example=ci,shop.example=shop*");
         assert!(AccessSettings::default().changed_entries().is_empty());
     }
 
@@ -252,6 +293,11 @@ mod tests {
             ("protected_ports", "90-80", "90-80"),
             ("protected_ports", "65536", "65536"),
             ("node_replica_limit", "0", "0"),
+            ("domain_owners", "shop.example=shop,blog", "blog"),
+            ("domain_owners", "shop.example=", "shop.example="),
+            ("domain_owners", "*=shop", "*=shop"),
+            ("domain_owners", "https://shop.example=shop", "https://shop.example=shop"),
+            ("domain_owners", "shop=shop.example", "shop=shop.example"),
         ] {
             let error = set(key, list).unwrap_err();
             assert!(

@@ -248,6 +248,7 @@ impl<'a> RequestedManifest<'a> {
             active: in_force.as_ref(),
             effect: Effect::Activate,
             external_networks: &self.storage.external_networks,
+            preview_of: self.storage.preview.as_ref().map(|preview| &preview.spec.of),
         };
         let grant = gate::review(state, who, facts, proposal)?;
         shared::refuse_unknown_to_members(state, &document)?;

@@ -76,7 +76,10 @@ pub fn set(
         )?;
         check_schedule(&key, &next, "drill_schedule", &next.drill_schedule, &None)?;
     } else if AccessSettings::KEYS.contains(&key.as_str()) {
-        require(Feature::AccessRules)?;
+        require(match key.as_str() {
+            "domain_owners" => Feature::DomainOwners,
+            _ => Feature::AccessRules,
+        })?;
         state.access_settings().with(&key, &value).map_err(invalid)?;
     } else if MonitoringSettings::KEYS.contains(&key.as_str()) {
         require(Feature::ProblemRecords)?;

@@ -156,6 +156,28 @@ async fn the_owner_of_a_domain_sees_the_paths_of_others_without_their_options() 
 }
 
 #[tokio::test]
+async fn a_team_keeps_the_routes_that_it_runs_below_the_domain_of_another() {
+    let teams = Teams::start().await;
+    let route = |deployment, keys, domain: &str| {
+        routed(manifest(deployment, keys, ""), &format!("domain: '{domain}', tls: off"))
+    };
+    deploy(&teams.a, route("a-app", "", "shop.example")).await;
+    for (deployment, domain) in [("b-one", "login.shop.example"), ("b-all", "*.shop.example")] {
+        let error = refusal(teams.b.apply(route(deployment, "", domain)).await);
+        assert_eq!(error.code, ErrorCode::PermissionDenied);
+
+        deploy(&teams.root, route(deployment, "", domain)).await;
+        deploy(&teams.b, route(deployment, "environment: {VERSION: '2'}", domain)).await;
+        let deployment = name(deployment);
+        teams.b.rollback(&deployment, Some(1)).await.unwrap();
+        teams.b.stop(&deployment).await.unwrap();
+        teams.b.start(&deployment).await.unwrap();
+        teams.b.restart(&deployment, &[]).await.unwrap();
+    }
+    teams.end().await;
+}
+
+#[tokio::test]
 async fn an_imported_certificate_that_nobody_uses_must_be_shared_first() {
     let teams = Teams::start().await;
     teams.root.import_cert(&self_signed("*.shop.example")).await.unwrap();
@@ -181,6 +203,7 @@ async fn automatic_tls_does_not_lead_to_the_certificate_of_another_deployment() 
         .apply(route("a-app", "domain: pay.shop.example, tls: '*.shop.example'"))
         .await
         .unwrap();
+    teams.share("domain:*.shop.example").await;
     let error = refusal(teams.b.apply(route("b-app", "domain: '*.shop.example', tls: auto")).await);
     assert_eq!(error.message, "team-b may not use certificate *.shop.example of deployment a-app");
     teams.b.apply(route("b-app", "domain: b.example, tls: auto")).await.unwrap();

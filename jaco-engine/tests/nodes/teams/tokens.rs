@@ -85,6 +85,7 @@ async fn a_limited_administrator_reaches_neither_secrets_nor_hosts_nor_other_tok
         ("address_pools", "10.244.0.0/14:24,192.168.0.0/16:24"),
         ("shared_resources", "volume:pgdata"),
         ("protected_ports", ""),
+        ("domain_owners", "shop.example=a-*"),
         ("node_replica_limit", "10000"),
     ] {
         results.push((key, admin.set_setting(key, value).await.err()));

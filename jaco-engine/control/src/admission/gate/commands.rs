@@ -126,8 +126,14 @@ pub(in crate::admission) fn review_stored(
     let active =
         in_force.and_then(|revision| open_definition(state, keyring, deployment, revision).ok());
     let external_networks = &BTreeSet::new();
-    let proposal =
-        Proposal { document: &document, active: active.as_ref(), effect, external_networks };
+    let preview_of = state.preview(deployment).map(|lease| &lease.of);
+    let proposal = Proposal {
+        document: &document,
+        active: active.as_ref(),
+        effect,
+        external_networks,
+        preview_of,
+    };
     review(state, who, &StorageFacts::default(), proposal)?;
     Ok(())
 }

@@ -5,6 +5,9 @@
 //! resource is, and [`commands`] leads every command here. `docs/design/access.md` has the reasons for the rules.
 
 mod commands;
+#[cfg(test)]
+mod domain_tests;
+mod domains;
 mod exceptions;
 mod owners;
 mod previews;
@@ -54,6 +57,8 @@ pub(super) struct Proposal<'a> {
     pub(super) effect: Effect<'a>,
     /// The networks that the manifest joins on purpose.
     pub(super) external_networks: &'a BTreeSet<NetworkName>,
+    /// The deployment whose preview it is.
+    pub(super) preview_of: Option<&'a DeploymentName>,
 }
 
 /// The result of a proposal that is permitted.
@@ -79,6 +84,7 @@ impl Use {
         match &self.owner {
             Owner::Nobody => true,
             Owner::Deployment(owner) => covers(&who.deployments, owner.as_str()),
+            Owner::Reserved(reservation) => reservation.yields_to(who),
             Owner::Administrators | Owner::Sender => is_unlimited,
             Owner::Host | Owner::Unverified => is_unlimited || who.allow_privileged,
             Owner::Privileged => who.allow_privileged,
@@ -108,11 +114,11 @@ pub(super) fn review(
     facts: &StorageFacts,
     proposal: Proposal<'_>,
 ) -> Result<Grant, ApiError> {
-    let Proposal { document, active, effect, .. } = proposal;
+    let Proposal { document, active, effect, preview_of, .. } = proposal;
     if matches!(effect, Effect::Activate) {
         refuse_taken_routes(state, document)?;
     }
-    let mut uses = list_uses(&Owners::new(state, facts), document);
+    let mut uses = list_uses(&Owners::new(state, facts).with_preview_of(preview_of), document);
     if let Effect::Grow(services) = effect {
         uses.retain(|found| !found.services.is_disjoint(services));
     }

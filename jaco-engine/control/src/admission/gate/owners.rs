@@ -7,7 +7,10 @@ use jaco_api::model::{
     ResourceName, RouteDefinition, TlsMode, path_below,
 };
 
-use super::resources::Resource;
+use super::{
+    domains::{DomainClaimant, DomainReservation},
+    resources::Resource,
+};
 use crate::{
     admission::{StorageFacts, VolumeCreator},
     state::{ResourceUsers, State},
@@ -20,6 +23,8 @@ pub(super) enum Owner {
     Nobody,
     /// The callers that may change this deployment.
     Deployment(DeploymentName),
+    /// It is a domain without a route, but not a free one.
+    Reserved(DomainReservation),
     /// An administrator has added it to the cluster.
     Administrators,
     /// JACO did not create it.
@@ -39,11 +44,18 @@ pub(super) struct Owners<'a> {
     pub(super) state: &'a State,
     facts: &'a StorageFacts,
     users: BTreeMap<ResourceName, ResourceUsers<'a>>,
+    /// The deployment whose preview the manifest is.
+    preview_of: Option<&'a DeploymentName>,
 }
 
 impl<'a> Owners<'a> {
     pub(super) fn new(state: &'a State, facts: &'a StorageFacts) -> Self {
-        Self { state, facts, users: state.resource_users() }
+        Self { state, facts, users: state.resource_users(), preview_of: None }
+    }
+
+    /// Looks at manifests as previews of a deployment.
+    pub(super) fn with_preview_of(self, preview_of: Option<&'a DeploymentName>) -> Self {
+        Self { preview_of, ..self }
     }
 
     /// Returns the owner of a resource, as seen from the manifest that names it.
@@ -158,10 +170,17 @@ impl<'a> Owners<'a> {
                 TlsMode::Imported(named) if named.eq_ignore_ascii_case(&name.name)
             )
         };
-        // A new domain takes requests from the routes of its wildcard.
-        let users = self.users.get(name).or_else(|| self.users.get(&wildcard_of(name)?));
-        match (users, name.kind) {
+        match (self.users.get(name), name.kind) {
             (Some(users), _) => Owner::Deployment(users.owner.clone()),
+            (None, ResourceKind::Domain) => {
+                let claimant = DomainClaimant {
+                    state: self.state,
+                    users: &self.users,
+                    deployment: &document.deployment,
+                    preview_of: self.preview_of,
+                };
+                claimant.find_owner(&name.name)
+            }
             (None, ResourceKind::Certificate) if document.routes.iter().any(is_named) => {
                 Owner::Administrators
             }

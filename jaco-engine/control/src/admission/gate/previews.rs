@@ -38,8 +38,11 @@ pub(in crate::admission) fn review_preview(
         );
     }
     let mut warnings = Vec::new();
-    for found in list_uses(&Owners::new(state, facts), document) {
+    let owners = Owners::new(state, facts).with_preview_of(Some(&spec.of));
+    for found in list_uses(&owners, document) {
         let hint = match (&found.resource, &found.owner) {
+            // It takes no requests, so the caller's permissions decide.
+            (_, Owner::Reserved(_)) => continue,
             (Resource::Volume { .. }, _) => "choose another name for the preview",
             (Resource::Claim(name), _) if name.kind == ResourceKind::Domain => {
                 "choose another name, or set `previews.domain` in jaco.yaml"

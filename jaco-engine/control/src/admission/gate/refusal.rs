@@ -4,11 +4,18 @@ use std::collections::BTreeSet;
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{DeploymentName, FileId, Principal, ResourceName, ServiceName},
+    model::{DeploymentName, Feature, FileId, Principal, ResourceKind, ResourceName, ServiceName},
 };
 
-use super::{Owner, Use, resources::Resource};
-use crate::{admission::permit::role_name, state::State};
+use super::{
+    Owner, Use,
+    domains::{CATCH_ALL, DomainReservation},
+    resources::Resource,
+};
+use crate::{
+    admission::{covers, permit::role_name},
+    state::State,
+};
 
 /// Maximum number of resources that a message lists.
 const MAX_LISTED: usize = 20;
@@ -65,7 +72,7 @@ pub(super) fn explain(
                     code,
                     format!(
                         "{identity} may not use {}",
-                        join(owned.iter().map(|found| describe(found)))
+                        join(owned.iter().map(|found| describe_for(who, found)))
                     ),
                 )
             }
@@ -82,14 +89,92 @@ pub(super) fn explain(
                 return ApiError::new(ErrorCode::ContentMissing, format!("the {files} is missing"));
             }
         };
-    let hint = match build_share_command(state, refused) {
-        Some(command) => format!(
-            "choose another name, or ask an administrator to share it with all deployments: \
-             `{command}`"
-        ),
-        None => "choose another name".to_owned(),
+    ApiError::new(code, message).with("hint", suggest_way_out(state, who, deployment, refused))
+}
+
+/// Returns the hint for resources of others. It prefers to assign a domain, because a shared one is
+/// open to all teams.
+fn suggest_way_out(
+    state: &State,
+    who: &Principal,
+    deployment: &DeploymentName,
+    refused: &[&Use],
+) -> String {
+    let mut assignable = Vec::new();
+    let mut others = Vec::new();
+    for found in refused {
+        match find_assignable_domain(state, found) {
+            Some(domain) => assignable.push(domain),
+            None => others.push(*found),
+        }
+    }
+
+    let mut requests = Vec::new();
+    if !assignable.is_empty() {
+        let command = build_assign_command(state, &assignable, choose_glob(who, deployment));
+        requests.push(format!("to assign the domain: `{command}`"));
+    }
+    if let Some(command) = build_share_command(state, &others) {
+        requests.push(format!("to share it with all deployments: `{command}`"));
+    }
+
+    let catch_all = Resource::Claim(ResourceName::new(ResourceKind::Domain, CATCH_ALL));
+    let change = if refused.iter().any(|found| found.resource == catch_all) {
+        "name a domain under `routes` in jaco.yaml"
+    } else {
+        "choose another name"
     };
-    ApiError::new(code, message).with("hint", hint)
+    if requests.is_empty() {
+        return change.to_owned();
+    }
+    format!("{change}, or ask an administrator {}", requests.join(", and "))
+}
+
+/// Returns the domain of a use if an entry of `domain_owners` would permit it.
+fn find_assignable_domain<'a>(state: &State, found: &'a Use) -> Option<&'a str> {
+    let Resource::Claim(name) = &found.resource else { return None };
+    let is_named_domain = name.kind == ResourceKind::Domain && name.name != CATCH_ALL;
+    if !is_named_domain || !state.supports(Feature::DomainOwners) {
+        return None;
+    }
+
+    let is_assignable = match &found.owner {
+        // Deployments that are assigned the same domain still protect their subdomains.
+        Owner::Reserved(DomainReservation::Subdomains(_)) => {
+            !state.access_settings().domain_owners.contains_key(&name.name)
+        }
+        Owner::Reserved(_) => true,
+        // A routed domain stays with its deployment.
+        _ => !state.resource_users().contains_key(name),
+    };
+    is_assignable.then_some(&name.name)
+}
+
+/// Returns the glob that stands for the caller's team, or else the name of the deployment.
+fn choose_glob<'a>(who: &'a Principal, deployment: &'a DeploymentName) -> &'a str {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_*?".contains(&byte);
+    let is_fit = |glob: &&String| {
+        glob.bytes().all(is_plain) && covers(std::slice::from_ref(glob), deployment.as_str())
+    };
+    who.deployments.iter().find(is_fit).map_or(deployment.as_str(), String::as_str)
+}
+
+/// Returns the command that adds these domains to the assigned ones.
+fn build_assign_command(state: &State, domains: &[&str], glob: &str) -> String {
+    let mut entries = Vec::new();
+    entries.extend(state.access_settings().changed_entries().remove("domain_owners"));
+    entries.extend(domains.iter().map(|domain| format!("{domain}={glob}")));
+    format!("jaco cluster set domain_owners '{}'", entries.join(","))
+}
+
+/// Names a resource with the reason why a caller may not use it.
+fn describe_for(who: &Principal, found: &Use) -> String {
+    match &found.owner {
+        Owner::Reserved(reservation) => {
+            format!("{}, {}", found.resource, reservation.describe(who))
+        }
+        _ => describe(found),
+    }
 }
 
 /// Names a resource with its owner.

@@ -65,7 +65,7 @@ fn a_domain_below_a_wildcard_belongs_to_the_owner_of_the_wildcard() {
     world.command(wildcard.into_command());
     let error = route(&world, &limited(), "b-app", "pay.shop.example").unwrap_err();
     assert_eq!(error.message, "ci may not use domain pay.shop.example of deployment a-app");
-    assert!(route(&world, &limited(), "b-app", "shop.example").is_ok());
+    assert!(route(&world, &limited(), "b-app", "blog.example").is_ok());
 }
 
 #[test]
