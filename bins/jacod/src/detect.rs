@@ -2,6 +2,9 @@
 //!
 //! A public address is the last choice. A member never switches between public and private addresses by itself: an interface that
 //! comes up late must not expose it, and a new VPN must not hide it from its peers.
+//!
+//! A private IPv4 address that shares its interface with a public one is not chosen. Providers add such addresses for their own
+//! purposes, like the anchor address of a DigitalOcean Droplet, and other hosts often cannot reach them.
 
 use std::{fmt, fs, net::IpAddr, path::Path};
 
@@ -14,6 +17,13 @@ pub(crate) struct HostAddress {
     pub(crate) interface: String,
     /// The address.
     pub(crate) ip: IpAddr,
+}
+
+impl HostAddress {
+    /// Returns the name of the interface without the label of an alias, such as `:1` in `eth0:1`.
+    fn device(&self) -> &str {
+        self.interface.split_once(':').map_or(&self.interface, |(device, _)| device)
+    }
 }
 
 impl fmt::Display for HostAddress {
@@ -65,7 +75,7 @@ const OVERLAYS: &[&str] = &["tailscale", "wg", "zt", "nebula", "tun", "utun", "p
 
 /// Chooses the address for other hosts: RFC 1918 first, then unique local, overlay and carrier-grade NAT, public IPv4 and
 /// public IPv6. Among equal addresses, the first one in the system's list wins.
-fn choose(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
+fn choose_by_rank(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
     let ranked = addresses.iter().filter_map(|address| Some((rank(address)?, address.ip)));
     ranked
         .min_by_key(|(rank, ip)| (*rank, *rank == Rank::Public && ip.is_ipv6()))
@@ -73,13 +83,39 @@ fn choose(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
         .ok_or(NoAddress::None)
 }
 
-/// Chooses a public address if `previous` is public, and otherwise a private one.
+/// Chooses the address of a host that is not a member.
+fn choose(addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
+    let mut candidates = addresses.to_vec();
+    candidates.retain(|address| !is_beside_public(address, addresses));
+    choose_by_rank(&candidates)
+}
+
+/// Returns whether an address is a private IPv4 address whose interface also has a public one. Public IPv6 addresses do not
+/// count, because they are common in private networks.
+fn is_beside_public(address: &HostAddress, all: &[HostAddress]) -> bool {
+    let is_public_ipv4 = |other: &HostAddress| other.ip.is_ipv4() && is_public_address(other.ip);
+    address.ip.is_ipv4()
+        && !is_public_ipv4(address)
+        && all.iter().any(|other| other.device() == address.device() && is_public_ipv4(other))
+}
+
+/// Chooses the address of a member. It keeps `previous` unless that is gone or another address has a better rank. The other
+/// address is public if `previous` is, and otherwise private.
 fn choose_like(previous: IpAddr, addresses: &[HostAddress]) -> Result<IpAddr, NoAddress> {
-    choose(addresses)?;
+    choose_by_rank(addresses)?;
+
+    // An address beside a public one is kept, because it evidently works, but never adopted.
+    let is_alike = |address: &HostAddress| {
+        is_public_address(address.ip) == is_public_address(previous)
+            && (address.ip == previous || !is_beside_public(address, addresses))
+    };
     let usable = addresses.iter().filter(|address| rank(address).is_some()).cloned();
-    let (alike, others): (Vec<_>, _) =
-        usable.partition(|address| is_public_address(address.ip) == is_public_address(previous));
-    choose(&alike).map_err(|_| NoAddress::OtherKind(previous, others))
+    let (alike, others): (Vec<_>, _) = usable.partition(is_alike);
+    let best = choose_by_rank(&alike).map_err(|_| NoAddress::OtherKind(previous, others))?;
+
+    let rank_of = |ip| alike.iter().filter(|address| address.ip == ip).filter_map(rank).min();
+    let stays = rank_of(previous).is_some_and(|rank| Some(rank) <= rank_of(best));
+    Ok(if stays { previous } else { best })
 }
 
 /// Chooses the address at a start, and remembers it for the next one.
@@ -88,12 +124,15 @@ pub(crate) fn choose_at_start(
     data_dir: &Path,
 ) -> Result<IpAddr, NoAddress> {
     let file = data_dir.join("cache/address");
-    let previous = fs::read_to_string(&file)
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .filter(|_| data_dir.join("node/member.json").exists());
-    let chosen =
-        previous.map_or_else(|| choose(addresses), |previous| choose_like(previous, addresses))?;
+    let previous = fs::read_to_string(&file).ok().and_then(|text| text.parse().ok());
+    let is_member = data_dir.join("node/member.json").exists();
+
+    let chosen = match previous {
+        _ if !is_member => choose(addresses)?,
+        Some(previous) => choose_like(previous, addresses)?,
+        // The releases that remembered no address chose by rank alone.
+        None => choose_by_rank(addresses)?,
+    };
     if previous != Some(chosen)
         && let Err(error) = fs::write(&file, chosen.to_string())
     {
@@ -104,10 +143,7 @@ pub(crate) fn choose_at_start(
 
 /// Returns the address that replaces `present`. `None` while the host has that one and no better one.
 pub(crate) fn successor(present: IpAddr, addresses: &[HostAddress]) -> Option<IpAddr> {
-    let best = choose_like(present, addresses).ok()?;
-    let rank_of = |ip| addresses.iter().filter(|a| a.ip == ip).filter_map(rank).min();
-    let stays = rank_of(present).is_some_and(|present| Some(present) <= rank_of(best));
-    (!stays).then_some(best)
+    choose_like(present, addresses).ok().filter(|best| *best != present)
 }
 
 fn rank(address: &HostAddress) -> Option<Rank> {
@@ -163,6 +199,46 @@ mod tests {
         let all = host(&[("wg0", "10.9.0.1"), ("enp3s0", "172.16.4.2")]);
         assert_eq!(choose(&all), Ok("172.16.4.2".parse().unwrap()));
         assert_eq!(choose(&all[..1]), Ok("10.9.0.1".parse().unwrap()));
+    }
+
+    #[test]
+    fn a_private_address_beside_a_public_one_is_not_chosen() {
+        for anchor_interface in ["eth0", "eth0:1"] {
+            let droplet = host(&[
+                ("eth0", "203.0.113.5"),
+                (anchor_interface, "10.10.0.5"),
+                ("eth1", "10.110.0.2"),
+            ]);
+            assert_eq!(choose(&droplet), Ok(droplet[2].ip));
+            assert_eq!(choose(&droplet[..2]), Ok(droplet[0].ip));
+        }
+
+        let dual_stack = host(&[("eth0", "2001:db8::5"), ("eth0", "192.168.1.7")]);
+        assert_eq!(choose(&dual_stack), Ok(dual_stack[1].ip));
+    }
+
+    #[test]
+    fn a_member_keeps_an_address_beside_a_public_one_but_never_moves_to_it() {
+        let all = host(&[("eth0", "203.0.113.5"), ("eth0", "10.10.0.5"), ("eth1", "10.110.0.2")]);
+        let beside = all[1].ip;
+        let apart = all[2].ip;
+        let start = |previous: Option<IpAddr>, addresses: &[HostAddress]| {
+            let data = tempfile::tempdir().unwrap();
+            fs::create_dir_all(data.path().join("node/member.json")).unwrap();
+            fs::create_dir(data.path().join("cache")).unwrap();
+            if let Some(previous) = previous {
+                fs::write(data.path().join("cache/address"), previous.to_string()).unwrap();
+            }
+            choose_at_start(addresses, data.path())
+        };
+
+        assert_eq!(start(Some(beside), &all), Ok(beside));
+        assert_eq!(start(None, &all), Ok(beside));
+        assert_eq!(successor(beside, &all), None);
+
+        assert_eq!(start(Some(apart), &all), Ok(apart));
+        assert!(start(Some(apart), &all[..2]).is_err(), "eth1 may come up late");
+        assert_eq!(successor(apart, &all[..2]), None);
     }
 
     #[test]
