@@ -7,7 +7,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use crate::{
     Client, Error, SshDestination, Trust,
     context::{DialOptions, DialTarget, Environment},
-    endpoint::{ServerAddr, ServerEndpoint},
+    endpoint::{ServerAddr, ServerEndpoint, SshServer},
 };
 
 /// Default path of the socket of the local daemon.
@@ -48,6 +48,7 @@ pub struct Builder {
     timeout: Option<Duration>,
     retry_for: Duration,
     notice: NoticeHook,
+    ssh_socket_directory: Option<PathBuf>,
 }
 
 impl fmt::Debug for Builder {
@@ -70,6 +71,7 @@ impl Default for Builder {
             timeout: None,
             retry_for: Duration::from_secs(10),
             notice: Arc::new(|_| ()),
+            ssh_socket_directory: None,
         }
     }
 }
@@ -173,6 +175,14 @@ impl Builder {
         self
     }
 
+    /// Shares SSH logins with other programs, through sockets in a directory that only this user
+    /// can access. A process of `ssh` then outlives the program. Only `jaco` needs it.
+    #[doc(hidden)]
+    pub fn share_ssh_logins(mut self, socket_directory: PathBuf) -> Self {
+        self.ssh_socket_directory = Some(socket_directory);
+        self
+    }
+
     /// Connects to the first server that answers.
     ///
     /// # Errors
@@ -199,7 +209,11 @@ impl Builder {
             self.servers
                 .iter()
                 .map(|s| match SshDestination::from_server(s) {
-                    Some(to) => Ok(ServerEndpoint::Ssh(to, Arc::clone(&config))),
+                    Some(destination) => {
+                        let socket_directory = self.ssh_socket_directory.clone();
+                        let server = SshServer { destination, socket_directory };
+                        Ok(ServerEndpoint::Ssh(server, Arc::clone(&config)))
+                    }
                     None => Ok(ServerEndpoint::Tls(s.parse::<ServerAddr>()?, Arc::clone(&config))),
                 })
                 .collect::<Result<_, Error>>()?

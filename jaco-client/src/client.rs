@@ -23,6 +23,9 @@ use crate::{Builder, Error, Notice, builder::NoticeHook, endpoint::ServerEndpoin
 const NEXT_SERVER_DELAY: Duration = Duration::from_millis(250);
 /// The same after an attempt through SSH, which takes several round trips and may prompt the user.
 const NEXT_SSH_DELAY: Duration = Duration::from_secs(5);
+/// The same before an attempt through SSH. A server that is merely far away must not cause a login,
+/// because firewalls limit their rate.
+const SSH_FALLBACK_DELAY: Duration = Duration::from_secs(1);
 
 /// A client of a cluster. Clones are cheap and share connections.
 ///
@@ -232,11 +235,15 @@ impl ClientState {
         let mut untried = first..first + count;
         let mut attempts = FuturesUnordered::new();
         let mut refusal = None;
+        let uses_ssh =
+            |index: usize| matches!(self.servers[index % count].endpoint, ServerEndpoint::Ssh(..));
         loop {
             let mut delay = NEXT_SERVER_DELAY;
             if let Some(index) = untried.next() {
-                if let ServerEndpoint::Ssh(..) = self.servers[index % count].endpoint {
+                if uses_ssh(index) {
                     delay = NEXT_SSH_DELAY;
+                } else if uses_ssh(index + 1) {
+                    delay = SSH_FALLBACK_DELAY;
                 }
                 attempts.push(async move { (index, self.servers[index % count].connect().await) });
             }

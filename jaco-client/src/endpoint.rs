@@ -42,6 +42,14 @@ impl FromStr for ServerAddr {
     }
 }
 
+/// A node that is reached through `ssh`.
+#[derive(Clone)]
+pub(crate) struct SshServer {
+    pub(crate) destination: SshDestination,
+    /// Contains the sockets of shared logins. Absent if logins are not shared.
+    pub(crate) socket_directory: Option<PathBuf>,
+}
+
 /// The address of a server.
 #[derive(Clone)]
 pub(crate) enum ServerEndpoint {
@@ -49,7 +57,8 @@ pub(crate) enum ServerEndpoint {
     Unix(PathBuf),
     /// A node's operator API.
     Tls(ServerAddr, Arc<TlsConfig>),
-    Ssh(SshDestination, Arc<TlsConfig>),
+    /// The same through `ssh`.
+    Ssh(SshServer, Arc<TlsConfig>),
     /// An existing connection, usually inside the process.
     Ready(Channel),
     /// The node that runs in this process.
@@ -61,7 +70,7 @@ impl fmt::Display for ServerEndpoint {
         match self {
             Self::Unix(path) => path.display().fmt(f),
             Self::Tls(addr, _) => f.write_str(&addr.text),
-            Self::Ssh(to, _) => to.fmt(f),
+            Self::Ssh(to, _) => to.destination.fmt(f),
             Self::Ready(_) | Self::OwnNode(_) => f.write_str("this process"),
         }
     }
@@ -83,7 +92,8 @@ impl ServerEndpoint {
             }
             Self::Ssh(to, config) => {
                 self.channel((to.clone(), Arc::clone(config)), |(to, config)| async move {
-                    connect_ssh(&to, &config).await
+                    let directory = to.socket_directory.as_deref();
+                    Box::pin(connect_ssh(&to.destination, directory, &config)).await
                 })
                 .await
             }

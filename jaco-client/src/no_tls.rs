@@ -35,6 +35,7 @@ pub(crate) async fn connect_tls(
 
 pub(crate) async fn connect_ssh(
     _to: &crate::SshDestination,
+    _socket_directory: Option<&std::path::Path>,
     _config: &Arc<TlsConfig>,
 ) -> Result<TcpStream, Error> {
     Err(Error::TlsDisabled)

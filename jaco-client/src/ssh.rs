@@ -3,6 +3,7 @@
 use std::{
     fmt,
     net::{Ipv4Addr, SocketAddr},
+    process::Stdio,
     str::FromStr,
 };
 
@@ -58,6 +59,17 @@ impl SshDestination {
             .args(self.port.map(|port| format!("-p{port}")));
         command.args(["--", self.host.trim_matches(['[', ']'])]).kill_on_drop(true);
         command
+    }
+
+    /// Returns the settings that `ssh` would use for this host, as `ssh -G` prints them, or `None`
+    /// if that fails. Only `jaco` needs it.
+    #[doc(hidden)]
+    pub async fn read_settings(&self) -> Option<String> {
+        let output = self.command(&["-G"]).stdin(Stdio::null()).output().await.ok()?;
+        if !output.status.success() {
+            return None;
+        }
+        Some(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Connects to remote nodes over TLS.
 
+mod shared_login;
 mod tunnel;
 mod verifier;
 
@@ -10,7 +11,7 @@ use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-pub(crate) use self::{tunnel::connect_ssh, verifier::explain};
+pub(crate) use self::{shared_login::connect_ssh, verifier::explain};
 use crate::Error;
 
 /// The error of a handshake.

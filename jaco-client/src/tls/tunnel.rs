@@ -13,15 +13,20 @@ use crate::{Error, SshDestination};
 const LOGIN_TIMEOUT: Duration = Duration::from_mins(2);
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) async fn connect_ssh(
+pub(super) type SshTunnel = TlsStream<UnixStream>;
+
+/// Runs `ssh` with further options. It inherits no standard stream, so a master process that stays
+/// behind cannot keep a reader of this program's output waiting.
+pub(super) async fn open_tunnel(
     to: &SshDestination,
+    options: &[&str],
     config: &Arc<TlsConfig>,
-) -> Result<TlsStream<UnixStream>, Error> {
+) -> Result<SshTunnel, Error> {
     let failed = |source| Error::Connect { target: to.to_string(), source };
     let start = || {
         let (own, other) = std::os::unix::net::UnixStream::pair()?;
         own.set_nonblocking(true)?;
-        let mut command = to.command(&["-W", &to.api.to_string()]);
+        let mut command = to.command(&[options, &["-W", &to.api.to_string()]].concat());
         let other = OwnedFd::from(other);
         let child =
             command.stdin(other.try_clone()?).stdout(other).stderr(Stdio::piped()).spawn()?;
