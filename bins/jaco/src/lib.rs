@@ -161,8 +161,9 @@ pub async fn run(cli: Cli, env: &Environment, out: &mut Output) -> Result<(), Er
                 );
             }
             let known = context.as_ref().and_then(|name| KnownNodes::load(name, &target, env));
-            let last = context.as_ref().and_then(|name| LastServer::prefer(name, &mut target, env));
-            let client = dial::connect(target, known, &global, &other, out).await?;
+            let last = context.as_ref().and_then(|name| LastServer::load(name, env));
+            let client =
+                dial::connect(target, known, last.as_ref(), &global, &other, env, out).await?;
 
             let context = context.as_deref().zip(Some(env));
             let result = match other {

@@ -47,11 +47,18 @@ impl KnownNodes {
     }
 
     /// Returns a client that also tries the learned addresses. Refreshes them first, because the
-    /// command may remove the only node that is known so far.
-    pub(super) async fn connect(self, builder: Builder) -> Result<Client, Error> {
-        let client = builder.clone().servers(&self.learned).lazy().await?;
-        let members = match tokio::time::timeout(REFRESH_TIMEOUT, client.cluster_status()).await {
-            Ok(Ok(status)) if !status.members.is_empty() => status.members,
+    /// command may remove the only node that is known so far. `configure` returns a builder with
+    /// the context's servers and the given addresses.
+    pub(super) async fn connect(
+        self,
+        configure: impl Fn(&[String]) -> Builder,
+    ) -> Result<Client, Error> {
+        let client = configure(&self.learned).lazy().await?;
+        // As a task, the call outlives the time limit, which therefore interrupts no SSH login.
+        let asking = client.clone();
+        let refresh = tokio::spawn(async move { asking.cluster_status().await });
+        let members = match tokio::time::timeout(REFRESH_TIMEOUT, refresh).await {
+            Ok(Ok(Ok(status))) if !status.members.is_empty() => status.members,
             _ => return Ok(client),
         };
 
@@ -69,6 +76,6 @@ impl KnownNodes {
         if is_own(&self.file) {
             let _ = write_private(&self.file, &current.join("\n"));
         }
-        Ok(builder.servers(current).lazy().await.unwrap_or(client))
+        Ok(configure(&current).lazy().await.unwrap_or(client))
     }
 }

@@ -5,8 +5,9 @@
 
 mod known_nodes;
 mod last_server;
+mod ssh_sockets;
 
-use jaco_client::{Client, Notice, Trust, context::DialOptions};
+use jaco_client::{Builder, Client, Notice, SshDestination, Trust, context::DialOptions};
 pub use jaco_client::{
     context,
     context::{DialTarget, Environment},
@@ -67,8 +68,10 @@ pub(crate) fn resolve_with_context(
 pub(crate) async fn connect(
     mut target: DialTarget,
     known: Option<KnownNodes>,
+    last: Option<&LastServer>,
     flags: &GlobalArgs,
     command: &Command,
+    env: &Environment,
     out: &Output,
 ) -> Result<Client, Error> {
     let stderr = out.stderr();
@@ -102,11 +105,35 @@ pub(crate) async fn connect(
         out.warn("the server's certificate is not verified; pass --ca-cert or --ca-fingerprint");
         *trust = Some(Trust::Unverified);
     }
-    let builder = builder.target(target);
+    if let DialTarget::Remote { servers, .. } = &target {
+        builder = share_ssh_logins(builder, servers, env);
+    }
+
+    let configure = |learned: &[String]| {
+        let mut target = target.clone();
+        if let DialTarget::Remote { servers, .. } = &mut target {
+            servers.extend_from_slice(learned);
+            if let Some(last) = last {
+                last.prefer(servers);
+            }
+        }
+        builder.clone().target(target)
+    };
     Ok(match known {
-        Some(known) => known.connect(builder).await?,
-        None => builder.lazy().await?,
+        Some(known) => known.connect(configure).await?,
+        None => configure(&[]).lazy().await?,
     })
+}
+
+/// Lets a client share its logins with other commands, if any of its servers needs SSH.
+pub(crate) fn share_ssh_logins(builder: Builder, servers: &[String], env: &Environment) -> Builder {
+    if !servers.iter().any(|server| SshDestination::from_server(server).is_some()) {
+        return builder;
+    }
+    match ssh_sockets::find_socket_directory(env) {
+        Some(directory) => builder.share_ssh_logins(directory),
+        None => builder,
+    }
 }
 
 #[cfg(test)]
