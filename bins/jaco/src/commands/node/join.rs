@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use jaco_client::{Client, NodeGoal};
+use jaco_client::{Client, ErrorCode, NodeGoal};
 
 use super::wait::wait;
 use crate::{commands::apply::DEFAULT_WAIT, error::Error, output::Output, systemd};
@@ -37,7 +37,7 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let joined = client.join(&args.peer, &args.token).await?;
+    let joined = client.join(&args.peer, &args.token).await.map_err(explain_unreachable)?;
     out.say(&format!("{} was accepted by the cluster; waiting until it is ready", joined.node));
     if !args.no_systemd_enable {
         systemd::enable(out).await;
@@ -48,4 +48,17 @@ pub async fn run(
         out.line(&format!("Cluster:  {}", joined.cluster_id))?;
         out.line(&format!("Node:     {} (number {})", joined.node, joined.node_id))
     })
+}
+
+/// Adds the cause that operators do not think of: the peer has detected the wrong address.
+fn explain_unreachable(error: jaco_client::Error) -> jaco_client::Error {
+    match error {
+        jaco_client::Error::Api(error) if error.code == ErrorCode::PeerUnreachable => {
+            let hint = "check that no firewall blocks the port. If this host cannot reach that \
+                        address at all, set `advertise_addr` in the peer's /etc/jaco/jacod.yaml, \
+                        restart its daemon, and join with the new address";
+            error.with("hint", hint).into()
+        }
+        other => other,
+    }
 }
