@@ -5,6 +5,11 @@ use std::{collections::BTreeMap, fmt, net::IpAddr, path::Path};
 use jaco_api::model::ClusterStatus;
 use serde::de::DeserializeOwned;
 
+use super::{
+    docker::{DockerSetup, DockerSource},
+    glibc::parse_glibc,
+};
+
 /// Certificates are not valid on a host whose clock is far behind.
 const MAX_CLOCK_SKEW_SECONDS: u64 = 60;
 
@@ -62,7 +67,7 @@ impl StepReport {
         self.0.get(key).filter(|value| !value.is_empty()).cloned()
     }
 
-    fn list_words(&self, key: &str) -> Vec<String> {
+    pub(super) fn list_words(&self, key: &str) -> Vec<String> {
         let Some(value) = self.0.get(key) else { return Vec::new() };
         value.split_whitespace().map(str::to_owned).collect()
     }
@@ -77,6 +82,37 @@ impl StepReport {
 struct EngineFacts {
     version: String,
     data_directory: String,
+}
+
+/// The addresses of a host.
+pub(super) struct HostAddresses {
+    /// The addresses of its interfaces, without loopback and the bridges of containers.
+    pub(super) assigned: Vec<IpAddr>,
+    /// The value of `advertise_addr`. Behind NAT, no interface has it.
+    configured: Option<IpAddr>,
+}
+
+impl HostAddresses {
+    pub(super) fn from_report(report: &StepReport) -> Self {
+        let words = report.list_words("addresses");
+        Self {
+            assigned: words.iter().filter_map(|address| address.parse().ok()).collect(),
+            configured: report.find("advertised").and_then(|address| address.parse().ok()),
+        }
+    }
+
+    pub(super) fn contains(&self, address: IpAddr) -> bool {
+        self.assigned.contains(&address) || self.configured == Some(address)
+    }
+}
+
+/// The C library of a host.
+#[derive(Clone, Copy)]
+enum HostLibc {
+    /// With its minor version: 34 stands for 2.34.
+    Glibc(u32),
+    Musl,
+    Unknown,
 }
 
 /// A problem of a host, and its remedy.
@@ -107,8 +143,17 @@ pub(crate) struct HostFacts {
     has_systemd: bool,
     /// The name of the active firewall.
     pub(super) firewall: Option<String>,
+    libc: HostLibc,
+    docker_source: DockerSource,
     has_docker: bool,
+    /// True if the program `docker` is Podman's stand-in.
+    has_podman: bool,
     engine: Option<EngineFacts>,
+    /// The data directory that an engine will have when it starts.
+    planned_data_directory: Option<String>,
+    /// The paths that the operator has made writable in the daemon's unit.
+    writable_paths: Vec<String>,
+    pub(super) addresses: HostAddresses,
     tcp_ports: Vec<u16>,
     udp_ports: Vec<u16>,
     /// The keys that jacod.yaml sets.
@@ -131,6 +176,11 @@ impl HostFacts {
             let (version, directory) = line.split_once(' ')?;
             Some(EngineFacts { version: version.to_owned(), data_directory: directory.to_owned() })
         });
+        let libc = match report.find("glibc").and_then(|version| parse_glibc(&version)) {
+            Some(minor) => HostLibc::Glibc(minor),
+            None if report.find("musl").is_some() => HostLibc::Musl,
+            None => HostLibc::Unknown,
+        };
 
         Self {
             system: report.find("system"),
@@ -142,8 +192,14 @@ impl HostFacts {
             has_service_manager: report.find("manager").is_some(),
             has_systemd: report.find("manager").is_some_and(|name| name == "systemd"),
             firewall: report.find("firewall"),
+            libc,
+            docker_source: DockerSource::from_distribution(&report.list_words("distribution")),
             has_docker: report.find("docker").is_some(),
+            has_podman: report.find("podman").is_some(),
             engine,
+            planned_data_directory: report.find("data_root"),
+            writable_paths: report.list_words("writable"),
+            addresses: HostAddresses::from_report(report),
             tcp_ports: parse_ports(&report.list_words("tcp")),
             udp_ports: parse_ports(&report.list_words("udp")),
             configured_keys: report.list_words("configured"),
@@ -190,42 +246,88 @@ impl HostFacts {
         None
     }
 
-    fn find_engine_obstacle(&self) -> Option<HostObstacle> {
-        let install = if self.native_format.as_deref() == Some("deb") {
-            "run `apt update && apt install docker.io` there, \
-             or see https://docs.docker.com/engine/install"
-        } else {
-            "see https://docs.docker.com/engine/install"
-        };
-
-        if !self.has_docker {
-            return Some(HostObstacle::new("Docker is not installed", install));
+    /// Returns the work with which the setup can give the host a running engine, if it has none.
+    pub(super) fn plan_docker_setup(&self) -> Option<DockerSetup> {
+        if self.engine.is_some() {
+            return None;
         }
+        match self.docker_source {
+            DockerSource::Distribution(package) if !self.has_docker => {
+                Some(DockerSetup::Install(package))
+            }
+            _ if self.has_docker && self.has_service_manager => Some(DockerSetup::Start),
+            _ => None,
+        }
+    }
+
+    /// Describes a problem with the engine that the setup cannot solve.
+    pub(super) fn find_engine_obstacle(&self) -> Option<HostObstacle> {
+        let install = self.docker_source.describe_installation();
+
         let Some(engine) = &self.engine else {
-            return Some(HostObstacle::new(
-                "Docker is not running",
-                "start it, for example with `systemctl enable --now docker`",
-            ));
+            if self.has_podman {
+                return Some(HostObstacle::new(
+                    "the program `docker` is Podman, which JACO does not support",
+                    format!("remove the package podman-docker; {install}"),
+                ));
+            }
+            if self.plan_docker_setup().is_some() {
+                return None;
+            }
+            if !self.has_docker {
+                return Some(HostObstacle::new("Docker is not installed", install));
+            }
+            return Some(HostObstacle::new("Docker is not running", "start it there"));
         };
 
         if is_before(&engine.version, [20, 10]) {
             let problem = format!("Docker {} is older than 20.10", engine.version);
-            return Some(HostObstacle::new(problem, install));
+            return Some(HostObstacle::new(
+                problem,
+                format!("upgrade it, or remove it; {install}"),
+            ));
         }
         if engine.data_directory.starts_with("/var/snap/") {
             return Some(HostObstacle::new(
                 "Docker is a snap, which cannot read the files that JACO mounts into containers",
-                install,
+                format!("save its data, and run `snap remove docker` there; {install}"),
             ));
         }
         None
     }
 
-    /// Describes the engine's directory if the daemon cannot write to it by default.
+    /// Describes the host's C library if programs that need glibc 2.`needed` do not run with it.
+    pub(super) fn find_libc_obstacle(&self, package: &str, needed: u32) -> Option<HostObstacle> {
+        let found = match self.libc {
+            HostLibc::Glibc(minor) if minor < needed => format!("glibc 2.{minor}"),
+            HostLibc::Musl => "musl".to_owned(),
+            HostLibc::Glibc(_) | HostLibc::Unknown => return None,
+        };
+        Some(HostObstacle::new(
+            format!("it has {found}, but {package} needs glibc 2.{needed} or newer"),
+            format!(
+                "build static packages, which run everywhere: install musl-gcc (musl-tools on \
+                 Debian and Ubuntu), and run `rustup target add {}-unknown-linux-musl` and \
+                 `cargo xtask dist`",
+                self.architecture
+            ),
+        ))
+    }
+
+    /// Describes the engine's directory if the daemon cannot write to it.
     pub(super) fn find_read_only_volumes(&self) -> Option<HostObstacle> {
-        let directory = &self.engine.as_ref()?.data_directory;
-        let is_below = |parent: &&str| Path::new(directory).starts_with(parent);
-        if !self.has_systemd || !READ_ONLY_DIRECTORIES.iter().any(is_below) {
+        let directory = match &self.engine {
+            Some(engine) => &engine.data_directory,
+            None => self.planned_data_directory.as_ref()?,
+        };
+        let volumes = Path::new(directory).join("volumes");
+        let is_read_only = READ_ONLY_DIRECTORIES.iter().any(|parent| volumes.starts_with(parent));
+        // systemd ignores a path with a leading `-` if it is missing.
+        let is_exempt = self
+            .writable_paths
+            .iter()
+            .any(|parent| volumes.starts_with(parent.trim_start_matches('-')));
+        if !self.has_systemd || !is_read_only || is_exempt {
             return None;
         }
 
@@ -299,10 +401,12 @@ mod tests {
         for (change, expected) in [
             ("system=Darwin", "Darwin"),
             ("kernel=5.4.0-1", "5.4.0"),
-            ("docker=", "not installed"),
+            ("docker=\njaco.engine=", "not installed"),
             ("engine= ", "not running"),
             ("engine=19.03.8 /x", "older"),
             ("engine=28.1.1 /var/snap/docker/common", "snap"),
+            ("engine= \njaco.podman=yes\njaco.manager=systemd", "Podman"),
+            ("engine=\njaco.docker=\njaco.distribution=rocky rhel", "not installed"),
             ("time=900", "130 seconds"),
             ("tcp=00000000:0016 00000000:1B59", "7001/tcp"),
             ("udp=00000000:CA6C", "51820/udp"),
@@ -315,6 +419,47 @@ mod tests {
             "tcp=00000000:1B58\njaco.status={}",
         ] {
             assert_eq!(judge(change), None, "{change}");
+        }
+    }
+
+    #[test]
+    fn docker_is_installed_or_started_only_where_it_is_missing() {
+        let plan = |report: &str| {
+            let report = format!("jaco.distribution=debian\njaco.manager=systemd\n{report}");
+            let facts = HostFacts::from_report(&StepReport::parse(&report));
+            assert!(facts.find_engine_obstacle().is_none(), "{report}");
+            facts.plan_docker_setup()
+        };
+        assert!(matches!(plan(""), Some(DockerSetup::Install(_))));
+        assert_eq!(plan("jaco.docker=/bin/docker"), Some(DockerSetup::Start));
+        assert_eq!(plan("jaco.docker=/bin/docker\njaco.engine=28.1.1 /var/lib/docker"), None);
+    }
+
+    #[test]
+    fn a_c_library_is_refused_only_if_it_certainly_does_not_fit() {
+        for (report, is_refused) in [
+            ("jaco.glibc=2.9", true),
+            ("jaco.glibc=2.38", true),
+            ("jaco.glibc=2.39", false),
+            ("jaco.glibc=2.41.9000", false),
+            ("jaco.musl=yes", true),
+            ("", false),
+        ] {
+            let facts = HostFacts::from_report(&StepReport::parse(report));
+            assert_eq!(facts.find_libc_obstacle("jaco.deb", 39).is_some(), is_refused, "{report}");
+        }
+    }
+
+    #[test]
+    fn the_data_directory_is_judged_before_docker_runs_and_with_the_exceptions_of_the_unit() {
+        for (writable, is_named) in
+            [("", true), ("/home/other", true), ("/srv -/home/docker", false), ("/home", false)]
+        {
+            let report = format!(
+                "jaco.manager=systemd\njaco.data_root=/home/docker\njaco.writable={writable}"
+            );
+            let facts = HostFacts::from_report(&StepReport::parse(&report));
+            assert_eq!(facts.find_read_only_volumes().is_some(), is_named, "{writable}");
         }
     }
 

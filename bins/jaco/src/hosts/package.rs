@@ -10,7 +10,7 @@ use jaco_api::{
     model::{Digest, release_numbers},
 };
 
-use super::{HostFacts, RootShell};
+use super::{HostFacts, RootShell, glibc::find_needed_glibc};
 use crate::{error::Error, output::Output};
 
 const FORMATS: [&str; 4] = ["deb", "rpm", "apk", "tar.gz"];
@@ -71,13 +71,25 @@ impl Package {
         Ok(*installed == compute_checksum(&self.read()?))
     }
 
+    /// Checks that its programs run with the host's C library.
+    pub(crate) fn check_libc(&self, shell: &RootShell, facts: &HostFacts) -> Result<(), Error> {
+        let needed = find_needed_glibc(self.format, &self.read()?);
+        match needed.and_then(|needed| facts.find_libc_obstacle(&self.file_name(), needed)) {
+            Some(obstacle) => Err(shell.refuse(&obstacle.problem, obstacle.hint)),
+            None => Ok(()),
+        }
+    }
+
+    fn file_name(&self) -> String {
+        self.path.file_name().unwrap_or_default().display().to_string()
+    }
+
     /// Sends and installs it. A daemon that runs is restarted.
     pub(crate) async fn install(&self, shell: &RootShell, out: &Output) -> Result<(), Error> {
         let bytes = self.read()?;
         let checksum = compute_checksum(&bytes);
 
-        let activity =
-            format!("installing {}", self.path.file_name().unwrap_or_default().display());
+        let activity = format!("installing {}", self.file_name());
         shell.run(&activity, &["install_package", self.format, &checksum], &bytes, out).await?;
         Ok(())
     }

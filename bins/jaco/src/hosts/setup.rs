@@ -10,7 +10,7 @@ use clap::Args;
 use jaco_api::model::{ClusterStatus, NodeName, is_public_address};
 use jaco_client::{Client, NodeGoal};
 
-use super::{HostFacts, Package, Packages, RootShell};
+use super::{HostFacts, Package, Packages, RootShell, docker::DockerSetup};
 use crate::{
     commands::{apply::DEFAULT_WAIT, doctor, node::wait::wait},
     error::Error,
@@ -25,13 +25,16 @@ pub struct HostArgs {
     /// program].
     #[arg(long, value_name = "PATH")]
     pub package: Vec<PathBuf>,
+    /// Install and start the distribution's Docker where it is missing, without asking.
+    #[arg(long)]
+    pub install_docker: bool,
     /// Open the ports of the cluster and the ingress in ufw or firewalld.
     #[arg(long)]
     pub open_firewall: bool,
     /// Node name [default: the host name].
     #[arg(long, value_name = "NAME")]
     pub node_name: Option<NodeName>,
-    /// Address at which other nodes reach the host [default: detected].
+    /// Address at which other nodes reach the host; also changes a member's address [default: detected].
     #[arg(long, value_name = "IP")]
     pub advertise_addr: Option<IpAddr>,
 }
@@ -70,13 +73,16 @@ impl CheckedHost {
         let cluster = facts.status.as_ref().and_then(|status| status.ca_fingerprint.clone());
         let package = match packages.choose(&shell, &facts) {
             // A member keeps its version.
-            _ if cluster.is_some() => None,
+            _ if facts.has_cluster_data => None,
             Ok(package) if package.is_installed(&facts)? => None,
             Ok(package) => Some(package),
             // The installed version will do, because the operator has named no package.
             Err(_) if facts.installed_format.is_some() && args.package.is_empty() => None,
             Err(error) => return Err(error),
         };
+        if let Some(package) = &package {
+            package.check_libc(&shell, &facts)?;
+        }
 
         // The daemon prefers a private address, which a cluster on public addresses may not reach.
         let mut advertise = args.advertise_addr;
@@ -90,18 +96,67 @@ impl CheckedHost {
         Ok(Self { shell, facts, cluster, package, advertise })
     }
 
-    /// Installs, configures and starts the daemon. A member keeps its version and its
-    /// configuration.
+    /// Returns whether the host belonged to a cluster when it was checked.
+    pub(crate) fn is_member(&self) -> bool {
+        self.facts.has_cluster_data
+    }
+
+    /// Refuses the options that cannot take effect on this host, and warns of what will not work.
+    pub(crate) fn review(
+        &self,
+        args: &HostArgs,
+        packages: &Packages,
+        out: &Output,
+    ) -> Result<(), Error> {
+        if self.is_member() {
+            if let Some(name) = &args.node_name
+                && let Some(status) = &self.facts.status
+                && status.node != name.as_str()
+            {
+                return Err(self.shell.refuse(
+                    &format!("it is the node {}, and a member keeps its name", status.node),
+                    "leave out --node-name, or remove the node and add it again",
+                ));
+            }
+            if !args.package.is_empty()
+                && let Ok(package) = packages.choose(&self.shell, &self.facts)
+                && !package.is_installed(&self.facts)?
+            {
+                let advice = "`jaco cluster upgrade --package` installs another one";
+                self.warn(&format!("a member keeps its package; {advice}"), out);
+            }
+        }
+
+        let assigned = &self.facts.addresses.assigned;
+        if let Some(address) = args.advertise_addr
+            && !address.is_loopback()
+            && !assigned.is_empty()
+            && !assigned.contains(&address)
+        {
+            let condition = "so other nodes reach it there only through NAT";
+            self.warn(&format!("none of its interfaces has {address}, {condition}"), out);
+        }
+        if let Some(obstacle) = self.facts.find_read_only_volumes() {
+            self.warn(&format!("{}; {}", obstacle.problem, obstacle.hint), out);
+        }
+        Ok(())
+    }
+
+    /// Installs, configures and starts Docker and the daemon. A member keeps its version and its
+    /// configuration. The operator must have [agreed](confirm_docker_setup) to changes of Docker.
     pub(crate) async fn prepare(
         &self,
         args: &HostArgs,
         out: &Output,
     ) -> Result<ClusterStatus, Error> {
+        if let Some(setup) = self.facts.plan_docker_setup() {
+            self.set_up_docker(setup, out).await?;
+        }
         if let Some(package) = &self.package {
             package.install(&self.shell, out).await?;
         }
 
-        if self.cluster.is_none() {
+        if !self.is_member() {
             if let Some(name) = &args.node_name {
                 self.configure("node_name", name.as_str(), out).await?;
             }
@@ -111,9 +166,6 @@ impl CheckedHost {
         }
 
         self.check_ports(args, out).await?;
-        if let Some(obstacle) = self.facts.find_read_only_volumes() {
-            self.warn(&format!("{}; {}", obstacle.problem, obstacle.hint), out);
-        }
         if !self.facts.has_service_manager {
             self.warn("without systemd or OpenRC, nothing starts jacod at boot", out);
         }
@@ -125,6 +177,27 @@ impl CheckedHost {
                 "install a newer version with --package",
             )
         })
+    }
+
+    async fn set_up_docker(&self, setup: DockerSetup, out: &Output) -> Result<(), Error> {
+        if let DockerSetup::Install(package) = setup {
+            let call = ["install_docker", package.manager, package.name];
+            self.shell.run(&format!("installing {}", package.name), &call, &[], out).await?;
+        }
+        self.shell.run("starting Docker", &["start_docker"], &[], out).await?;
+
+        // Only a running engine reports its version.
+        match self.shell.inspect(None, out).await?.find_engine_obstacle() {
+            Some(obstacle) => Err(self.shell.refuse(&obstacle.problem, obstacle.hint)),
+            None => Ok(()),
+        }
+    }
+
+    /// Sets the address that the daemon of a member advertises from its next start on.
+    pub(super) async fn advertise(&self, address: IpAddr, out: &Output) -> Result<(), Error> {
+        let call = ["write_setting", "advertise_addr", &address.to_string()];
+        self.shell.run(&format!("setting advertise_addr to {address}"), &call, &[], out).await?;
+        Ok(())
     }
 
     /// Sets a key in jacod.yaml.
@@ -160,7 +233,7 @@ impl CheckedHost {
         Ok(())
     }
 
-    fn warn(&self, message: &str, out: &Output) {
+    pub(super) fn warn(&self, message: &str, out: &Output) {
         out.warn(&format!("{}: {message}", self.shell.destination.host()));
     }
 
@@ -172,6 +245,40 @@ impl CheckedHost {
         }
         destination.to_string()
     }
+}
+
+/// Obtains the operator's consent if Docker must be installed or started on any of the hosts.
+pub(crate) fn confirm_docker_setup(
+    hosts: &[CheckedHost],
+    args: &HostArgs,
+    out: &mut Output,
+) -> Result<(), Error> {
+    let mut problems = Vec::new();
+    let mut actions = Vec::new();
+    for host in hosts {
+        let name = host.shell.destination.host();
+        match host.facts.plan_docker_setup() {
+            Some(DockerSetup::Install(package)) => {
+                problems.push(format!("{name}: Docker is not installed"));
+                actions.push(format!("install the distribution's {} on {name}", package.name));
+            }
+            Some(DockerSetup::Start) => {
+                problems.push(format!("{name}: Docker is not running"));
+                actions.push(format!("start Docker on {name}"));
+            }
+            None => {}
+        }
+    }
+    if actions.is_empty() || args.install_docker {
+        return Ok(());
+    }
+
+    let actions = actions.join(", and ");
+    if out.can_ask() && out.confirm(&format!("JACO needs Docker. May it {actions}?")) {
+        return Ok(());
+    }
+    let hint = format!("repeat the command with --install-docker to {actions}");
+    Err(Error::refused(problems.join("; "), hint))
 }
 
 /// Waits for new nodes, and runs `jaco doctor` on them.

@@ -45,6 +45,39 @@ firewall() {
     fi
 }
 
+# Prints the version and the data directory of the engine. The version is empty unless it responds.
+describe_engine() {
+    engine=$(setting engine_socket)
+    engine=${engine:-/var/run/docker.sock}
+    timeout 30 docker -H "unix://${engine#unix://}" info --format '{{.ServerVersion}} {{.DockerRootDir}}' 2>/dev/null
+}
+
+# Prints the data directory that an engine will have when it starts.
+planned_data_root() {
+    root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json 2>/dev/null)
+    readlink -f "${root:-/var/lib/docker}" || echo "$root"
+}
+
+# Needs no privileges. Leaves out the bridges of containers, which other nodes may reach only through the mesh.
+list_addresses() {
+    report addresses "$(ip -o address show scope global 2>/dev/null |
+        awk '$2 !~ /^(docker|jaco|veth|virbr|br-[0-9a-f]+$)/ { sub("/.*", "", $4); print $4 }')"
+    report advertised "$(setting advertise_addr)"
+}
+
+# probe ADDRESS/PORT… reports the TCP ports that accept no connection. Needs no privileges.
+probe() {
+    has bash && has timeout || return 0
+    # A daemon that has just started or joined may need a moment.
+    deadline=$(($(date +%s) + 5))
+    report unreachable "$(for target; do
+        until timeout 3 bash -c ": <>/dev/tcp/$target" 2>/dev/null; do
+            [ "$(date +%s)" -lt $deadline ] || { echo "$target" && break; }
+            sleep 0.5
+        done &
+    done)"
+}
+
 # inspect [ADDRESS OF A NODE]
 inspect() {
     lock 2>/dev/null
@@ -55,10 +88,15 @@ inspect() {
     report installed "$(installed_format)"
     report manager "$(manager)"
     report firewall "$(firewall)"
-    engine=$(setting engine_socket)
-    engine=${engine:-/var/run/docker.sock}
+    report distribution "$(for key in ID ID_LIKE; do sed -n "s/^$key=//p" /etc/os-release 2>/dev/null; done | tr -d "\"'")"
+    report glibc "$(getconf GNU_LIBC_VERSION 2>/dev/null | cut -d' ' -f2)"
+    if ldd --version 2>&1 | grep -q '^musl'; then report musl yes; fi
     report docker "$(command -v docker)"
-    report engine "$(timeout 30 docker -H "unix://${engine#unix://}" info --format '{{.ServerVersion}} {{.DockerRootDir}}' 2>/dev/null)"
+    if docker --version 2>/dev/null | grep -qi podman; then report podman yes; fi
+    report engine "$(describe_engine)"
+    report data_root "$(planned_data_root)"
+    report writable "$(systemctl show --property=ReadWritePaths --value jaco 2>/dev/null)"
+    list_addresses
     report tcp "$(awk '$4 == "0A" { print $2 }' /proc/net/tcp /proc/net/tcp6 2>/dev/null)"
     report udp "$(awk '$4 == "07" { print $2 }' /proc/net/udp /proc/net/udp6 2>/dev/null)"
     report configured "$(sed -n 's/^\([a-z_]*\):.*/\1/p' $config 2>/dev/null)"
@@ -69,6 +107,52 @@ inspect() {
     if [ -s $secrets ]; then report unclaimed yes; fi
     report status "$(jaco cluster status -o json 2>/dev/null)"
     report time "$(date +%s)"
+}
+
+# A new server often runs apt by itself, and `apt-get update` does not wait for that. After other failures, such as one
+# broken repository, the installation may still succeed.
+update_apt() {
+    deadline=$(($(date +%s) + 300))
+    while apt-get update 2>&1 </dev/null 9>&- | grep 'Could not get lock' >/dev/null && [ "$(date +%s)" -lt $deadline ]; do
+        sleep 2
+    done
+}
+
+# install_docker PACKAGE_MANAGER PACKAGE
+install_docker() {
+    lock
+    manager=$1
+    shift
+    # Debian 13 and Fedora 41 have moved the program `docker` to a package of its own.
+    case $manager in
+    apt-get)
+        update_apt
+        if apt-cache show docker-cli 2>/dev/null | grep -q '^Package:'; then set -- "$@" docker-cli; fi
+        # Docker needs some of the recommended packages, such as apparmor, and some images leave them out by default.
+        run apt-get install --yes --no-remove --install-recommends \
+            -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@"
+        ;;
+    dnf | yum)
+        if "$manager" -q list docker-cli >/dev/null 2>&1 </dev/null; then set -- "$@" docker-cli; fi
+        run "$manager" install -y "$@"
+        ;;
+    zypper) run zypper -n install "$@" ;;
+    apk) run apk add --update-cache "$@" ;;
+    esac
+}
+
+start_docker() {
+    lock
+    case $(manager) in
+    systemd) run systemctl enable --now docker ;;
+    openrc) run rc-update add docker default && run rc-service docker start ;;
+    *) describe_engine | grep -q '^[^ ]' || run service docker start ;;
+    esac
+    deadline=$(($(date +%s) + 60))
+    until describe_engine | grep -q '^[^ ]'; do
+        [ "$(date +%s)" -lt $deadline ] || fail "Docker does not respond. $(journalctl -u docker -n 8 -o cat 2>/dev/null)"
+        sleep 0.5
+    done
 }
 
 # install_package FORMAT CHECKSUM, with the package on standard input
@@ -83,7 +167,7 @@ install_package() {
     daemon=$(daemon_pid)
     case $1 in
     deb)
-        has nft || apt-get update >/dev/null 2>&1
+        has nft || update_apt
         run apt-get install --yes --reinstall --allow-downgrades --no-install-recommends \
             -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$file"
         ;;
@@ -129,13 +213,18 @@ spawn_daemon() {
     echo $! >/run/jaco.pid
 }
 
-# configure KEY VALUE
-configure() {
+# write_setting KEY VALUE
+write_setting() {
     lock
-    [ "$(setting "$1")" != "$2" ] || return 0
     { grep -v "^$1:" $config; echo "$1: \"$2\""; } >$config.new
     run jacod --config $config.new --check-config
-    cat $config.new >$config && rm $config.new && restart_daemon
+    cat $config.new >$config && rm $config.new
+}
+
+# configure KEY VALUE
+configure() {
+    [ "$(setting "$1")" != "$2" ] || return 0
+    write_setting "$1" "$2" && restart_daemon
 }
 
 # open_firewall PORT/PROTOCOL…
@@ -163,6 +252,8 @@ start_daemon() {
     done
     report status "$status"
 }
+
+restart_member() { lock && restart_daemon && start_daemon; }
 
 # init_cluster TOKEN_NAME
 init_cluster() {

@@ -1,8 +1,14 @@
 //! Implements `jaco cluster init user@host`, which installs JACO on a host and creates a cluster
 //! there.
 
-use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    slice,
+    time::Duration,
+};
 
+use jaco_api::model::NodeName;
 use jaco_client::{
     Builder, Client, SshDestination, Trust,
     context::{Context, Contexts, Environment},
@@ -12,8 +18,12 @@ use serde::{Deserialize, Serialize};
 use super::{init::InitArgs, recovery_key};
 use crate::{
     commands::context,
+    dial::share_ssh_logins,
     error::Error,
-    hosts::{CheckedHost, Packages, RootShell, check_cluster, report_exposure},
+    hosts::{
+        AddressChecker, CheckedHost, Packages, RootShell, check_cluster, confirm_docker_setup,
+        report_exposure,
+    },
     output::Output,
 };
 
@@ -71,20 +81,36 @@ pub(crate) async fn run(
         ));
     }
 
-    let node = host.prepare(&args.setup, out).await?.node;
+    host.review(&args.setup, &packages, out)?;
+    confirm_docker_setup(slice::from_ref(&host), &args.setup, out)?;
+
+    let status = host.prepare(&args.setup, out).await?;
+    let node: NodeName = status.node.parse()?;
 
     let name = match (name, known) {
         (Some(name), _) => name.to_owned(),
         (None, Some((name, _))) => name.clone(),
-        (None, None) => find_free_name(&node, &saved),
+        (None, None) => find_free_name(node.as_str(), &saved),
     };
+    let requested = args.setup.advertise_addr;
     let context = match known {
-        Some((_, context)) if !is_new => save(&name, context.clone(), env)?,
-        _ => create(&host, &args.name, &name, env, out).await?,
+        Some((_, context)) if !is_new => {
+            let mut context = context.clone();
+            // Since the first run, the operator may have opened the firewall.
+            if let Some(member) = status.members.iter().find(|member| member.name == node) {
+                add_servers(&mut context, &host, member.address, requested, out).await;
+            }
+            save(&name, context, env)?
+        }
+        _ => create(&host, args, &name, env, out).await?,
     };
 
-    let node = node.parse()?;
-    let client = builder(&context).lazy().await?;
+    let client = share_ssh_logins(builder(&context), &context.servers, env).lazy().await?;
+    let mut checker = AddressChecker::new(&context.servers, &client);
+    let address = checker.settle_address(&host, &node, requested, &client, out).await?;
+    if is_new || requested.is_some() {
+        report_exposure(address, out);
+    }
     check_cluster(&[node], &client, out).await?;
     out.say(&format!(
         "The current context is {name}. To add hosts, run `jaco node add user@host`."
@@ -105,30 +131,21 @@ fn find_free_name(node: &str, saved: &BTreeMap<String, Context>) -> String {
 
 async fn create(
     host: &CheckedHost,
-    token_name: &str,
+    args: &InitArgs,
     name: &str,
     env: &Environment,
     out: &mut Output,
 ) -> Result<Context, Error> {
-    let call = ["init_cluster", token_name];
+    let call = ["init_cluster", &args.name];
     let report = host.shell.run("creating the cluster", &call, &[], out).await?;
     let made = report.decode("secrets").ok_or_else(|| {
         host.shell.refuse("the result cannot be read", "it is in /run/jaco-init.json on the host")
     })?;
     let made = NewCluster { context: name.to_owned(), ..made };
 
-    let mut context = Context::new([made.api_addr.to_string()], &made.token);
+    let mut context = Context::new(Vec::<String>::new(), &made.token);
     context.ca_fingerprint = Some(made.ca_fingerprint.clone());
-    let direct = tokio::time::timeout(DIRECT_TIMEOUT, builder(&context).connect());
-    let is_reachable = matches!(direct.await, Ok(Ok(_)));
-    if !is_reachable {
-        host.shell.say(
-            &format!("{} is not reachable from here, so the context uses SSH", made.api_addr),
-            out,
-        );
-        context.servers.clear();
-    }
-    context.servers.push(host.tunnel(made.api_addr));
+    add_servers(&mut context, host, made.api_addr, args.setup.advertise_addr, out).await;
     let context = save(name, context, env)?;
 
     out.result(&made, |out| {
@@ -144,12 +161,54 @@ async fn create(
         Some(_) => out.say(&format!("{} It will not be shown again.", recovery_key::ADVICE)),
         None => out.warn("there is no recovery key; `jaco cluster set recovery-key` creates one"),
     }
-    report_exposure(made.api_addr, out);
 
     // The host keeps the secrets until they are saved and shown, so an interrupted run can fetch
     // them again.
     host.shell.run("erasing the token and the recovery key", &["forget_secrets"], &[], out).await?;
     Ok(context)
+}
+
+/// Adds the servers through which this machine reaches a host: a direct address if the context has
+/// none and one works, and SSH.
+async fn add_servers(
+    context: &mut Context,
+    host: &CheckedHost,
+    api: SocketAddr,
+    requested: Option<IpAddr>,
+    out: &Output,
+) {
+    if context.servers.iter().all(|server| SshDestination::from_server(server).is_some()) {
+        let advertised = SocketAddr::new(requested.unwrap_or(api.ip()), api.port());
+        match find_direct_server(context, host, advertised).await {
+            Some(server) => context.servers.insert(0, server),
+            None => {
+                let problem = format!("port {} is not reachable from here", api.port());
+                host.shell.say(&format!("{problem}, so the context uses SSH"), out);
+            }
+        }
+    }
+
+    let tunnel = host.tunnel(api);
+    if !context.servers.contains(&tunnel) {
+        context.servers.push(tunnel);
+    }
+}
+
+/// Returns an address at which a node of the context's cluster responds to this machine.
+async fn find_direct_server(
+    context: &Context,
+    host: &CheckedHost,
+    advertised: SocketAddr,
+) -> Option<String> {
+    let mut trial = context.clone();
+    trial.servers = vec![advertised.to_string()];
+    // Rented servers advertise an address in a private network, and SSH uses their public one.
+    if let Some(name) = host.shell.find_direct_host().await {
+        trial.servers.push(format!("{name}:{}", advertised.port()));
+    }
+
+    let client = tokio::time::timeout(DIRECT_TIMEOUT, builder(&trial).connect()).await;
+    Some(client.ok()?.ok()?.current_server())
 }
 
 fn save(name: &str, context: Context, env: &Environment) -> Result<Context, Error> {

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use clap::Args;
-use jaco_api::model::NodeName;
+use jaco_api::model::{NodeName, NodeStatus};
 use jaco_client::{
     Client, SshDestination,
     context::{Contexts, Environment},
@@ -11,7 +11,10 @@ use jaco_client::{
 
 use crate::{
     error::Error,
-    hosts::{CheckedHost, HostArgs, Packages, RootShell, check_cluster, report_exposure},
+    hosts::{
+        AddressChecker, CheckedHost, HostArgs, Packages, RootShell, check_cluster,
+        confirm_docker_setup, report_exposure,
+    },
     output::Output,
 };
 
@@ -53,6 +56,11 @@ pub async fn run(
     // This also checks the permission before a host is changed.
     let cluster = client.issue_join_token(Some(Duration::from_secs(1))).await?;
     let peer = cluster.peer.parse().ok().map(|peer: SocketAddr| peer.ip());
+    // A node that is down must not prevent its replacement.
+    let mut members: Vec<_> = client.nodes().await?.into_iter().map(|row| row.node).collect();
+    members
+        .retain(|node| node.status == NodeStatus::Ready || Some(node.facts.api_addr.ip()) == peer);
+    let mut checker = AddressChecker::new(&list_servers(context)?, client);
 
     let mut hosts = Vec::<CheckedHost>::new();
     for destination in &args.host {
@@ -65,13 +73,19 @@ pub async fn run(
                 "run `jaco node remove` in that cluster first",
             ));
         }
+        host.review(&args.setup, &packages, out)?;
+        if !host.is_member() {
+            checker.check_members(&host, &members, out).await?;
+        }
         hosts.push(host);
     }
+    confirm_docker_setup(&hosts, &args.setup, out)?;
 
     let mut nodes = Vec::new();
     for host in hosts {
         let name = join(&host, &args.setup, client, out).await?;
-        let address = client.node(&name).await?.summary.node.facts.api_addr;
+        let requested = args.setup.advertise_addr;
+        let address = checker.settle_address(&host, &name, requested, client, out).await?;
         report_exposure(address, out);
         if let Some((context, env)) = context {
             add_server(context, host.tunnel(address), env)?;
@@ -112,6 +126,11 @@ async fn join(
     }
     joined?;
     Ok(name)
+}
+
+fn list_servers(context: Option<(&str, &Environment)>) -> Result<Vec<String>, Error> {
+    let Some((name, env)) = context else { return Ok(Vec::new()) };
+    Ok(Contexts::load(env)?.take(name)?.servers)
 }
 
 fn add_server(name: &str, server: String, env: &Environment) -> Result<(), Error> {

@@ -23,6 +23,7 @@ mod records;
 mod registries;
 mod restore;
 mod runs;
+mod servers;
 mod upgrades;
 mod validate;
 mod volumes;

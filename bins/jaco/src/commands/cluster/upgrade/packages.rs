@@ -70,6 +70,7 @@ pub(super) async fn find_pending(
                 "choose a newer package",
             ));
         }
+        package.check_libc(&shell, &facts)?;
         let package = if package.is_installed(&facts)? { None } else { Some(package) };
         reached.push(ReachedNode { name, shell, package });
     }
