@@ -75,7 +75,13 @@ impl Cli {
     /// Returns a command line that runs in the network namespace of a host.
     #[must_use]
     pub fn in_network_of(&self, host: &crate::Host) -> Self {
-        Self { namespace: Some(host.namespace()), ..self.clone() }
+        self.in_network(host.namespace())
+    }
+
+    /// Returns a command line that runs in the network namespace with this path.
+    #[must_use]
+    pub fn in_network(&self, namespace: PathBuf) -> Self {
+        Self { namespace: Some(namespace), ..self.clone() }
     }
 
     /// Runs another `jaco` binary, such as a released one, with the same flags.

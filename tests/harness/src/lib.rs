@@ -57,7 +57,7 @@ pub use cluster::{Cluster, Joined};
 pub use engine::{Container, Engine};
 pub use engine_release::EngineRelease;
 pub use error::HarnessError;
-pub use host::{Direction, Host};
+pub use host::{Direction, Host, UPLINK};
 pub use http::http_get;
 pub use https::{HttpsResponse, https_get};
 pub use image::{busybox_image, busybox_image_with, program_image, shop_image};

@@ -20,7 +20,7 @@ use crate::{
     registry, run, until,
 };
 
-pub use network::Direction;
+pub use network::{Direction, UPLINK};
 pub(crate) use record::HostRecord;
 pub(crate) use removal::{remove, remove_link};
 

@@ -7,6 +7,8 @@ use crate::{HarnessError, Result, Run, run};
 
 /// The nftables table for these faults. The tables of the host stay unchanged.
 const TABLE: &str = "inet jaco_rig";
+/// The name of a host's connection to the switch after [`Host::hide_uplink`].
+pub const UPLINK: &str = "veth-uplink";
 
 /// The direction in which packets are lost, from the view of the host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,9 +110,27 @@ impl Host {
         self.command("sh").args(["-c", script]).text().map(drop)
     }
 
+    /// Renames `eth0` to [`UPLINK`], which the daemon ignores, so that a scenario can build its own interfaces on top of it.
+    /// [`Host::power_off`] reverts that.
+    ///
+    /// # Errors
+    /// The kernel refuses.
+    pub fn hide_uplink(&self) -> Result<()> {
+        // It must not answer ARP requests for the addresses of those interfaces.
+        let script = format!(
+            "echo 1 >/proc/sys/net/ipv4/conf/eth0/arp_ignore; ip link set eth0 name {UPLINK}"
+        );
+        self.command("sh").args(["-ec", &script]).text().map(drop)
+    }
+
     /// Removes all interfaces except the connection to the switch, and all rules, like a reboot. Some vanish by
     /// themselves meanwhile, with the processes of containers or with the other end.
     pub(super) fn forget_network(&self) -> Result<()> {
+        let restore_uplink = format!(
+            "if ip link show {UPLINK}; then ip link del eth0; ip link set {UPLINK} name eth0; fi"
+        );
+        self.command("sh").args(["-c", &restore_uplink]).text()?;
+
         let script = "nft flush ruleset; echo 0 >/proc/sys/net/ipv4/ip_forward; \
                       ip -o link | sed 's/^[0-9]*: //; s/[@:].*//' | grep -v -x -e lo -e eth0 | \
                       while read link; do ip link del $link 2>/dev/null || \

@@ -1,5 +1,6 @@
 //! Tests hosts as people rent them: set up over SSH, with firewalls, public addresses and proxies.
 
+mod droplets;
 mod getting_started;
 mod laptop;
 mod outside;
@@ -12,6 +13,11 @@ use jaco_harness::{ApplicationImage, Timeout, until};
 
 use self::laptop::Laptop;
 pub(crate) use self::{
+    droplets::{
+        a_wrong_address_is_named_and_corrected_by_repeating_the_command,
+        commands_share_a_login_and_replace_a_dead_one,
+        droplets_without_docker_become_a_cluster_in_two_commands,
+    },
     getting_started::getting_started_works_as_written,
     outside::{
         a_certificate_and_a_backup_pass_through_a_proxy,
