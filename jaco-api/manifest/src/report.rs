@@ -10,7 +10,7 @@ use std::{
     fmt::Write as _,
 };
 
-use super::{Diagnostic, Severity};
+use super::{Diagnostic, Severity, yaml::name_false_space};
 use jaco_model::error::ErrorCode;
 
 /// Limit of the problems in a report.
@@ -417,10 +417,19 @@ fn list_other_lines(mut lines: Vec<u32>) -> Option<String> {
     Some(format!("also on {word} {}{more}", shown.join(", ")))
 }
 
-/// Shortens a text of the file for a message: one line, at most 60 characters.
+/// Shortens a text of the file for a message: one line, at most 60 characters. Characters that
+/// cannot be seen are spelled out, because they may be the mistake.
 pub(super) fn cut(text: &str) -> String {
-    let mut out: String =
-        text.chars().take(60).map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect();
+    let mut out = String::new();
+    for c in text.chars().take(60) {
+        if c.is_control() {
+            out.push('\u{fffd}');
+        } else if name_false_space(c).is_some() {
+            let _ = write!(out, "<U+{:04X}>", u32::from(c));
+        } else {
+            out.push(c);
+        }
+    }
     if text.chars().nth(60).is_some() {
         out.push('…');
     }

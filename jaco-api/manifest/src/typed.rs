@@ -38,6 +38,15 @@ impl fmt::Debug for CheckedManifest {
     }
 }
 
+/// Explains the first mistake in a file that is not valid YAML, for the readers of other files.
+#[must_use]
+pub fn explain_yaml(source: &Source) -> Option<Diagnostic> {
+    let text = without_bom(&source.text);
+    let mut report = ProblemList::new(&source.name, text);
+    yaml::read(text, &mut report);
+    report.finish().into_iter().next()
+}
+
 /// Checks a resolved manifest, and returns it with the storage that it asks for.
 /// `traefik_config` is the cluster's setting of that name.
 ///

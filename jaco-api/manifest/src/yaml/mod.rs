@@ -10,6 +10,7 @@ mod tags;
 
 pub(super) use json::to_json;
 pub(super) use read::{MAX_BYTES, MAX_NODES, read, read_file};
+pub(super) use spaces::name_false_space;
 pub(super) use tags::Tags;
 
 use super::report::Mark;

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use granit_parser::{Event, Parser, ScalarStyle, Span, StructureStyle, Tag};
 
 use super::{
-    MappingEntry, Merging, Scalar, Value, YamlNode, spaces::find_false_space, syntax::explain,
-    tags::Tags,
+    MappingEntry, Merging, Scalar, Value, YamlNode,
+    spaces::find_false_space,
+    syntax::{explain, find_code_fence},
+    tags::{Tags, is_standard},
 };
 use crate::report::{Mark, ProblemList, cut};
 use jaco_model::error::ErrorCode;
@@ -193,6 +195,14 @@ impl TreeBuilder<'_, '_> {
         if let granit_parser::ErrorKind::RecursionLimitExceeded = error.kind() {
             return self.too_deep(mark);
         }
+        if let Some(fence) = find_code_fence(text, mark) {
+            return self.report.coded(
+                ErrorCode::ParseFailed,
+                fence.mark,
+                fence.message,
+                fence.hint,
+            );
+        }
         // The cause of a syntax error may be on the line above.
         let near = [mark.line.saturating_sub(1).max(1), mark.line];
         if near.into_iter().any(|line| self.refuse_false_space(line).is_err()) {
@@ -260,6 +270,9 @@ impl TreeBuilder<'_, '_> {
             Some((Some("str"), _)) => Ok(false),
             Some((Some("int" | "bool" | "float" | "null"), _)) => Ok(true),
             Some((_, tag)) if tag.original() == "!" => Ok(false),
+            // Tools that rewrite a file spell out these tags, which change nothing.
+            Some((_, tag)) if is_standard(tag, "merge") => Ok(true),
+            Some((_, tag)) if is_standard(tag, "timestamp") => Ok(false),
             Some((_, tag)) => self.refuse_tag(tag, mark),
         }
     }
@@ -394,7 +407,13 @@ impl TreeBuilder<'_, '_> {
         let mark = node.mark;
         let Value::Scalar(scalar) = node.value else {
             let message = format!("a key must be a string, not {}", node.kind());
-            self.report.coded(ErrorCode::ParseFailed, mark, message, None);
+            let hint = match node.value {
+                Value::Map(_) => {
+                    Some("if this is the `{{ … }}` of a template, fill it in".to_owned())
+                }
+                _ => None,
+            };
+            self.report.coded(ErrorCode::ParseFailed, mark, message, hint);
             return MappingKey::Refused;
         };
         let merge = scalar.plain && scalar.text == "<<";

@@ -6,18 +6,19 @@
 pub(super) fn find_false_space(line: &str) -> Option<(usize, &'static str)> {
     let start = line.chars().take_while(|c| *c == ' ').count();
     let rest = line.trim_start_matches(' ');
-    if let Some(name) = rest.chars().next().and_then(name) {
+    if let Some(name) = rest.chars().next().and_then(name_false_space) {
         return Some((start, name));
     }
     let is_key = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     let (item, rest) = rest.strip_prefix("- ").map_or((0, rest), |rest| (2, rest));
     let (key, value) = rest.split_once(':')?;
-    let name = value.chars().next().and_then(name)?;
+    let name = value.chars().next().and_then(name_false_space)?;
     let is_plain = !key.is_empty() && key.chars().all(is_key);
     is_plain.then(|| (start + item + key.chars().count() + 1, name))
 }
 
-fn name(c: char) -> Option<&'static str> {
+/// Returns the name of a character that looks like a space, or like nothing.
+pub(crate) fn name_false_space(c: char) -> Option<&'static str> {
     Some(match c {
         '\u{a0}' => "a no-break space (U+00A0)",
         '\u{2007}' => "a figure space (U+2007)",

@@ -71,6 +71,19 @@ pub(super) fn explain(
     }
 }
 
+/// Explains an error at `mark` if the text was copied from Markdown with its code fence. An indented
+/// fence may be part of a string.
+pub(super) fn find_code_fence(text: &str, mark: Mark) -> Option<SyntaxProblem> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let index = text.lines().position(|line| line.starts_with("```") || line.starts_with("~~~"))?;
+    let line = u32::try_from(index + 1).ok()?;
+    Some(SyntaxProblem {
+        mark: Mark { line, column: 1, length: 3, ..mark },
+        message: "this line is a code fence of Markdown, not YAML".to_owned(),
+        hint: Some("remove it, and keep only the text between the two fences".to_owned()),
+    })
+}
+
 /// Returns the offset at which a line begins.
 fn line_start(text: &str, line: u32) -> Option<usize> {
     let before = line.checked_sub(1)? as usize;

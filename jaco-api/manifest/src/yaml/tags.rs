@@ -23,3 +23,9 @@ impl Tags {
         }
     }
 }
+
+/// Returns whether a tag is the one that YAML defines with this name, such as `!!merge`.
+pub(super) fn is_standard(tag: &Tag, name: &str) -> bool {
+    let (handle, suffix) = tag.parts();
+    format!("{handle}{suffix}").strip_prefix("tag:yaml.org,2002:") == Some(name)
+}
