@@ -1,30 +1,23 @@
-//! Merges included files into the file that includes them. Included files cannot override each
-//! other.
+//! Merges included files with each other, and with the file that includes them.
 
 use std::collections::BTreeMap;
+
+use jaco_model::model::image_repository;
 
 use super::{
     FileContext, Folding,
     overlay::{self, same},
 };
 use crate::{
-    report::{ProblemList, cut},
+    report::{Mark, ProblemList, cut},
     yaml::{MappingEntry, Value, YamlNode},
 };
 
-/// The sections that are imported from an included file, each with the name of an entry.
-const RESOURCES: [(&str, &str); 6] = [
-    ("services", "service"),
-    ("networks", "network"),
-    ("volumes", "volume"),
-    ("secrets", "secret"),
-    ("configs", "config"),
-    ("models", "model"),
-];
+/// The sections that are imported from an included file.
+const RESOURCES: [&str; 6] = ["services", "networks", "volumes", "secrets", "configs", "models"];
 
 impl Folding<'_> {
-    /// Merges a file over everything that it includes. It may change an included service; other
-    /// entries that both define must be equal.
+    /// Merges a file over everything that it includes, like an override file.
     pub(super) fn merge_over_included(
         &mut self,
         own: YamlNode,
@@ -33,32 +26,33 @@ impl Folding<'_> {
         report: &mut ProblemList<'_>,
     ) -> YamlNode {
         let mut base = self.included_model(include, scope, report);
-        for (section, what) in RESOURCES {
+        for section in RESOURCES {
             let Some(Value::Map(entries)) = base.get_mut(section).map(|n| &mut n.value) else {
                 continue;
             };
             let Some(Value::Map(present)) = own.get(section).map(|n| &n.value) else { continue };
             let present: BTreeMap<&str, &MappingEntry> =
                 present.iter().map(|e| (e.key.as_str(), e)).collect();
+
             entries.retain(|entry| {
                 let Some(present) = present.get(entry.key.as_str()) else { return true };
+                // Another tag is an ordinary override, unlike another application.
+                if let (Some(own), Some(included)) = (image(present), image(entry))
+                    && image_repository(own) != image_repository(included)
+                {
+                    let path = format!("{section}.{}", entry.key);
+                    report
+                        .within(&path, |report| warn_about_name_clash(present.mark, entry, report));
+                }
                 // Equal entries are not merged, because lists would then contain each item twice.
-                if self.are_equal(&present.value, &entry.value) {
-                    return false;
-                }
-                // With an image it does not change the included service but defines another one.
-                let changes = section == "services" && present.value.get("image").is_none();
-                if !changes {
-                    report.within(section, |report| refuse(present, entry, what, report));
-                }
-                changes
+                !self.are_equal(&present.value, &entry.value)
             });
         }
         overlay::files(base, own, report)
     }
 
-    /// Adds the entries of an included file. Entries that several included files define must be
-    /// equal.
+    /// Adds the entries of an included file. As in Compose, an entry of an earlier file is merged
+    /// over that of a later one.
     pub(super) fn import(
         &self,
         model: &mut YamlNode,
@@ -77,7 +71,7 @@ impl Folding<'_> {
         }
         let Value::Map(entries) = &mut model.value else { return };
         for section in sections {
-            let Some((_, what)) = RESOURCES.iter().find(|(key, _)| *key == section.key) else {
+            let Some(name) = RESOURCES.into_iter().find(|name| *name == section.key) else {
                 let known =
                     section.key.starts_with("x-") || ["name", "version"].contains(&&*section.key);
                 // Unknown sections are kept and reported later, with the other unknown keys.
@@ -94,10 +88,9 @@ impl Folding<'_> {
                 own.value = section.value;
                 continue;
             }
-            let path = section.key.clone();
             if let (Value::Map(own), Value::Map(more)) = (&mut own.value.value, section.value.value)
             {
-                report.within(&path, |report| self.add_resources(own, more, what, report));
+                report.within(name, |report| self.add_resources(own, more, name, report));
             }
         }
     }
@@ -106,17 +99,28 @@ impl Folding<'_> {
         &self,
         own: &mut Vec<MappingEntry>,
         more: Vec<MappingEntry>,
-        what: &str,
+        section: &str,
         report: &mut ProblemList<'_>,
     ) {
+        let places: BTreeMap<String, usize> =
+            own.iter().enumerate().map(|(at, entry)| (entry.key.clone(), at)).collect();
         for entry in more {
-            let Some(present) = own.iter().find(|e| e.key == entry.key) else {
+            let Some(present) = places.get(&entry.key).map(|at| &mut own[*at]) else {
                 own.push(entry);
                 continue;
             };
-            if !self.are_equal(&present.value, &entry.value) {
-                refuse(present, &entry, what, report);
+            if self.are_equal(&present.value, &entry.value) {
+                continue;
             }
+
+            let is_clash = image(present).is_some() && image(&entry).is_some();
+            report.within(&present.key, |report| {
+                if is_clash {
+                    warn_about_name_clash(present.mark, &entry, report);
+                }
+                let over = std::mem::replace(&mut present.value, YamlNode::null(present.mark));
+                present.value = overlay::entry(section, entry.value, over, report);
+            });
         }
     }
 
@@ -143,16 +147,17 @@ impl Folding<'_> {
     }
 }
 
-/// Reports an entry that two files define differently.
-fn refuse(present: &MappingEntry, entry: &MappingEntry, what: &str, report: &mut ProblemList<'_>) {
-    let there = format!("{}:{}", report.file_of(entry.mark), entry.mark.line);
-    let key = cut(&entry.key);
-    report.within(&entry.key, |report| {
-        report.error_hint(
-            present.mark,
-            format!("the {what} `{key}` is also defined in {there}, which is included"),
-            "rename one of them, or override the included one with a further file: \
-             `path: [included.yml, changes.yml]`",
-        );
-    });
+/// Returns the image of an entry that is a service.
+fn image(entry: &MappingEntry) -> Option<&str> {
+    entry.value.get("image")?.as_text()
+}
+
+/// Warns about two complete services with one name, whose authors may not know of each other.
+fn warn_about_name_clash(first: Mark, later: &MappingEntry, report: &mut ProblemList<'_>) {
+    let there = format!("{}:{}", report.file_of(later.mark), later.mark.line);
+    let message = format!(
+        "the service `{}` is also defined in {there}; they become one, with the image from here",
+        cut(&later.key)
+    );
+    report.warn(first, message, Some("rename one of them to run both".to_owned()));
 }

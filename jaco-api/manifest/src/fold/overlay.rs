@@ -24,6 +24,20 @@ pub(super) fn files(base: YamlNode, over: YamlNode, report: &mut ProblemList<'_>
     merge(base, over, MergeRule::Keys(FILE), report)
 }
 
+/// Merges an entry of a section, such as a network, over another definition of it.
+pub(super) fn entry(
+    section: &str,
+    base: YamlNode,
+    over: YamlNode,
+    report: &mut ProblemList<'_>,
+) -> YamlNode {
+    let rule = match rules::of(FILE, section) {
+        MergeRule::Each(rule) => *rule,
+        _ => MergeRule::Usual,
+    };
+    merge(base, over, rule, report)
+}
+
 /// Removes the tags of a tree that has no further base. Removes values with `!reset`.
 pub(super) fn without_tags(mut node: YamlNode) -> YamlNode {
     if node.merging == Merging::Reset {
