@@ -19,6 +19,8 @@ use super::{
 
 pub(super) use application::{decode_default, spread_failover};
 
+/// Limit of the entries, each of which is compared with every volume.
+const MAX_VOLUMES: usize = 2000;
 const MIN_INTERVAL: Span = Span::secs(1);
 const MAX_PAUSE: Span = Span::secs(3600);
 /// Runs the script in `$0`, and fails if any part of a pipeline does. Otherwise, `pg_dump | gzip`
@@ -162,6 +164,10 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
     let Value::Map(entries) = &node.value else {
         return values::wrong(node, "a mapping such as `data: {copy: 5m}`", report);
     };
+    if entries.len() > MAX_VOLUMES {
+        report.error(node.mark, format!("`volumes` has more than {MAX_VOLUMES} entries"));
+        return None;
+    }
     let drafts = entries.iter().map(|entry| {
         let mut draft =
             CopyDraft { key: entry.key.clone(), mark: entry.mark, ..CopyDraft::default() };

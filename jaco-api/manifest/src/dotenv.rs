@@ -101,6 +101,11 @@ fn insert_name(out: &mut Entries, name: &str, around: OuterVariables<'_>) {
     }
 }
 
+/// Returns the number of bytes that variables take in a resolved document.
+pub(super) fn weigh(entries: &Entries) -> usize {
+    entries.iter().map(|(name, value)| name.len() + value.len() + r#""": "", "#.len()).sum()
+}
+
 /// Parses a file.
 pub(super) fn read(text: &str, around: OuterVariables<'_>) -> Result<EnvFileContent, DotenvError> {
     let text = &*normalize_text(text)?;

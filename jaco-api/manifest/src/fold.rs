@@ -95,7 +95,7 @@ pub(super) fn fold_keeping_files(
     let (mut folding, scope) =
         merge_files(root, Some(jaco), options, (known, files), unused, report);
     profiles::remove_inactive(root, scope.known.as_deref());
-    env_files::build_arg_names(root, scope.known.as_deref());
+    env_files::build_arg_names(root, scope.known.as_deref(), &mut folding.inserted_bytes, report);
     folding.absolute_files(root);
 }
 
@@ -249,8 +249,8 @@ impl Folding<'_> {
                 let known = self.known_to("services", key, scope);
                 let known = known.as_deref();
                 report.within(&format!("services.{key}"), |report| {
-                    env_files::env_names(value, known, report);
-                    env_files::hook_env_names(value, known, report);
+                    env_files::env_names(value, known, &mut self.inserted_bytes, report);
+                    env_files::hook_env_names(value, known, &mut self.inserted_bytes, report);
                     self.fold_files(value, &env_files::ENV_FILE, known, report);
                     self.fold_files(value, &env_files::LABEL_FILE, known, report);
                 });

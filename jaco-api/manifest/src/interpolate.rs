@@ -43,6 +43,8 @@ pub(super) struct InterpolationError {
     pub(super) hint: Option<String>,
     /// The required variable, if the problem is that it is missing.
     pub(super) missing: Option<String>,
+    /// True if the problem is the length of the result.
+    pub(super) is_too_long: bool,
 }
 
 /// The result of replacing variables.
@@ -80,7 +82,7 @@ fn in_name(byte: u8, first: bool) -> bool {
     byte == b'_' || byte.is_ascii_alphabetic() || (!first && byte.is_ascii_digit())
 }
 
-impl Scan<'_, '_> {
+impl<'v> Scan<'_, 'v> {
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
@@ -94,7 +96,7 @@ impl Scan<'_, '_> {
         let hint = "write `$$` for a literal dollar sign".to_owned();
         let message = message.into();
         let hint = Some(hint);
-        Err(InterpolationError { start, end, message, hint, missing: None })
+        Err(InterpolationError { start, end, message, hint, missing: None, is_too_long: false })
     }
 
     /// Reads text up to the end, or up to the `}` that closes a default. A default that is not `used` is only
@@ -118,10 +120,22 @@ impl Scan<'_, '_> {
                 (Some(b'}'), Some(_)) => return Ok(out),
                 _ => out.push_str(&self.variable(depth, used)?),
             }
-            if out.len() > self.most {
-                return self.problem(0, "the values of the variables are too long in total");
-            }
+            self.check_length(&out)?;
         }
+    }
+
+    fn check_length(&self, text: &str) -> Result<(), InterpolationError> {
+        if text.len() <= self.most {
+            return Ok(());
+        }
+        let problem = self.problem(0, "the values of the variables are too long in total");
+        problem.map_err(|problem| InterpolationError { hint: None, is_too_long: true, ..problem })
+    }
+
+    /// Copies the value of a variable, unless it exceeds the limit.
+    fn copy(&self, value: &str) -> Result<String, InterpolationError> {
+        self.check_length(value)?;
+        Ok(value.to_owned())
     }
 
     /// Reads a variable, at its dollar sign.
@@ -139,7 +153,7 @@ impl Scan<'_, '_> {
             }
             Some(b) if in_name(b, true) => {
                 let name = self.name();
-                Ok(self.plain(&name, used))
+                self.plain(&name, used)
             }
             _ => Ok("$".to_owned()),
         }
@@ -154,20 +168,20 @@ impl Scan<'_, '_> {
     }
 
     /// Returns the value of a variable, or `None` in a default that is not `used`.
-    fn value(&mut self, name: &str, used: bool) -> Option<String> {
-        let value = self.variables.value(name).filter(|_| used)?.to_owned();
+    fn value(&mut self, name: &str, used: bool) -> Option<&'v str> {
+        let value = self.variables.value(name).filter(|_| used)?;
         if self.variables.differs_in_shell(name) {
             self.out.other_in_shell.insert(name.to_owned());
         }
         Some(value)
     }
 
-    fn plain(&mut self, name: &str, used: bool) -> String {
+    fn plain(&mut self, name: &str, used: bool) -> Result<String, InterpolationError> {
         let value = self.value(name, used);
         if value.is_none() && used {
             self.out.unset.insert(name.to_owned());
         }
-        value.unwrap_or_default()
+        self.copy(value.unwrap_or_default())
     }
 
     /// Reads a variable in braces, after `${`.
@@ -189,11 +203,11 @@ impl Scan<'_, '_> {
         let operator = self.peek();
         if operator == Some(b'}') && !colon {
             self.at += 1;
-            return Ok(self.plain(&name, used));
+            return self.plain(&name, used);
         }
         let value = self.value(&name, used);
         // After a colon, an empty value counts as unset.
-        let set = value.as_ref().is_some_and(|v| !colon || !v.is_empty());
+        let set = value.is_some_and(|v| !colon || !v.is_empty());
         let value = value.unwrap_or_default();
         match operator {
             Some(b'-' | b'+' | b'?') => self.at += 1,
@@ -218,9 +232,9 @@ impl Scan<'_, '_> {
         let rest = self.until(Some(start), depth + 1, used && wants_rest)?;
         self.at += 1;
         match operator {
-            Some(b'-') => Ok(if set { value } else { rest }),
+            Some(b'-') if !set => Ok(rest),
             Some(b'+') => Ok(if set { rest } else { String::new() }),
-            _ if set || !used => Ok(value),
+            _ if set || !used => self.copy(value),
             _ => self.required(start, &name, &rest, colon),
         }
     }
@@ -241,7 +255,14 @@ impl Scan<'_, '_> {
             format!("the required variable `{name}` is {state}: {reason}")
         };
         let missing = Some(name.to_owned());
-        Err(InterpolationError { start, end: self.at, message, hint: None, missing })
+        Err(InterpolationError {
+            start,
+            end: self.at,
+            message,
+            hint: None,
+            missing,
+            is_too_long: false,
+        })
     }
 }
 

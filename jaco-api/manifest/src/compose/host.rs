@@ -84,6 +84,10 @@ pub(super) fn extra_hosts(
         if address != "host-gateway" && address.parse::<IpAddr>().is_err() {
             return report.error(at.mark, format!("`{}` is not an IP address", cut(address)));
         }
+        // The engine gets the name once for each address.
+        if host.len() > 253 {
+            return report.error(at.mark, format!("`{}` is too long for a host name", cut(host)));
+        }
         out.entry(host.to_owned()).or_default().push(address.to_owned());
     };
     if let Value::List(_) = node.value {

@@ -107,7 +107,11 @@ impl Folding<'_> {
         let (mark, Some(given)) = (entry.value.mark, entry.value.as_text()) else { return };
         let content = match entry.key.as_str() {
             "file" => self.content_of(given, mark, may_be_missing, report),
-            "environment" => known.and_then(|known| variable(given, mark, known, report)),
+            "environment" => known.and_then(|known| {
+                let value = variable(given, mark, known, report)?;
+                self.inserted_bytes.take(value.len(), mark, report)?;
+                Some(YamlNode::text(mark, value))
+            }),
             _ => return,
         };
         entry.key = "content".to_owned();
@@ -158,15 +162,15 @@ fn written(bytes: Vec<u8>, mark: Mark) -> YamlNode {
     }
 }
 
-fn variable(
+fn variable<'k>(
     name: &str,
     mark: Mark,
-    known: &ProjectVariables,
+    known: &'k ProjectVariables,
     report: &mut ProblemList<'_>,
-) -> Option<YamlNode> {
+) -> Option<&'k str> {
     let Some(value) = known.value(name) else {
         let message = format!("the variable `{}` is not set", cut(name));
-        let near = suggest::nearest(name, known.names());
+        let near = if report.full() { None } else { suggest::nearest(name, known.names()) };
         let hint = near.map_or_else(
             || format!("set it in `{}` or in the shell", cut(known.file())),
             |near| format!("did you mean `{near}`?"),
@@ -177,5 +181,5 @@ fn variable(
     if known.differs_in_shell(name) {
         warn_shell_differs(name, mark, known.file(), report);
     }
-    Some(YamlNode::text(mark, value))
+    Some(value)
 }

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Folding, ProjectVariables, known::LayeredVariables, project::warn_shell_differs};
+use super::{
+    Folding, ProjectVariables, known::LayeredVariables, load::CopyBudget,
+    project::warn_shell_differs,
+};
 use crate::{
     FileProblem,
     dotenv::{self, Entries, EnvFileContent, OuterVariables},
@@ -82,6 +85,9 @@ impl Folding<'_> {
         let mut marks: BTreeMap<String, Mark> = BTreeMap::new();
         report.within(attribute.name, |report| {
             for file in file_list(&entry.value, attribute.long, report) {
+                if self.expanded_bytes.is_exceeded() || self.inserted_bytes.is_exceeded() {
+                    break;
+                }
                 let Some(text) = self.text_of(&file, report) else { continue };
                 let Some(known) = known else { continue };
                 let above = LayeredVariables(known, &explicit);
@@ -91,8 +97,12 @@ impl Folding<'_> {
                     OuterVariables { above: &values, below: known }
                 };
                 let more = self.variables_in(&file, &text, around, known, report);
+                self.expanded_bytes.take(dotenv::weigh(&more), file.mark, report);
                 marks.extend(more.keys().map(|name| (name.clone(), file.mark)));
                 values.extend(more);
+            }
+            if self.inserted_bytes.take(dotenv::weigh(&values), entry.mark, report).is_none() {
+                values.clear();
             }
         });
         let folded = values.into_iter().map(|(key, value)| {
@@ -217,26 +227,32 @@ fn file_list(node: &YamlNode, long: bool, report: &mut ProblemList<'_>) -> Vec<E
 pub(super) fn hook_env_names(
     service: &mut YamlNode,
     known: Option<&ProjectVariables>,
+    budget: &mut CopyBudget,
     report: &mut ProblemList<'_>,
 ) {
     for point in ["post_start", "pre_stop"] {
         if let Some(Value::List(hooks)) = service.get_mut(point).map(|n| &mut n.value) {
             for hook in hooks.iter_mut() {
-                env_names(hook, known, report);
+                env_names(hook, known, budget, report);
             }
         }
     }
 }
 
 /// Sets build arguments without a value to the value of the variable. Removes them if there is no such variable.
-pub(super) fn build_arg_names(model: &mut YamlNode, known: Option<&ProjectVariables>) {
+pub(super) fn build_arg_names(
+    model: &mut YamlNode,
+    known: Option<&ProjectVariables>,
+    budget: &mut CopyBudget,
+    report: &mut ProblemList<'_>,
+) {
     let Some(Value::Map(services)) = model.get_mut("services").map(|n| &mut n.value) else {
         return;
     };
     for service in services {
         let args = service.value.get_mut("build").and_then(|build| build.get_mut("args"));
         let Some(args) = args else { continue };
-        take_values(args, known, &mut ProblemList::new("", ""));
+        take_values(args, known, budget, report);
         match &mut args.value {
             Value::Map(entries) => entries.retain(|entry| !entry.value.is_null()),
             Value::List(items) => items.retain(|i| i.as_text().is_some_and(|t| t.contains('='))),
@@ -249,21 +265,24 @@ pub(super) fn build_arg_names(model: &mut YamlNode, known: Option<&ProjectVariab
 pub(super) fn env_names(
     service: &mut YamlNode,
     known: Option<&ProjectVariables>,
+    budget: &mut CopyBudget,
     report: &mut ProblemList<'_>,
 ) {
     if let Some(environment) = service.get_mut("environment") {
-        take_values(environment, known, report);
+        take_values(environment, known, budget, report);
     }
 }
 
 fn take_values(
     environment: &mut YamlNode,
     known: Option<&ProjectVariables>,
+    budget: &mut CopyBudget,
     report: &mut ProblemList<'_>,
 ) {
     let Some(known) = known else { return };
     let mut value = |name: &str, mark: Mark| {
         let value = known.value(name)?;
+        budget.take(value.len(), mark, report)?;
         if known.differs_in_shell(name) {
             warn_shell_differs(name, mark, known.file(), report);
         }

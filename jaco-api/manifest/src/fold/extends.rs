@@ -103,24 +103,28 @@ impl Folding<'_> {
         scope: &FileContext,
         report: &mut ProblemList<'_>,
     ) -> Option<ResolvedService> {
+        if self.extended_nodes.is_exceeded() {
+            return None;
+        }
         let path = format!("services.{}", service.key);
-        let (from, base) = within_extends(&path, report, |report| {
-            let ((name, mark), other) = reference(extends, report)?;
+        let (from, (name, mark)) = within_extends(&path, report, |report| {
+            let (name, other) = reference(extends, report)?;
             let from = match other {
                 None => file.clone(),
                 Some((path, at)) => self.open(&path, at, None, report)?,
             };
-            let base = find(&from, &name, mark, report)?;
-            self.check_chain(&from, &base, mark, report)?;
-            Some((from, base))
+            Some((from, name))
         })?;
-        let built = self.service(&from, &base, scope, report);
-        let Some(left) = self.nodes_left.checked_sub(built.node.size()) else {
-            let message = "the extended services contain too many values in total";
-            within_extends(&path, report, |report| report.error(extends.mark, message));
-            return None;
-        };
-        self.nodes_left = left;
+        let base = within_extends(&path, report, |report| {
+            let base = find(&from, &name, mark, report)?;
+            self.check_chain(&from, base, mark, report)?;
+            Some(base)
+        })?;
+
+        let built = self.service(&from, base, scope, report);
+        within_extends(&path, report, |report| {
+            self.extended_nodes.take(built.node.size(), extends.mark, report)
+        })?;
         Some(built)
     }
 
@@ -183,12 +187,12 @@ fn reference(
 }
 
 /// Finds a service of a file, or reports that it does not exist.
-fn find(
-    from: &ParsedComposeFile,
+fn find<'f>(
+    from: &'f ParsedComposeFile,
     name: &str,
     mark: Mark,
     report: &mut ProblemList<'_>,
-) -> Option<MappingEntry> {
+) -> Option<&'f MappingEntry> {
     let services = match from.root.get("services").map(|n| &n.value) {
         Some(Value::Map(services)) => &services[..],
         _ => &[],
@@ -201,5 +205,5 @@ fn find(
         let message = format!("the service `{}` is not defined in {shown}", cut(name));
         report.coded(ErrorCode::UnknownService, mark, message, hint);
     }
-    found.cloned()
+    found
 }

@@ -62,6 +62,7 @@ fn texts(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<(String, Mark)> {
         Value::List(_) => values::items(node, report, one),
         _ => one(node, report),
     }
+    values::at_most(&mut out, MAX_FILES, node, report);
     out
 }
 
@@ -131,7 +132,12 @@ impl Folding<'_> {
         };
         let mut files = Vec::new();
         for (path, mark) in &include.paths {
-            files.push(self.open(path, *mark, Some(&at), report)?);
+            if self.included_nodes.is_exceeded() {
+                return None;
+            }
+            let file = self.open(path, *mark, Some(&at), report)?;
+            self.included_nodes.take(file.root.size(), *mark, report)?;
+            files.push(file);
         }
         let mut chain = scope.chain.clone();
         let main = &files.first()?.path;
@@ -213,6 +219,8 @@ impl Folding<'_> {
         if found.is_empty() {
             return Some(Rc::clone(known));
         }
+        let mark = include.paths.first().map(|(_, mark)| *mark).unwrap_or_default();
+        self.expanded_bytes.take(known.weigh(), mark, report)?;
         Some(Rc::new(known.with(&found)))
     }
 
@@ -225,8 +233,12 @@ impl Folding<'_> {
         known: &ProjectVariables,
         report: &mut ProblemList<'_>,
     ) -> Option<()> {
+        if self.expanded_bytes.is_exceeded() {
+            return None;
+        }
         match dotenv::read(text, OuterVariables { above: known, below: found }) {
             Ok(content) => {
+                self.expanded_bytes.take(dotenv::weigh(&content.entries), mark, report)?;
                 self.warn_references_in(shown, &content.warnings, known, report);
                 found.extend(content.entries);
                 Some(())

@@ -5,7 +5,10 @@ use std::{
     rc::Rc,
 };
 
-use crate::{dotenv::Entries, interpolate::Variables};
+use crate::{
+    dotenv::{self, Entries},
+    interpolate::Variables,
+};
 use jaco_model::model::DeploymentName;
 
 /// The variable with the name of the project, which Compose sets.
@@ -70,6 +73,11 @@ impl ProjectVariables {
         let mut all = self.clone();
         fill_in(&mut all.values, more);
         all
+    }
+
+    /// Returns the number of bytes that a copy of them takes.
+    pub(super) fn weigh(&self) -> usize {
+        dotenv::weigh(&self.values)
     }
 
     /// Lists their names.

@@ -23,6 +23,44 @@ const MAX_BYTES: usize = yaml::MAX_BYTES;
 const MAX_ENV_BYTES: usize = 64 << 20;
 /// Limit of the total size of replaced variables.
 const MAX_VARIABLE_BYTES: usize = 4 << 20;
+/// Limit of the values in those files. Each counts when it is read, and whenever it is included.
+const MAX_INCLUDED_NODES: usize = 2 * MAX_NODES;
+/// Limit of the bytes that env files and names of variables add to the document.
+const MAX_INSERTED_BYTES: usize = 2 * yaml::MAX_BYTES;
+
+/// An amount that copies use up. After it has been exceeded, nothing more is copied.
+pub(super) struct CopyBudget {
+    /// `None` after it has been exceeded.
+    left: Option<usize>,
+    /// The error for exceeding it.
+    message: &'static str,
+}
+
+impl CopyBudget {
+    fn new(limit: usize, message: &'static str) -> Self {
+        Self { left: Some(limit), message }
+    }
+
+    /// Takes an amount. If there is too little, reports that at `mark` and returns `None`.
+    pub(super) fn take(
+        &mut self,
+        amount: usize,
+        mark: Mark,
+        report: &mut ProblemList<'_>,
+    ) -> Option<()> {
+        let was_exceeded = self.is_exceeded();
+        self.left = self.left.and_then(|left| left.checked_sub(amount));
+        if self.is_exceeded() && !was_exceeded {
+            report.error(mark, self.message);
+        }
+        self.left.and(Some(()))
+    }
+
+    /// Returns whether it has been exceeded, which was reported.
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.left.is_none()
+    }
+}
 
 /// The base directory of the relative paths in a file.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +116,14 @@ pub(super) struct Folding<'f> {
     /// Secrets and configs from executable files, by section and name.
     pub(super) executable: BTreeSet<(&'static str, String)>,
     pub(super) interpolation: InterpolationState,
-    pub(super) nodes_left: usize,
+    /// The values that `extends` may copy.
+    pub(super) extended_nodes: CopyBudget,
+    /// The values that other compose files may have.
+    pub(super) included_nodes: CopyBudget,
+    /// The bytes that env files and names of variables may add.
+    pub(super) inserted_bytes: CopyBudget,
+    /// The bytes that env files may have after their variables are replaced, counted at every use.
+    pub(super) expanded_bytes: CopyBudget,
     bytes_left: usize,
     env_left: usize,
 }
@@ -109,7 +154,22 @@ impl<'f> Folding<'f> {
                 home_paths: BTreeSet::new(),
                 host_paths: BTreeSet::new(),
             },
-            nodes_left: MAX_NODES,
+            extended_nodes: CopyBudget::new(
+                MAX_NODES,
+                "the extended services contain too many values in total",
+            ),
+            included_nodes: CopyBudget::new(
+                MAX_INCLUDED_NODES,
+                "the included files contain too many values in total",
+            ),
+            inserted_bytes: CopyBudget::new(
+                MAX_INSERTED_BYTES,
+                "with its variables and env files, the file is larger than 4 MiB",
+            ),
+            expanded_bytes: CopyBudget::new(
+                MAX_ENV_BYTES,
+                "with their variables, the env files are larger than 64 MiB in total",
+            ),
             bytes_left: MAX_BYTES,
             env_left: MAX_ENV_BYTES,
         }
@@ -155,6 +215,7 @@ impl<'f> Folding<'f> {
 
     /// Reads a text file that another file names.
     pub(super) fn read_relative(&mut self, file: u16, path: &str) -> Result<String, FileProblem> {
+        self.check_bytes_left()?;
         let text = self.files.read(&self.place_at(file, path).directory)?;
         self.count(text.len())?;
         Ok(text)
@@ -166,17 +227,22 @@ impl<'f> Folding<'f> {
         file: u16,
         path: &str,
     ) -> Result<Vec<u8>, FileProblem> {
+        self.check_bytes_left()?;
         let bytes = self.files.read_bytes(&self.place_at(file, path).directory)?;
         self.count(bytes.len())?;
         Ok(bytes)
     }
 
     fn count(&mut self, bytes: usize) -> Result<(), FileProblem> {
-        let left = self.env_left.checked_sub(bytes).ok_or_else(|| {
+        self.env_left = self.env_left.saturating_sub(bytes);
+        self.check_bytes_left()
+    }
+
+    fn check_bytes_left(&self) -> Result<(), FileProblem> {
+        if self.env_left == 0 {
             let problem = "with it, the files of the manifest are larger than 64 MiB";
-            FileProblem::Unreadable(problem.to_owned())
-        })?;
-        self.env_left = left;
+            return Err(FileProblem::Unreadable(problem.to_owned()));
+        }
         Ok(())
     }
 
@@ -194,6 +260,9 @@ impl<'f> Folding<'f> {
         let key = (at.directory.clone(), place.clone());
         if let Some(done) = self.read.get(&key) {
             return done.clone();
+        }
+        if self.included_nodes.is_exceeded() {
+            return None;
         }
         let text = match self.files.read(&at.directory) {
             Ok(text) => text,
@@ -218,6 +287,8 @@ impl<'f> Folding<'f> {
         let index = report.add_file(at.shown, text.clone());
         self.places.insert(index, place);
         let root = report.at_root(|report| yaml::read_file(index, &text, Tags::Merging, report));
+        // A file of a few lines can have many values, through aliases.
+        self.included_nodes.take(root.as_ref().map_or(0, YamlNode::size), mark, report)?;
         let file =
             root.map(|root| ParsedComposeFile { index, path: at.directory, root: Rc::new(root) });
         self.read.insert(key, file.clone());

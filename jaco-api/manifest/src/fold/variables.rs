@@ -120,6 +120,10 @@ fn scalar_variables(
             *scalar = Scalar { text: done.text, plain: false };
         }
         Err(problem) => {
+            // Otherwise every further value would be built up to the limit again.
+            if problem.is_too_long {
+                interpolation.left = 0;
+            }
             let snippet = scalar.text.get(problem.start..problem.end).unwrap_or_default();
             let at = find(report, mark, &scalar.text[..problem.start], snippet).unwrap_or(mark);
             let set = |_: &String| format!("set it in `{}` or in the shell", cut(known.file()));

@@ -63,7 +63,9 @@ impl Merge<'_, '_, '_> {
         let kind = usage.kind;
         let Some((file, mark)) = self.compose.files.get(&(kind, usage.source.clone())) else {
             let known = self.compose.files.keys().filter(|(of, _)| *of == kind);
-            let near = suggest::nearest(&usage.source, known.map(|(_, key)| key.as_str()));
+            let known = known.map(|(_, key)| key.as_str());
+            let near =
+                if self.report.full() { None } else { suggest::nearest(&usage.source, known) };
             let shown = cut(&usage.source);
             let hint = match near {
                 Some(near) => format!("did you mean `{near}`?"),

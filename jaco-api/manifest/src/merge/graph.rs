@@ -169,23 +169,29 @@ impl<'a> Merge<'a, '_, '_> {
 
     /// Adds the aliases in `links` to their targets, on the networks that both services use.
     pub(super) fn link_aliases(
-        &self,
+        &mut self,
         services: &mut BTreeMap<ServiceName, (ServiceDefinition, ContainerSpec)>,
     ) {
-        let mut more: BTreeMap<&str, Vec<(NetworkName, &str)>> = BTreeMap::new();
+        let mut more: BTreeMap<&str, BTreeMap<NetworkName, Vec<&str>>> = BTreeMap::new();
         for (name, draft) in &self.compose.services {
             let Some((_, spec)) = services.get(name) else { continue };
             for link in draft.links.iter().chain(&draft.external_links) {
                 let Some(alias) = &link.alias else { continue };
-                let common = spec.networks.iter().map(|a| (a.network.clone(), alias.as_str()));
-                more.entry(&link.service).or_default().extend(common);
+                self.copied_bytes += (size_of::<String>() + alias.len()) * spec.networks.len();
+                if self.copied_bytes > super::MAX_COPIED_BYTES {
+                    return;
+                }
+                let of_target = more.entry(&link.service).or_default();
+                for attachment in &spec.networks {
+                    of_target.entry(attachment.network.clone()).or_default().push(alias);
+                }
             }
         }
         for (target, names) in more {
             let Some((_, spec)) = services.get_mut(target) else { continue };
             for attachment in &mut spec.networks {
-                let here = names.iter().filter(|(n, _)| *n == attachment.network);
-                attachment.aliases.extend(here.map(|(_, alias)| (*alias).to_owned()));
+                let here = names.get(&attachment.network).into_iter().flatten();
+                attachment.aliases.extend(here.map(|alias| (*alias).to_owned()));
                 attachment.aliases.sort_unstable();
                 attachment.aliases.dedup();
             }

@@ -33,8 +33,9 @@ use jaco_model::{
     },
 };
 
-/// Limit of the bytes that all services copy from the declarations of secrets, configs and volumes.
-const MAX_COPIED_BYTES: usize = 64 << 20;
+/// Limit of the bytes that all services copy from the declarations of secrets, configs, volumes and
+/// aliases.
+pub(super) const MAX_COPIED_BYTES: usize = 64 << 20;
 
 /// The drafts of both files with their reports.
 pub(super) struct Merge<'a, 'j, 'c> {
@@ -170,13 +171,13 @@ impl<'a> Merge<'a, '_, '_> {
             self.files(name, draft, &path, &mut spec, &mut schedule);
             document.services.insert(name.clone(), (schedule, spec));
         }
+        self.link_aliases(&mut document.services);
         if self.copied_bytes > MAX_COPIED_BYTES {
-            let message = "the secrets, configs and volume options of all services are larger than \
-                           64 MiB in total";
+            let message = "the secrets, configs, volume options and aliases of all services are \
+                           larger than 64 MiB in total";
             let hint = "each use counts; `jaco config set` stores a config once for all services";
             self.report.error_hint(Mark::default(), message, hint);
         }
-        self.link_aliases(&mut document.services);
         self.attach_sidecars(&mut document.services);
         self.stay_on_nodes(&nodes, &mut document.services);
         if !self.report.failed() {

@@ -55,6 +55,11 @@ impl Merge<'_, '_, '_> {
             else {
                 return unknown(self.compose, network, mark, report);
             };
+            // The container's name is copied for every network.
+            self.copied_bytes += aliases.iter().map(String::len).sum::<usize>();
+            if self.copied_bytes > super::MAX_COPIED_BYTES {
+                return;
+            }
             let mut aliases = aliases.clone();
             aliases.extend(draft.into_iter().flat_map(|a| a.aliases.iter().cloned()));
             aliases.retain(|a| a != name.as_str());

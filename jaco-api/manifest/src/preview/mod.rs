@@ -18,6 +18,7 @@ use crate::{
     compose::{ComposeDraft, MountDraft},
     fields::{Schema, accepted},
     jaco::JacoDraft,
+    merge::MAX_COPIED_BYTES,
     name_rights,
     privilege::host_rights,
     report::{Mark, ProblemList, cut},
@@ -165,6 +166,13 @@ pub(super) fn isolate(
 ) {
     routes::rename(document, spec, jaco, report);
     let variables = list_preview_variables(document, spec);
+
+    // Every service gets the URL of every other one.
+    let bytes: usize = variables.iter().map(|(name, value)| name.len() + value.len()).sum();
+    if bytes * document.services.len() > MAX_COPIED_BYTES {
+        let message = "the variables with the preview's URLs are larger than 64 MiB in total";
+        return report.error_hint(Mark::default(), message, "preview fewer services with routes");
+    }
 
     let mut networks = Vec::new();
     for network in document.networks.values_mut() {
