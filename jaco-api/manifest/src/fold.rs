@@ -20,6 +20,7 @@ pub(crate) mod profiles;
 mod project;
 mod sent;
 mod traefik;
+mod unset;
 mod variables;
 
 use std::rc::Rc;
@@ -111,6 +112,8 @@ fn merge_files<'f>(
     let home = known.as_ref().and_then(|known| known.value("HOME")).unwrap_or_default().to_owned();
     let mut folding = Folding::new(files, report.file(), home);
     folding.left_out.clone_from(&unused.left_out);
+    // Until the files are merged, only an earlier attempt can say what is unused.
+    report.set_usage(&unused.usage);
     folding.interpolation.host_paths.clone_from(&options.host_paths);
     let start = YamlNode::null(root.mark);
     let main = ParsedComposeFile {
@@ -128,13 +131,17 @@ fn merge_files<'f>(
         }
     }
     *root = folding.model(&all, &scope, report);
-    folding.finish(root, &scope, report);
     if let Some(service) = &options.task {
         profiles::enable_for_task(root, service.as_str());
     }
     if let Some(jaco) = jaco {
         unused.find(root, jaco, |service| profiles::is_active(service, scope.known.as_deref()));
+        report.set_usage(&unused.usage);
     }
+    if let Some(known) = &scope.known {
+        folding.interpolation.unset.warn(root, known.file(), report);
+    }
+    folding.finish(root, &scope, report);
     (folding, scope)
 }
 

@@ -281,9 +281,9 @@ pub fn resolve_with(
     files: &dyn Files,
     options: &ResolveOptions,
 ) -> Result<Resolved, Vec<Diagnostic>> {
-    let (mut resolved, warnings) =
+    let (mut resolved, left_out) =
         unused::retry_without(|unused| resolve_once(jaco, compose, files, options, unused))?;
-    resolved.warnings.extend(warnings);
+    resolved.warnings.extend(left_out);
     Ok(resolved)
 }
 
@@ -305,6 +305,7 @@ fn resolve_once(
         let variables = draft
             .and_then(|draft| fold::project_variables(draft, options, files, jaco_report, report));
         fold::fold(root, draft, options, (variables, files), unused, report);
+        unused.attach(root);
         if let Some(draft) = draft {
             pages::attach(root, draft, files, jaco_report);
         }
@@ -333,7 +334,11 @@ fn check_resolved(
     traefik_config: Option<&str>,
 ) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
     let how = ReadOptions { tags: yaml::Tags::Plain, rights_beyond: None, storage, traefik_config };
-    let mut result = run(jaco, compose, how, |_, _, _, _| {});
+    let mut result = run(jaco, compose, how, |draft, root, _, report| {
+        if let Some(draft) = draft {
+            report.set_usage(&unused::find_in_resolved(root, draft));
+        }
+    });
     let found = match &mut result {
         Ok((checked, _)) => &mut checked.warnings,
         Err(problems) => problems,

@@ -238,6 +238,9 @@ pub(super) fn reaches_engine(source: &MountSource) -> bool {
 }
 
 fn path_right(path: &str) -> (HostAccess, String) {
+    if path.is_empty() {
+        return (HostAccess::Path, "an empty `device` in `driver_opts`".to_owned());
+    }
     if let Some((_, socket)) = ENGINE_SOCKETS.iter().find(|(socket, _)| *socket == path) {
         return (HostAccess::WholeHost, (*socket).to_owned());
     }

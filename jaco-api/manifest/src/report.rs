@@ -10,7 +10,7 @@ use std::{
     fmt::Write as _,
 };
 
-use super::{Diagnostic, Severity, yaml::name_false_space};
+use super::{Diagnostic, Severity, unused::EntryUsage, yaml::name_false_space};
 use jaco_model::error::ErrorCode;
 
 /// Limit of the problems in a report.
@@ -71,6 +71,11 @@ pub(super) struct ProblemList<'s> {
     suppressed: BTreeSet<(u16, u32)>,
     /// Messages by position. A value that is used twice is reported once.
     reported: BTreeSet<(Mark, String)>,
+    /// The likely reason of any error about a value, by its file and its first byte.
+    reasons: BTreeMap<(u16, u32), String>,
+    usage: EntryUsage,
+    /// The unused entries that have an error.
+    failed_entries: BTreeSet<String>,
 }
 
 impl<'s> SourceText<'s> {
@@ -103,6 +108,9 @@ impl<'s> ProblemList<'s> {
             ports_left: MAX_PORTS,
             suppressed: BTreeSet::new(),
             reported: BTreeSet::new(),
+            reasons: BTreeMap::new(),
+            usage: EntryUsage::default(),
+            failed_entries: BTreeSet::new(),
         }
     }
 
@@ -132,6 +140,25 @@ impl<'s> ProblemList<'s> {
     /// Returns true if all included files were read.
     pub(super) fn is_complete(&self) -> bool {
         !self.partial
+    }
+
+    /// Sets the entries that nothing uses. From now on they get no warnings, because they do not
+    /// run. Each gets its first error, even if others share it, so that all can be left out at once.
+    pub(super) fn set_usage(&mut self, usage: &EntryUsage) {
+        let errors = self.found.iter().filter(|problem| problem.severity == Severity::Error);
+        let failed = errors.filter_map(|error| usage.find_unused(&error.path));
+        self.failed_entries = failed.map(str::to_owned).collect();
+        self.usage = usage.clone();
+    }
+
+    /// Returns whether a path belongs to an entry that nothing uses.
+    pub(super) fn is_unused(&self, path: &str) -> bool {
+        self.usage.find_unused(path).is_some()
+    }
+
+    /// Sets a reason that is added to every error about a value.
+    pub(super) fn explain_errors(&mut self, mark: Mark, reason: String) {
+        self.reasons.insert((mark.file, mark.start), reason);
     }
 
     /// Returns the text of a mark; empty if it is outside of the file.
@@ -249,6 +276,9 @@ impl<'s> ProblemList<'s> {
 
     /// Reports an attribute without effect as a warning, once per file, with the number of further places.
     pub(super) fn notice(&mut self, mark: Mark, attribute: &'static str, reason: &str) {
+        if self.is_unused(&self.path) {
+            return;
+        }
         if !self.full() && !self.reported.insert((mark, attribute.to_owned())) {
             return;
         }
@@ -271,6 +301,9 @@ impl<'s> ProblemList<'s> {
     /// Calls `say` to report a mistake, unless the same `cause` was reported before. Then only the line is added to the
     /// earlier message.
     pub(super) fn once(&mut self, cause: String, mark: Mark, say: impl FnOnce(&mut Self)) {
+        if self.is_unused(&self.path) {
+            return say(self);
+        }
         if let Some(known) = self.causes.get_mut(&cause) {
             // A file that several services use has the same mistake each time.
             if known.mark != mark {
@@ -347,19 +380,32 @@ impl<'s> ProblemList<'s> {
         self.found
     }
 
+    /// Records a problem, and returns whether it is news.
+    fn admit(&mut self, severity: Severity, mark: Mark, message: &str) -> bool {
+        if let Some(entry) = self.usage.find_unused(&self.path) {
+            return severity == Severity::Error && self.failed_entries.insert(entry.to_owned());
+        }
+        if self.suppressed.contains(&(mark.file, mark.start)) {
+            return false;
+        }
+        self.full() || self.reported.insert((mark, message.to_owned()))
+    }
+
     fn add(
         &mut self,
         severity: Severity,
         code: ErrorCode,
         mark: Mark,
-        message: String,
+        mut message: String,
         hint: Option<String>,
     ) {
-        if self.suppressed.contains(&(mark.file, mark.start)) {
+        if !self.admit(severity, mark, &message) {
             return;
         }
-        if !self.full() && !self.reported.insert((mark, message.clone())) {
-            return;
+        if severity == Severity::Error
+            && let Some(reason) = self.reasons.get(&(mark.file, mark.start))
+        {
+            let _ = write!(message, "; {reason}");
         }
         if self.found.len() >= MAX_PROBLEMS {
             // An error replaces a warning, because errors decide about the validity of the manifest.
@@ -415,6 +461,17 @@ fn list_other_lines(mut lines: Vec<u32>) -> Option<String> {
         more => format!(" and {more} more"),
     };
     Some(format!("also on {word} {}{more}", shown.join(", ")))
+}
+
+/// Lists names in backticks, with the number of those that do not fit.
+pub(super) fn list_quoted(names: &[&str]) -> String {
+    const MAX_LISTED_NAMES: usize = 40;
+    let quoted = names.iter().take(MAX_LISTED_NAMES).map(|name| format!("`{}`", cut(name)));
+    let listed = Vec::from_iter(quoted).join(", ");
+    match names.len().saturating_sub(MAX_LISTED_NAMES) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
 }
 
 /// Shortens a text of the file for a message: one line, at most 60 characters. Characters that

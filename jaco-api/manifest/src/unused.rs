@@ -4,23 +4,42 @@
 //! People therefore keep macvlan networks, secrets without a file and tools without their variables
 //! in files that work.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     Diagnostic, Severity,
     jaco::JacoDraft,
-    report::cut,
+    report::{cut, list_quoted},
     yaml::{Value, YamlNode},
 };
 
 const SECTIONS: [&str; 3] = ["networks", "secrets", "configs"];
-/// An attempt reports a repeated mistake only once, and leaving an entry out may break another one.
+/// Leaving an entry out may break another one, and an attempt reports a limited number of problems.
 const MAX_ATTEMPTS: usize = 8;
+/// The key of a resolved compose file that lists the services that were left out.
+const LEFT_OUT_KEY: &str = "x-jaco-left-out";
 
-/// Entries of the top level, by a path such as `networks.lan`.
+/// Says for each entry of the top level whether a deployed service needs it, by a path such as
+/// `networks.lan`.
+#[derive(Clone, Default)]
+pub(super) struct EntryUsage(BTreeMap<String, bool>);
+
+impl EntryUsage {
+    /// Returns the entry that a path belongs to, if that entry is unused.
+    pub(super) fn find_unused(&self, path: &str) -> Option<&str> {
+        // A key may contain dots, so the longest match counts.
+        let parents = path.rmatch_indices('.').map(|(end, _)| &path[..end]);
+        let (entry, is_used) =
+            [path].into_iter().chain(parents).find_map(|entry| self.0.get_key_value(entry))?;
+        if *is_used { None } else { Some(entry) }
+    }
+}
+
+/// The unused entries of the top level.
 #[derive(Default)]
 pub(super) struct UnusedEntries {
-    found: BTreeSet<String>,
+    pub(super) usage: EntryUsage,
+    /// The unused entries that have errors, by their paths.
     pub(super) left_out: BTreeSet<String>,
 }
 
@@ -57,24 +76,37 @@ impl UnusedEntries {
             }
         }
 
-        self.found.clear();
+        self.usage.0.clear();
         for section in SECTIONS.into_iter().chain(["services"]) {
             for entry in entries(section) {
-                if !used.contains(&(section, entry.key.as_str())) {
-                    self.found.insert(format!("{section}.{}", entry.key));
-                }
+                let is_used = used.contains(&(section, entry.key.as_str()));
+                self.usage.0.insert(format!("{section}.{}", entry.key), is_used);
             }
         }
     }
 
-    /// Returns the unused entry that a problem belongs to.
-    fn find_entry(&self, problem: &Diagnostic) -> Option<&String> {
-        let path = problem.path.as_str();
-        path.match_indices('.')
-            .map(|(end, _)| &path[..end])
-            .chain([path])
-            .find_map(|entry| self.found.get(entry))
+    /// Names the services that were left out in a compose file, which may have no others.
+    pub(super) fn attach(&self, root: &mut YamlNode) {
+        let services = self.left_out.iter().filter_map(|entry| entry.strip_prefix("services."));
+        let names = Vec::from_iter(services).join(",");
+        if !names.is_empty() {
+            root.set_text(LEFT_OUT_KEY, names);
+        }
     }
+}
+
+/// Finds the unused entries of a resolved compose file, in which only inactive services still have
+/// profiles.
+pub(super) fn find_in_resolved(root: &YamlNode, jaco: &JacoDraft) -> EntryUsage {
+    let mut unused = UnusedEntries::default();
+    unused.find(root, jaco, |service| service.get("profiles").is_none_or(|p| p.items().is_empty()));
+    unused.usage
+}
+
+/// Returns the services that were left out of a resolved compose file.
+pub(super) fn read_left_out(root: &YamlNode) -> BTreeSet<String> {
+    let names = root.get(LEFT_OUT_KEY).and_then(YamlNode::as_text);
+    names.into_iter().flat_map(|names| names.split(',')).map(str::to_owned).collect()
 }
 
 /// Adds the networks, secrets and configs that a service or a build refers to.
@@ -101,17 +133,17 @@ pub(super) fn remove(section: &str, node: &mut YamlNode, left_out: &BTreeSet<Str
     }
 }
 
-/// Reads a manifest, and reads it again without the unused entries that have errors. Returns a
-/// warning for each of them.
+/// Reads a manifest, and reads it again without the unused entries that have errors. Returns one
+/// warning for all of them.
 pub(super) fn retry_without<T>(
     mut read: impl FnMut(&mut UnusedEntries) -> Result<T, Vec<Diagnostic>>,
-) -> Result<(T, Vec<Diagnostic>), Vec<Diagnostic>> {
+) -> Result<(T, Option<Diagnostic>), Vec<Diagnostic>> {
     let mut unused = UnusedEntries::default();
-    let mut warnings = Vec::new();
+    let mut first = None;
     let mut attempts = 0;
     loop {
         let mut problems = match read(&mut unused) {
-            Ok(read) => return Ok((read, warnings)),
+            Ok(read) => return Ok((read, first.map(|first| warn(first, &unused.left_out)))),
             Err(problems) => problems,
         };
         attempts += 1;
@@ -119,18 +151,26 @@ pub(super) fn retry_without<T>(
         let mut may_retry = false;
         if attempts < MAX_ATTEMPTS {
             for error in problems.iter().filter(|problem| problem.severity == Severity::Error) {
-                let Some(entry) = unused.find_entry(error).cloned() else { continue };
-                let message =
-                    format!("`{}` is unused, and left out: {}", cut(&entry), error.message);
-                warnings.push(Diagnostic { severity: Severity::Warning, message, ..error.clone() });
-                unused.left_out.insert(entry);
+                let Some(entry) = unused.usage.find_unused(&error.path) else { continue };
+                first.get_or_insert_with(|| (entry.to_owned(), error.clone()));
+                unused.left_out.insert(entry.to_owned());
                 may_retry = true;
             }
         }
 
         if !may_retry {
-            problems.append(&mut warnings);
+            problems.extend(first.map(|first| warn(first, &unused.left_out)));
             return Err(problems);
         }
     }
+}
+
+/// Turns the error of the first entry that was left out into a warning that names all of them.
+fn warn((entry, error): (String, Diagnostic), left_out: &BTreeSet<String>) -> Diagnostic {
+    let mut message = format!("`{}` is unused, and left out: {}", cut(&entry), error.message);
+    let others: Vec<&str> = left_out.iter().map(String::as_str).filter(|e| *e != entry).collect();
+    if !others.is_empty() {
+        message.push_str(&format!("; also left out: {}", list_quoted(&others)));
+    }
+    Diagnostic { severity: Severity::Warning, message, ..error }
 }

@@ -352,8 +352,11 @@ pub(crate) fn constraint(text: &str) -> Result<String, String> {
             known.join(", ")
         ));
     }
-    if value.is_empty() || value.contains(char::is_whitespace) {
+    if value.is_empty() {
         return Err(format!("the constraint `{}` has no value", cut(text)));
+    }
+    if value.contains(char::is_whitespace) {
+        return Err(format!("the value in the constraint `{}` contains a space", cut(text)));
     }
     Ok(format!("{key} {operator} {value}"))
 }

@@ -44,6 +44,7 @@ pub(super) use toplevel::VolumeDraft;
 use super::{
     fields::Supported,
     report::{Mark, ProblemList},
+    unused,
     yaml::YamlNode,
 };
 use jaco_model::{
@@ -61,6 +62,8 @@ pub(super) struct ComposeDraft {
     pub(super) services: BTreeMap<ServiceName, ServiceDraft>,
     /// Every key below `services`, including invalid services.
     pub(super) service_names: BTreeSet<String>,
+    /// The services of inactive profiles that the client has left out because of their errors.
+    pub(super) left_out: BTreeSet<String>,
     /// Networks with the position of their key.
     pub(super) networks: BTreeMap<NetworkName, (NetworkSpec, Mark)>,
     /// The names in the cluster of the networks that are declared as external.
@@ -84,7 +87,11 @@ pub(super) struct ComposeDraft {
 
 /// Decodes a compose file and reports all its problems.
 pub(super) fn decode(root: &YamlNode, report: &mut ProblemList<'_>) -> ComposeDraft {
-    let mut draft = ComposeDraft { partial: !report.is_complete(), ..ComposeDraft::default() };
+    let mut draft = ComposeDraft {
+        partial: !report.is_complete(),
+        left_out: unused::read_left_out(root),
+        ..ComposeDraft::default()
+    };
     if root.is_null() {
         report.error_hint(
             root.mark,

@@ -74,6 +74,9 @@ fn parse_mount(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<LongMoun
             // The engine always sets these.
             "rw" | "noexec" | "nosuid" | "nodev" => {}
             _ if is_option(option) => long.options.push(option.to_owned()),
+            _ if VALUES.contains(&name) => {
+                report.error(node.mark, format!("the tmpfs option `{name}` has no value"));
+            }
             _ => {
                 let message = format!("unknown tmpfs option `{}`", cut(option));
                 report.error(node.mark, message);

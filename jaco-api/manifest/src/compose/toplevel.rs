@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     fields::{Schema, Supported, accepted, ignored, rejected},
-    report::ProblemList,
+    report::{Mark, ProblemList},
     values,
     yaml::{Value, YamlNode},
 };
@@ -64,6 +64,8 @@ pub(crate) struct VolumeDraft {
     pub(crate) external: bool,
     pub(crate) driver: String,
     pub(crate) driver_opts: BTreeMap<String, String>,
+    /// The position of the option `device`.
+    pub(crate) device_at: Option<Mark>,
     pub(crate) labels: BTreeMap<String, String>,
     /// The digest of its initial content.
     pub(crate) content: Option<Digest>,
@@ -97,7 +99,7 @@ static NETWORK: Schema<NetworkDraft> = Schema {
         ),
         accepted(
             "driver",
-            "Only `bridge`. `overlay` has no effect: every network connects all nodes.",
+            "`bridge` or `overlay`. With either, the network connects all nodes.",
             network_driver,
         ),
         accepted("driver_opts", "Options of the engine's bridge driver.", |n, v, r| {
@@ -211,7 +213,10 @@ static VOLUME: Schema<VolumeDraft> = Schema {
             "driver_opts",
             "Driver options, up to 4 KiB. A `device` on the host requires `allow-privileged`, \
              except for the types nfs, cifs and tmpfs.",
-            |v, n, r| v.driver_opts = driver_opts(n, r),
+            |v, n, r| {
+                v.driver_opts = driver_opts(n, r);
+                v.device_at = n.get("device").map(|device| device.mark);
+            },
         ),
         accepted(
             "labels",
@@ -250,7 +255,7 @@ fn services(draft: &mut ComposeDraft, node: &YamlNode, report: &mut ProblemList<
             draft.services.insert(name, decoded);
         }
     });
-    if seen == 0 && matches!(node.value, Value::Map(_)) {
+    if seen == 0 && draft.left_out.is_empty() && matches!(node.value, Value::Map(_)) {
         report.error(node.mark, "`services` is empty");
     }
 }
@@ -300,10 +305,7 @@ fn volumes(draft: &mut ComposeDraft, node: &YamlNode, report: &mut ProblemList<'
 
 fn network_driver(_: &mut NetworkDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
     match values::text(node, report) {
-        None | Some("" | "bridge" | "default") => {}
-        Some("overlay") => {
-            report.notice(node.mark, "driver: overlay", "every network connects all nodes")
-        }
+        None | Some("" | "bridge" | "default" | "overlay") => {}
         Some("host" | "none" | "macvlan" | "ipvlan") => report.error_hint(
             node.mark,
             format!(

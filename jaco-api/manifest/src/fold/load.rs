@@ -6,7 +6,8 @@ use std::{
 };
 
 use super::{
-    extends::ResolvedService, known::ProjectVariables, paths, variables::InterpolationState,
+    extends::ResolvedService, known::ProjectVariables, paths, unset::UnsetVariables,
+    variables::InterpolationState,
 };
 use crate::{
     FileProblem, Files, ManifestFile, Source,
@@ -153,6 +154,7 @@ impl<'f> Folding<'f> {
                 client_paths: BTreeSet::new(),
                 home_paths: BTreeSet::new(),
                 host_paths: BTreeSet::new(),
+                unset: UnsetVariables::default(),
             },
             extended_nodes: CopyBudget::new(
                 MAX_NODES,

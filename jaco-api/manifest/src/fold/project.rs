@@ -1,6 +1,6 @@
 //! Reads the variables of a project: from the shell, and from the caller's files, the file that jaco.yaml names or `.env`.
 
-use super::{Folding, known::ProjectVariables, paths};
+use super::{Folding, known::ProjectVariables, paths, unset::describe_replacement};
 use crate::{
     FileProblem, Files, ManifestFile, ResolveOptions,
     dotenv::{self, Entries, OuterVariables, ReferenceWarning, WarningReason},
@@ -161,6 +161,8 @@ pub(super) fn warn_references(
     report: &mut ProblemList<'_>,
 ) {
     let narrow = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+    let mut first_unset = None;
+    let mut unset = Vec::new();
     for ReferenceWarning { line, column, name, reason } in warnings {
         let length = narrow(name.chars().count() + 1);
         let line = narrow(*line);
@@ -168,9 +170,10 @@ pub(super) fn warn_references(
         let mark = Mark { line, column, length, file, ..Mark::default() };
         match reason {
             WarningReason::Unset => {
-                let message = format!("the variable `{name}` is not set; using an empty string");
-                let hint = "put the value in single quotes if the `$` is a part of it";
-                report.warn(mark, message, Some(hint.to_owned()));
+                first_unset.get_or_insert(mark);
+                if !unset.contains(&name.as_str()) {
+                    unset.push(name.as_str());
+                }
             }
             WarningReason::OtherInShell => warn_shell_differs(name, mark, counts, report),
             WarningReason::ShellWins => {
@@ -180,6 +183,11 @@ pub(super) fn warn_references(
                 report.warn(mark, message, Some(hint.to_owned()));
             }
         }
+    }
+
+    if let Some(mark) = first_unset {
+        let hint = "put the value in single quotes if the `$` is a part of it";
+        report.warn(mark, describe_replacement(&unset), Some(hint.to_owned()));
     }
 }
 

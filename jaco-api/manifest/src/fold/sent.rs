@@ -164,7 +164,13 @@ impl Folding<'_> {
         options: &ResolveOptions,
         report: &mut ProblemList<'_>,
     ) {
-        let mounts = self.client_mounts(model);
+        let is_unused = |mount: &ClientMount, report: &ProblemList<'_>| {
+            report.is_unused(&format!("services.{}", mount.service))
+        };
+        // Deployed services come first, because only they get warnings.
+        let mut mounts = self.client_mounts(model);
+        mounts.sort_by_cached_key(|mount| is_unused(mount, report));
+
         let written: BTreeSet<&str> = mounts
             .iter()
             .filter(|mount| !mount.read_only)
@@ -180,7 +186,9 @@ impl Folding<'_> {
                 let usage = path_use(mount, &written, deployment, options);
                 let at = format!("services.{}.volumes[{}]", mount.service, mount.index);
                 let sent = report.within(&at, |report| self.send(mount, usage, options, report))?;
-                notices.add(mount, usage, &sent);
+                if !is_unused(mount, report) {
+                    notices.add(mount, usage, &sent);
+                }
                 Some(sent)
             });
             if let Some(sent) = sent {

@@ -6,6 +6,7 @@ use super::{
     ProjectVariables,
     known::LayeredVariables,
     project::{HOME_MARKER, PWD_MARKER, warn_shell_differs},
+    unset::UnsetVariables,
 };
 use crate::{
     interpolate::interpolate,
@@ -25,6 +26,7 @@ pub(super) struct InterpolationState {
     pub(super) home_paths: BTreeSet<Mark>,
     /// See [`crate::ResolveOptions::host_paths`].
     pub(super) host_paths: BTreeSet<String>,
+    pub(super) unset: UnsetVariables,
 }
 
 impl InterpolationState {
@@ -91,25 +93,10 @@ fn scalar_variables(
                 interpolation.trace_path(mark, &scalar.text, &done.text, known);
             }
             let needed = is_reference && is_incomplete(report.path(), &scalar.text, &done.text);
-            for name in &done.unset {
-                let at = reference(report, mark, &scalar.text, name);
-                let message = format!("the variable `{name}` is not set; using an empty string");
-                let hint = format!(
-                    "set it in `{}` or in the shell, or write a default: `${{NAME:-default}}`",
-                    cut(known.file())
-                );
-                report.once(format!("unset {name} {is_reference} {needed}"), at, |report| {
-                    if needed {
-                        let message =
-                            format!("the variable `{name}` is not set, but required here");
-                        report.error_hint(at, message, hint);
-                    } else {
-                        report.warn(at, message, Some(hint))
-                    }
-                });
-            }
             if needed && !done.unset.is_empty() {
-                report.suppress(mark);
+                refuse_unset(&done.unset, mark, known, report);
+            } else {
+                interpolation.unset.add(mark, done.unset, report);
             }
             for name in done.other_in_shell {
                 let at = reference(report, mark, &scalar.text, &name);
@@ -139,6 +126,25 @@ fn scalar_variables(
             report.suppress(mark);
         }
     }
+}
+
+/// Reports the variables without which a value is invalid.
+fn refuse_unset(
+    names: &BTreeSet<String>,
+    mark: Mark,
+    known: &ProjectVariables,
+    report: &mut ProblemList<'_>,
+) {
+    for name in names {
+        let at = reference(report, mark, "", name);
+        let message = format!("the variable `{name}` is not set, but required here");
+        let hint = format!(
+            "set it in `{}` or in the shell, or write a default: `${{NAME:-default}}`",
+            cut(known.file())
+        );
+        report.once(format!("unset {name}"), at, |report| report.error_hint(at, message, hint));
+    }
+    report.suppress(mark);
 }
 
 /// Returns true if a value is an image or a path.
@@ -181,7 +187,7 @@ fn begins_on_client(text: &str) -> bool {
 }
 
 /// Finds the first reference to a variable in the source of a scalar.
-fn reference(report: &ProblemList<'_>, mark: Mark, text: &str, name: &str) -> Mark {
+pub(super) fn reference(report: &ProblemList<'_>, mark: Mark, text: &str, name: &str) -> Mark {
     find(report, mark, text, &format!("{{{name}"))
         .or_else(|| find(report, mark, text, name))
         .unwrap_or(mark)

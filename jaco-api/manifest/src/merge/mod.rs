@@ -125,16 +125,7 @@ impl<'a> Merge<'a, '_, '_> {
             }
             if draft.profiles.is_empty() || named {
                 out.insert(name.as_str());
-                continue;
             }
-            self.report.within(&format!("services.{name}.profiles"), |report| {
-                let profiles = cut(&draft.profiles.join(", "));
-                let message = format!(
-                    "the service `{name}` is disabled: it belongs to the profile {profiles}"
-                );
-                let hint = "to deploy it, list it under `services` in jaco.yaml".to_owned();
-                report.warn(draft.mark, message, Some(hint));
-            });
         }
         out
     }
@@ -242,7 +233,9 @@ impl<'a> Merge<'a, '_, '_> {
         let drafts =
             self.compose.services.iter().filter(|(n, _)| self.enabled.contains(n.as_str()));
         let first = drafts.flat_map(|(_, draft)| &draft.privileged_at).min();
-        let mark = first.copied().unwrap_or_default();
+        let device =
+            || document.volumes.keys().find_map(|key| self.compose.volumes.get(key)?.device_at);
+        let mark = first.copied().or_else(device).unwrap_or_default();
         self.report.within("services", |report| {
             let message = format!("this is access to the hosts: {}", name_rights(&rights));
             let hint = "apply it on a node, or with a token that has `--allow-privileged`";
@@ -267,8 +260,12 @@ fn unknown_service(
     report: &mut ProblemList<'_>,
 ) {
     // A file without services has a single mistake, which was reported. A missing file may define the service.
-    if compose.partial || compose.service_names.is_empty() {
+    if compose.partial || (compose.service_names.is_empty() && compose.left_out.is_empty()) {
         return;
+    }
+    if compose.left_out.contains(name) {
+        let message = format!("the service `{}` is disabled by its profile", cut(name));
+        return report.error_hint(mark, message, "list it under `services` in jaco.yaml");
     }
     report.once(format!("unknown service {name}"), mark, |report| {
         let known = compose.service_names.iter().map(String::as_str);

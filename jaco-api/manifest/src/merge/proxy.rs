@@ -27,7 +27,9 @@ impl Merge<'_, '_, '_> {
         ports.sort_by_key(|(_, _, port, _)| port.published);
         ports.dedup_by_key(|(_, _, port, _)| port.published);
 
-        for (name, draft, port, mark) in ports {
+        let mut messages = Vec::new();
+        let mut hints = Vec::new();
+        for &(name, draft, port, _) in &ports {
             let target = port.target;
             let is_tls = port.published == Some(443);
             let present =
@@ -70,7 +72,8 @@ impl Merge<'_, '_, '_> {
                 "`routes_from_labels: traefik` in jaco.yaml lets the ingress replace this proxy"
                     .to_owned()
             } else if is_tls {
-                "it sees a node as the client, unless the port has `x-jaco-proxy-protocol`"
+                "on port 443 it sees a node as the client, unless the port has \
+                 `x-jaco-proxy-protocol`"
                     .to_owned()
             } else {
                 format!(
@@ -78,11 +81,18 @@ impl Merge<'_, '_, '_> {
                      `routes: [{{domain: shop.example, service: {name}, port: {target}}}]`"
                 )
             };
-            if compose.preview.is_none() {
-                self.report.within(&format!("services.{name}.ports"), |report| {
-                    report.warn(mark, message, Some(hint))
-                });
-            }
+            messages.push(message);
+            hints.push(hint);
+        }
+
+        // Both ports usually belong to one proxy, so they share a warning.
+        hints.dedup();
+        if let Some((name, _, _, mark)) = ports.first()
+            && compose.preview.is_none()
+        {
+            self.report.within(&format!("services.{name}.ports"), |report| {
+                report.warn(*mark, messages.join("; "), Some(hints.join("; ")))
+            });
         }
     }
 
