@@ -4,9 +4,11 @@
 mod application;
 mod protection;
 
+use std::collections::BTreeSet;
+
 use jaco_model::model::{
     BackupPolicy, CopyConsistency, CopyHookPoint, CopyPolicy, DeploymentDefinition, Hook, Mode,
-    MountSource, ServiceName, Span, network_address,
+    MountSource, ServiceName, Span, match_path_suffix, network_address, path_below,
 };
 
 use super::{
@@ -168,11 +170,16 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
         report.error(node.mark, format!("`volumes` has more than {MAX_VOLUMES} entries"));
         return None;
     }
+    let mut keys = BTreeSet::new();
     let drafts = entries.iter().map(|entry| {
         let mut draft =
             CopyDraft { key: entry.key.clone(), mark: entry.mark, ..CopyDraft::default() };
         report.within(&entry.key, |report| {
+            if !keys.insert(entry.key.trim_end_matches('/')) {
+                report.error(entry.mark, format!("`{}` is listed twice", cut(&entry.key)));
+            }
             VOLUME.decode(&entry.value, &mut draft, report);
+            warn_about_unused_pause(&draft, &entry.value, report);
             let lacks_copy = VOLUME.lacks(&entry.value, "copy");
             draft.decides_failover |= !lacks_copy && draft.policy.interval.is_none();
             protection::check_failover(&mut draft, lacks_copy, report);
@@ -181,6 +188,17 @@ pub(super) fn decode(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Ve
         draft
     });
     Some(drafts.collect())
+}
+
+fn warn_about_unused_pause(draft: &CopyDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
+    let CopyPolicy { consistency, max_pause, .. } = draft.policy;
+    if let Some(written) = max_pause.and(node.get("max_pause"))
+        && consistency != CopyConsistency::Pause
+    {
+        let message =
+            format!("`max_pause` has no effect with `consistency: {}`", consistency.as_str());
+        report.within("max_pause", |report| report.warn(written.mark, message, None));
+    }
 }
 
 fn decode_hook(role: HookRole, node: &YamlNode, report: &mut ProblemList<'_>) -> CopyHookDraft {
@@ -224,6 +242,24 @@ impl CopyDraft {
         self.attach_to_named(document, &name, knows_storage, report);
         let users = document.services.iter().filter(|(_, (own, _))| own.volumes.contains(&name));
         users.map(|(service, _)| service.clone()).collect()
+    }
+
+    /// Reports a relative path that has nothing in common with the `mounted` paths. Whether any
+    /// other one is a volume depends on the storage that the cluster has.
+    pub(super) fn check_relative_path(
+        &self,
+        mounted: &BTreeSet<&str>,
+        report: &mut ProblemList<'_>,
+    ) {
+        let key = self.key.trim_end_matches('/');
+        let is_related = |path: &&str| {
+            path_below(path, key).is_some()
+                || path_below(key, path).is_some()
+                || match_path_suffix(path, key).is_some()
+        };
+        if key.starts_with(['.', '~']) && !mounted.iter().any(is_related) {
+            self.refuse_key(mounted.iter().copied(), report);
+        }
     }
 
     fn attach_to_named(
@@ -329,13 +365,19 @@ impl CopyDraft {
             return None;
         }
 
-        let hint = match suggest::nearest(key, known.iter().map(|(_, key)| *key)) {
+        self.refuse_key(known.iter().map(|(_, key)| *key), report);
+        None
+    }
+
+    fn refuse_key<'k>(&self, known: impl Iterator<Item = &'k str>, report: &mut ProblemList<'_>) {
+        let key = self.key.trim_end_matches('/');
+        let near = if report.full() { None } else { suggest::nearest(key, known) };
+        let hint = match near {
             Some(near) => format!("did you mean `{near}`?"),
             None => "use a key of `volumes` in the compose file, a relative directory such as \
                      `./data`, or a service and a path such as `redis:/data`"
                 .to_owned(),
         };
         report.error_hint(self.mark, format!("no service mounts the volume `{}`", cut(key)), hint);
-        None
     }
 }

@@ -27,7 +27,7 @@ use std::rc::Rc;
 
 pub(super) use known::ProjectVariables;
 use load::{Folding, ParsedComposeFile};
-pub(super) use project::{DEFAULT_ENV_FILE, project_variables};
+pub(super) use project::{DEFAULT_ENV_FILE, project_variables, warn_shell_differs};
 
 use super::{
     Files, ResolveOptions,

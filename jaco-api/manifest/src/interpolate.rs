@@ -1,7 +1,8 @@
 //! Replaces variables in texts: `$V ${V} ${V:-d} ${V-d} ${V:?m} ${V?m} ${V:+a} ${V+a} $$`, also nested. Any other
 //! `$` stays as it is.
 //!
-//! The module `fold` applies this to every value of a compose file, exactly once, on the client.
+//! The module `fold` applies this to every value of a compose file, exactly once, on the client. The module `jaco`
+//! does the same for `jaco.yaml`, with braces only.
 
 use std::collections::BTreeSet;
 
@@ -62,6 +63,8 @@ struct Scan<'t, 'v> {
     at: usize,
     variables: &'v dyn Variables,
     most: usize,
+    /// True if a `$` outside of `${…}` is text.
+    needs_braces: bool,
     out: Interpolated,
 }
 
@@ -71,10 +74,17 @@ pub(super) fn interpolate(
     variables: &dyn Variables,
     most: usize,
 ) -> Result<Interpolated, InterpolationError> {
-    let mut scan = Scan { text, at: 0, variables, most, out: Interpolated::default() };
-    let out = scan.until(None, 0, true)?;
-    scan.out.text = out;
-    Ok(scan.out)
+    Scan::new(text, variables, most).run()
+}
+
+/// Does the same as [`interpolate`], but only for `${…}`. Any other `$` is text, and `$${` stands
+/// for `${`.
+pub(super) fn interpolate_braced(
+    text: &str,
+    variables: &dyn Variables,
+    most: usize,
+) -> Result<Interpolated, InterpolationError> {
+    Scan { needs_braces: true, ..Scan::new(text, variables, most) }.run()
 }
 
 /// Returns true if a byte may be part of a name, or begin it if `first` is set.
@@ -82,7 +92,16 @@ fn in_name(byte: u8, first: bool) -> bool {
     byte == b'_' || byte.is_ascii_alphabetic() || (!first && byte.is_ascii_digit())
 }
 
-impl<'v> Scan<'_, 'v> {
+impl<'t, 'v> Scan<'t, 'v> {
+    fn new(text: &'t str, variables: &'v dyn Variables, most: usize) -> Self {
+        Self { text, at: 0, variables, most, needs_braces: false, out: Interpolated::default() }
+    }
+
+    fn run(mut self) -> Result<Interpolated, InterpolationError> {
+        self.out.text = self.until(None, 0, true)?;
+        Ok(self.out)
+    }
+
     fn peek(&self) -> Option<u8> {
         self.text.as_bytes().get(self.at).copied()
     }
@@ -142,6 +161,11 @@ impl<'v> Scan<'_, 'v> {
     fn variable(&mut self, depth: usize, used: bool) -> Result<String, InterpolationError> {
         let start = self.at;
         self.at += 1;
+        let rest = &self.text[self.at..];
+        if self.needs_braces && depth == 0 && !rest.starts_with('{') && !rest.starts_with("${") {
+            return Ok("$".to_owned());
+        }
+
         match self.peek() {
             Some(b'$') => {
                 self.at += 1;

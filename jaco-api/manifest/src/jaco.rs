@@ -1,18 +1,27 @@
-//! Decodes `jaco.yaml`. An unknown key is an error everywhere.
+//! Decodes `jaco.yaml`. An unknown key is an error everywhere, and a value takes effect as its author
+//! meant it or is reported.
+
+mod combinations;
+mod placeholder;
+mod review;
+mod role;
+mod variables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use self::review::GUARDS;
 use super::{
-    compose,
+    Files, ResolveOptions, compose,
     copies::{self, CopyDraft},
     cron,
     fields::{Schema, Supported, accepted, planned},
+    fold::{self, ProjectVariables},
     pages,
     preview::{self, PreviewDraft},
     report::{Mark, ProblemList, cut},
     route::{self, RouteDraft},
     values,
-    yaml::YamlNode,
+    yaml::{self, YamlNode},
 };
 use jaco_model::model::{CronSchedule, DeploymentName, NodeName};
 
@@ -35,6 +44,10 @@ pub(super) struct JacoDraft {
     /// The paths of the maintenance page and the error pages, by name.
     pub(super) pages: BTreeMap<String, (String, Mark)>,
     pub(super) previews: PreviewDraft,
+    /// The variables of the project, if the client could read them.
+    pub(super) variables: Option<ProjectVariables>,
+    /// The file to send instead of the written one, if that has variables.
+    pub(super) resolved_text: Option<String>,
 }
 
 impl JacoDraft {
@@ -100,8 +113,8 @@ static JACO: Schema<JacoDraft> = Schema {
         ),
         accepted(
             "environment",
-            "File of variables for the compose file, relative to jaco.yaml. It takes precedence \
-             over the shell. Default: the shell, then `.env` next to the compose file.",
+            "File of variables for this file and the compose file, relative to jaco.yaml. It takes \
+             precedence over the shell. Default: the shell, then `.env` next to the compose file.",
             |j, n, r| {
                 j.environment = values::some_text(n, r).map(|p| (p, n.mark));
             },
@@ -255,7 +268,57 @@ pub(super) fn describe() -> Vec<Supported> {
         .collect()
 }
 
-/// Decodes `jaco.yaml` and reports all its problems.
+/// Reads the variables of the project, replaces them in `jaco.yaml` and decodes it. The problems of
+/// `.env` go to the report of the compose file.
+pub(super) fn resolve(
+    mut root: YamlNode,
+    files: &dyn Files,
+    options: &ResolveOptions,
+    report: &mut ProblemList<'_>,
+    compose_report: &mut ProblemList<'_>,
+) -> JacoDraft {
+    // The variables depend on `deployment` and `environment`, which therefore have none.
+    let mut project = JacoDraft::default();
+    JACO.decode(&root, &mut project, &mut ProblemList::new("", ""));
+    let is_readable =
+        project.environment.as_ref().is_none_or(|(path, _)| !variables::has_reference(path));
+    let mut known = None;
+    if is_readable {
+        known = fold::project_variables(&project, options, files, report, compose_report);
+    }
+
+    let has_variables = if options.preview.is_some() {
+        let own = known.as_ref().and_then(|_| read_outside_preview(&project, files, options));
+        variables::replace(&mut root, own.as_ref(), report)
+    } else {
+        variables::replace(&mut root, known.as_ref(), report)
+    };
+
+    let mut draft = JacoDraft { variables: known, ..decode(&root, report) };
+    if has_variables {
+        let text = yaml::to_json(&root);
+        if text.len() > yaml::MAX_BYTES {
+            report.error(root.mark, "with aliases and variables, the file is larger than 4 MiB");
+        }
+        draft.resolved_text = Some(text);
+    }
+    draft
+}
+
+/// Reads the variables without those that a preview adds. These derive from the routes, so a route
+/// that used them would be renamed twice.
+fn read_outside_preview(
+    project: &JacoDraft,
+    files: &dyn Files,
+    options: &ResolveOptions,
+) -> Option<ProjectVariables> {
+    let mut options = options.clone();
+    options.shell.retain(|name, _| !preview::is_preview_variable(name));
+    let mut report = ProblemList::new("", "");
+    fold::project_variables(project, &options, files, &mut report, &mut ProblemList::new("", ""))
+}
+
+/// Decodes a `jaco.yaml` whose variables are replaced, and reports all its problems.
 pub(super) fn decode(root: &YamlNode, report: &mut ProblemList<'_>) -> JacoDraft {
     let mut draft = JacoDraft::default();
     if root.is_null() {
@@ -267,6 +330,11 @@ pub(super) fn decode(root: &YamlNode, report: &mut ProblemList<'_>) -> JacoDraft
     if JACO.lacks(root, "deployment") {
         let hint = "add `deployment: <name>`";
         report.error_hint(root.mark, "jaco.yaml has no `deployment`", hint);
+    }
+
+    review::review(root, report);
+    if !report.failed() {
+        combinations::review(root, &draft, report);
     }
     draft
 }

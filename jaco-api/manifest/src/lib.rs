@@ -209,7 +209,7 @@ impl Files for () {
 pub struct Resolved {
     /// The resulting document.
     pub document: ManifestDocument,
-    /// The `jaco.yaml` to send.
+    /// The `jaco.yaml` to send, without variables.
     pub jaco: String,
     /// The compose file to send, with other files inserted and without variables and aliases.
     pub compose: String,
@@ -295,19 +295,25 @@ fn resolve_once(
     unused: &mut unused::UnusedEntries,
 ) -> Result<Resolved, Vec<Diagnostic>> {
     let mut folded = None;
+    let mut resolved_jaco = None;
     // Before an apply, the cluster itself reports the rights that the caller lacks.
     let rights_beyond = options.checks_only.then_some(&options.bind_allowlist);
     let traefik_config = options.traefik_config.as_deref();
-    let how =
-        ReadOptions { tags: yaml::Tags::Merging, rights_beyond, storage: None, traefik_config };
+    let how = ReadOptions {
+        tags: yaml::Tags::Merging,
+        rights_beyond,
+        storage: None,
+        traefik_config,
+        client: Some((files, options)),
+    };
     let (checked, _) = run(jaco, compose, how, |draft, root, jaco_report, report| {
         // An unreadable jaco.yaml may name the file of variables, so the variables are unknown.
-        let variables = draft
-            .and_then(|draft| fold::project_variables(draft, options, files, jaco_report, report));
+        let variables = draft.and_then(|draft| draft.variables.clone());
         fold::fold(root, draft, options, (variables, files), unused, report);
         unused.attach(root);
         if let Some(draft) = draft {
             pages::attach(root, draft, files, jaco_report);
+            resolved_jaco.clone_from(&draft.resolved_text);
         }
         if let Some(spec) = &options.preview {
             preview::attach(root, spec);
@@ -321,7 +327,7 @@ fn resolve_once(
     })?;
     Ok(Resolved {
         document: checked.document.into(),
-        jaco: jaco.text.clone(),
+        jaco: resolved_jaco.unwrap_or_else(|| jaco.text.clone()),
         compose: folded.unwrap_or_default(),
         warnings: checked.warnings,
     })
@@ -333,7 +339,13 @@ fn check_resolved(
     storage: Option<&StorageBindings>,
     traefik_config: Option<&str>,
 ) -> Result<(CheckedManifest, compose::ComposeDraft), Vec<Diagnostic>> {
-    let how = ReadOptions { tags: yaml::Tags::Plain, rights_beyond: None, storage, traefik_config };
+    let how = ReadOptions {
+        tags: yaml::Tags::Plain,
+        rights_beyond: None,
+        storage,
+        traefik_config,
+        client: None,
+    };
     let mut result = run(jaco, compose, how, |draft, root, _, report| {
         if let Some(draft) = draft {
             report.set_usage(&unused::find_in_resolved(root, draft));
@@ -457,13 +469,15 @@ struct ReadOptions<'a> {
     storage: Option<&'a StorageBindings>,
     /// The cluster's setting of this name.
     traefik_config: Option<&'a str>,
+    /// The sources of variables, which only the client has.
+    client: Option<(&'a dyn Files, &'a ResolveOptions)>,
 }
 
 /// Reads both files, calls `fold` to change the tree of the compose file, decodes both and merges them.
 fn run(
     jaco: &Source,
     compose: &Source,
-    ReadOptions { tags, rights_beyond, storage, traefik_config }: ReadOptions<'_>,
+    ReadOptions { tags, rights_beyond, storage, traefik_config, client }: ReadOptions<'_>,
     fold: impl FnOnce(
         Option<&jaco::JacoDraft>,
         &mut yaml::YamlNode,
@@ -475,8 +489,12 @@ fn run(
     let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut compose_report = ProblemList::new(&compose.name, compose_text);
-    let mut jaco_draft =
-        yaml::read(jaco_text, &mut jaco_report).map(|root| jaco::decode(&root, &mut jaco_report));
+    let mut jaco_draft = yaml::read(jaco_text, &mut jaco_report).map(|root| match client {
+        Some((files, options)) => {
+            jaco::resolve(root, files, options, &mut jaco_report, &mut compose_report)
+        }
+        None => jaco::decode(&root, &mut jaco_report),
+    });
     let written = jaco_draft.iter().flat_map(|jaco| &jaco.routes);
     let written_routes = written.map(|route| route.options.clone()).collect();
     let compose_root = yaml::read_file(0, compose_text, tags, &mut compose_report);

@@ -46,12 +46,11 @@ fn normalize_once(
     let compose_text = without_bom(&compose.text);
     let mut jaco_report = ProblemList::new(&jaco.name, jaco_text);
     let mut report = ProblemList::new(&compose.name, compose_text);
-    let draft =
-        yaml::read(jaco_text, &mut jaco_report).map(|root| jaco::decode(&root, &mut jaco_report));
+    let draft = yaml::read(jaco_text, &mut jaco_report)
+        .map(|root| jaco::resolve(root, files, options, &mut jaco_report, &mut report));
     let root = yaml::read_file(0, compose_text, yaml::Tags::Merging, &mut report);
-    let document = root.zip(draft).map(|(mut root, draft)| {
-        let variables =
-            fold::project_variables(&draft, options, files, &mut jaco_report, &mut report);
+    let document = root.zip(draft).map(|(mut root, mut draft)| {
+        let variables = draft.variables.take();
         fold::fold_keeping_files(
             &mut root,
             &draft,
@@ -84,9 +83,9 @@ pub fn read_variable(
     let text = without_bom(&jaco.text);
     let mut jaco_report = ProblemList::new(&jaco.name, text);
     let mut report = ProblemList::new("", "");
-    let draft = jaco::decode(&yaml::read(text, &mut jaco_report)?, &mut jaco_report);
-    let variables = fold::project_variables(&draft, options, files, &mut jaco_report, &mut report)?;
-    variables.value(name).map(str::to_owned)
+    let root = yaml::read(text, &mut jaco_report)?;
+    let draft = jaco::resolve(root, files, options, &mut jaco_report, &mut report);
+    draft.variables?.value(name).map(str::to_owned)
 }
 
 /// Doubles every `$`, because a program that reads the document replaces variables.

@@ -50,6 +50,15 @@ pub(super) fn decode_errors(jaco: &mut JacoDraft, node: &YamlNode, report: &mut 
     }
 }
 
+/// Warns that the pages of a deployment without routes are never shown.
+pub(super) fn warn_without_routes(jaco: &JacoDraft, report: &mut ProblemList<'_>) {
+    if let Some((path, mark)) = jaco.pages.values().next() {
+        let message =
+            format!("the page `{}` has no effect: the deployment has no routes", cut(path));
+        report.warn(*mark, message, Some("a published port shows no pages".to_owned()));
+    }
+}
+
 /// Adds the content of the pages to a compose document.
 pub(super) fn attach(
     root: &mut YamlNode,

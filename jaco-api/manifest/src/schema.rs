@@ -5,6 +5,8 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::jaco::GUARDS;
+
 /// A mapping of `jaco.yaml`.
 struct MappingSchema {
     /// Its name with the article, as in the tables of keys.
@@ -57,6 +59,8 @@ use Shape::{
     Switch, Tables, Text, Texts, Truth, Words,
 };
 
+/// A text with a variable.
+const VARIABLE: &str = "\\$\\{|^\\$\\w+$";
 /// A DNS label.
 const LABEL: &str = "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$";
 /// A URL with a host.
@@ -79,7 +83,7 @@ static JACO: MappingSchema = MappingSchema {
         ),
         SchemaKey(
             "environment",
-            "File of variables for the compose file, relative to jaco.yaml.",
+            "File of variables for this file and the compose file, relative to jaco.yaml.",
             Text(""),
         ),
         SchemaKey("services", "Settings for services of the compose file.", Tables(&SERVICE)),
@@ -153,6 +157,7 @@ static BACKUP: MappingSchema = MappingSchema {
             "Command whose output is backed up instead of the files.",
             Either(&Command, &HOOK),
         ),
+        SchemaKey("load", "Command that reads a dump during a restore.", Either(&Command, &HOOK)),
     ],
 };
 
@@ -488,6 +493,12 @@ static RATE: MappingSchema = MappingSchema {
 #[must_use]
 pub fn schema() -> String {
     let mut root = table(&JACO);
+    if let Some(Value::Object(properties)) = root.get_mut("properties") {
+        for (_, property) in properties.iter_mut().filter(|(key, _)| *key != "deployment") {
+            allow_variables(property);
+        }
+    }
+
     let head = [
         ("$schema", "https://json-schema.org/draft/2020-12/schema"),
         ("title", "jaco.yaml"),
@@ -500,13 +511,37 @@ pub fn schema() -> String {
     text
 }
 
+/// Makes every pattern and every list of words in a schema also accept a text with a variable.
+fn allow_variables(schema: &mut Value) {
+    match schema {
+        Value::Array(items) => {
+            for item in items {
+                allow_variables(item);
+            }
+        }
+        Value::Object(rules) => {
+            for rule in rules.values_mut() {
+                allow_variables(rule);
+            }
+            if let Some(Value::String(pattern)) = rules.get_mut("pattern") {
+                *pattern = format!("{pattern}|{VARIABLE}");
+            }
+            if let Some(words) = rules.remove("enum") {
+                let variable = json!({"type": "string", "pattern": VARIABLE});
+                rules.insert("anyOf".to_owned(), json!([{"enum": words}, variable]));
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Lists the keys in the schema, each with the name of its mapping.
 #[must_use]
 pub fn shaped() -> Vec<(&'static str, &'static str)> {
     let keys = |table: &'static MappingSchema| table.keys.iter().map(|key| (table.of, key.0));
     let tables = [
         &JACO, &SERVICE, &SCHEDULE, &HISTORY, &ROUTE, &REDIRECT, &HEADERS, &CHANGES, &RATE, &AUTH,
-        &CORS, &PREVIEWS,
+        &CORS, &PREVIEWS, &CHECK, &VOLUME, &BACKUP, &KEEP, &FAILOVER, &HOOK,
     ];
     tables.into_iter().flat_map(keys).collect()
 }
@@ -515,8 +550,9 @@ fn table(table: &MappingSchema) -> Map<String, Value> {
     let mut properties = Map::new();
     for SchemaKey(name, about, shape) in table.keys {
         let mut property = written(shape);
-        // A key without a value counts as absent.
-        if !table.required.contains(name) {
+        // A key without a value counts as absent, unless that would open a route.
+        let is_guard = table.of == ROUTE.of && GUARDS.iter().any(|(guard, _)| guard == name);
+        if !table.required.contains(name) && !is_guard {
             let types = property.entry("type").or_insert_with(|| json!([]));
             if let Value::Array(types) = types {
                 types.push(json!("null"));
@@ -542,7 +578,7 @@ fn written(shape: &Shape) -> Map<String, Value> {
         Text("") => json!({"type": ["string", "number"], "minLength": 1}),
         Certificate => json!({
             "type": ["string", "boolean", "number"], "pattern": "^[a-zA-Z0-9._*-]{1,253}$",
-            "not": {"const": true}, "examples": ["auto", "off"]
+            "examples": ["auto", "off"]
         }),
         Text(pattern) => json!({"type": ["string", "number"], "pattern": pattern}),
         Words(words) => json!({"type": ["string"], "enum": words}),

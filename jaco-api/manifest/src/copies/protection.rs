@@ -129,7 +129,7 @@ pub(super) fn decode_backup(draft: &mut CopyDraft, node: &YamlNode, report: &mut
     if let Value::Map(_) = node.value {
         BACKUP.decode(node, draft, report);
         pair_load_with_dump(draft, report);
-    } else if node.as_text().is_some_and(|text| matches!(&*text.to_lowercase(), "off" | "false")) {
+    } else if values::parse_boolean(node) == Some(false) {
         draft.backup().is_off = true;
     } else {
         draft.backup().schedule = cron::expression(node, report);
@@ -158,7 +158,11 @@ pub(super) fn decode_failover(
     draft.decides_failover = true;
     if let Value::Map(_) = node.value {
         FAILOVER.decode(node, draft.policy.failover.insert(FailoverPolicy::default()), report);
-    } else if values::boolean(node, report) == Some(true) {
+        return;
+    }
+
+    let expected = "`on`, `off`, or a mapping such as `{after: 2m, max_loss: 15m}`";
+    if values::parse_boolean(node).or_else(|| values::wrong(node, expected, report)) == Some(true) {
         draft.policy.failover = Some(FailoverPolicy::default());
     }
 }

@@ -86,7 +86,7 @@ impl ProjectVariables {
     }
 
     /// Returns the file in which variables can be set, for messages.
-    pub(super) fn file(&self) -> &str {
+    pub(crate) fn file(&self) -> &str {
         &self.file
     }
 }

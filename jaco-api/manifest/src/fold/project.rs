@@ -192,7 +192,7 @@ pub(super) fn warn_references(
 }
 
 /// Warns that the value of the shell is not used.
-pub(super) fn warn_shell_differs(name: &str, mark: Mark, file: &str, report: &mut ProblemList<'_>) {
+pub(crate) fn warn_shell_differs(name: &str, mark: Mark, file: &str, report: &mut ProblemList<'_>) {
     let file = cut(file);
     let message =
         format!("`{name}` has a different value in the shell; using the value from `{file}`");

@@ -65,7 +65,7 @@ impl UnsetVariables {
 }
 
 /// Says that variables are not set.
-pub(crate) fn describe(names: &[&str]) -> String {
+fn describe(names: &[&str]) -> String {
     match names {
         [name] => format!("the variable `{}` is not set", cut(name)),
         _ => format!("the variables {} are not set", list_quoted(names)),

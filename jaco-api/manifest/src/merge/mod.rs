@@ -178,6 +178,9 @@ impl<'a> Merge<'a, '_, '_> {
         self.check_published();
         self.check_shared_names(&document.networks);
         document.routes = self.routes();
+        if document.routes.is_empty() && !self.jaco_report.failed() && !self.report.failed() {
+            crate::pages::warn_without_routes(self.jaco, self.jaco_report);
+        }
         if let Some((first, _)) = document.services.values_mut().next() {
             first.pages.extend(compose.pages.clone());
         }
@@ -193,9 +196,14 @@ impl<'a> Merge<'a, '_, '_> {
     /// Gives the volumes the rules of jaco.yaml.
     fn attach_policies(&mut self, document: &mut DeploymentDefinition) {
         let knows_storage = self.compose.describes_storage;
+        // No cluster will check the relative paths of a manifest that is only validated.
+        let mounted = self.rights_beyond.map(|_| self.list_mounted_paths());
         let mut attached = Vec::new();
         for volume in &self.jaco.volumes {
             self.jaco_report.within("volumes", |report| {
+                if let Some(mounted) = &mounted {
+                    volume.check_relative_path(mounted, report);
+                }
                 attached.push((volume, volume.attach(document, knows_storage, report)));
             });
         }

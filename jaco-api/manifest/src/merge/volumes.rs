@@ -81,7 +81,19 @@ impl Storage {
     }
 }
 
-impl Merge<'_, '_, '_> {
+impl<'a> Merge<'a, '_, '_> {
+    /// Lists the paths that deployed services mount, in their relative form if they have one.
+    pub(super) fn list_mounted_paths(&self) -> BTreeSet<&'a str> {
+        let services = self.compose.services.iter();
+        let deployed = services.filter(|(name, _)| self.enabled.contains(name.as_str()));
+        let mounts = deployed.flat_map(|(_, draft)| &draft.mounts);
+        let paths = mounts.filter_map(|draft| match (&draft.client.path, &draft.mount.source) {
+            (Some(path), _) | (None, MountSource::Bind { path, .. }) => Some(path.as_str()),
+            _ => None,
+        });
+        paths.collect()
+    }
+
     /// Sets `spec.mounts` and adds the volumes to those in use.
     pub(super) fn mounts(
         &mut self,

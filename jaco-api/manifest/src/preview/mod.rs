@@ -13,7 +13,7 @@ use jaco_model::model::{
     VolumeName, is_system_path,
 };
 
-pub(crate) use self::routes::list_preview_variables;
+pub(crate) use self::routes::{is_preview_variable, list_preview_variables};
 use crate::{
     compose::{ComposeDraft, MountDraft},
     fields::{Schema, accepted},
@@ -64,12 +64,20 @@ pub(super) static PREVIEWS: Schema<PreviewDraft> = Schema {
                 p.domain = place::domain(n, r)
                     .map(|domain| domain.trim_start_matches("*.").to_owned())
                     .filter(|domain| !domain.is_empty());
+                if n.as_text() == Some("*") {
+                    values::wrong::<()>(n, "a domain such as preview.shop.example", r);
+                }
             },
         ),
         accepted(
             "tls",
             "`auto`, `off`, or the name of a wildcard certificate; default: as for the route.",
-            |p, n, r| p.tls = place::tls(n, r),
+            |p, n, r| {
+                p.tls = place::tls(n, r);
+                if matches!(&p.tls, Some(TlsMode::Imported(word)) if word == "passthrough") {
+                    values::wrong::<()>(n, "auto, off or the name of a wildcard certificate", r);
+                }
+            },
         ),
         accepted("limit", "Maximum number of previews; default 10.", |p, n, r| {
             p.limit = values::count(n, 1000, r)

@@ -45,6 +45,11 @@ pub(crate) fn list_preview_variables(
     variables
 }
 
+/// Returns whether [`list_preview_variables`] may set a variable.
+pub(crate) fn is_preview_variable(name: &str) -> bool {
+    matches!(name, "JACO_PREVIEW" | "JACO_URL" | "JACO_DOMAIN") || name.starts_with("JACO_URL_")
+}
+
 /// Moves the routes, and the URLs by which they refer to each other, to the preview's domains.
 pub(super) fn rename(
     document: &mut DeploymentDefinition,

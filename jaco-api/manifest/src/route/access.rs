@@ -22,7 +22,10 @@ const MAX_USERS: usize = 1000;
 const MAX_CHARS: usize = 255;
 
 /// Prefixes of the hashes that the ingress cannot check.
-const UNKNOWN_HASHES: [&str; 3] = ["$5$", "$6$", "$argon2"];
+const UNKNOWN_HASHES: [&str; 13] = [
+    "$1$", "$2$", "$2x$", "$5$", "$6$", "$7$", "$y$", "$argon2", "$pbkdf2", "$scrypt", "{CRYPT}",
+    "{PLAIN}", "{SSHA}",
+];
 
 /// Decodes an address or block of addresses, or a list of them.
 pub(super) fn blocks(node: &YamlNode, report: &mut ProblemList<'_>) -> Vec<IpNet> {
@@ -125,6 +128,11 @@ fn password(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Password> {
         report.error(node.mark, message);
         return None;
     }
+    if let Some(hint) = explain_copied_hash(text) {
+        let message = format!("the password of {} is not a plain hash", report.subject());
+        report.error_hint(node.mark, message, hint);
+        return None;
+    }
     if is_unusable_hash(text) {
         let message =
             format!("the password of {} is an incomplete or unsupported hash", report.subject());
@@ -134,6 +142,16 @@ fn password(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<Password> {
         return None;
     }
     Some(Password(text.to_owned()))
+}
+
+/// Recognizes a hash in the form that another file needs, which would itself become the password.
+fn explain_copied_hash(text: &str) -> Option<&'static str> {
+    let is_hash = |text: &str| PasswordScheme::from_hash(&text.replace("$$", "$")).is_some();
+    if text.starts_with("$$") && is_hash(text) {
+        return Some("write each `$` once; only a compose file doubles it");
+    }
+    let (_, after_user) = text.split_once(':')?;
+    is_hash(after_user).then_some("remove the user name and the `:` that `htpasswd` prints")
 }
 
 fn is_unusable_hash(text: &str) -> bool {

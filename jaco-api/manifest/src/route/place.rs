@@ -113,11 +113,13 @@ fn pattern(path: &str) -> Option<String> {
 /// Decodes the TLS setting. The name of an imported certificate is its domain.
 pub(crate) fn tls(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<TlsMode> {
     let text = values::text(node, report)?;
-    match text {
-        "auto" => Some(TlsMode::Auto),
-        "off" | "false" => Some(TlsMode::Off),
-        other if is_name(other, b"-") => Some(TlsMode::Imported(other.to_ascii_lowercase())),
-        _ => values::wrong(node, "auto, off or the name of an imported certificate", report),
+    let word = text.to_ascii_lowercase();
+    match values::parse_boolean(node) {
+        Some(true) => Some(TlsMode::Auto),
+        Some(false) => Some(TlsMode::Off),
+        None if word == "auto" => Some(TlsMode::Auto),
+        None if is_name(&word, b"-") => Some(TlsMode::Imported(word)),
+        None => values::wrong(node, "auto, off or the name of an imported certificate", report),
     }
 }
 

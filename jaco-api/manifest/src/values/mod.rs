@@ -39,12 +39,16 @@ pub(super) fn some_text(node: &YamlNode, report: &mut ProblemList<'_>) -> Option
 
 /// Decodes a boolean in any form of YAML 1.1.
 pub(super) fn boolean(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<bool> {
+    parse_boolean(node).or_else(|| wrong(node, "true or false", report))
+}
+
+/// Returns the value of a node if it is a boolean in any form of YAML 1.1.
+pub(super) fn parse_boolean(node: &YamlNode) -> Option<bool> {
     match &*node.as_text()?.to_ascii_lowercase() {
         "true" | "yes" | "on" | "y" => Some(true),
         "false" | "no" | "off" | "n" => Some(false),
         _ => None,
     }
-    .or_else(|| wrong(node, "true or false", report))
 }
 
 /// Decodes an integer in a range.
