@@ -117,8 +117,8 @@ static VOLUME: Schema<CopyDraft> = Schema {
         ),
         accepted(
             "backup",
-            "Backs the volume up: a cron expression in UTC, `{schedule, keep, dump, load}`, \
-             or `off`.",
+            "Backs the volume up: a cron expression in UTC, \
+             `{schedule, timezone, keep, dump, load}`, or `off`.",
             protection::decode_backup,
         ),
         accepted(

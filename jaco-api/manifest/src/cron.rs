@@ -42,7 +42,9 @@ static SCHEDULE: Schema<CronDraft> = Schema {
              … Quote it if it begins with `*`.",
             |c, n, r| c.expression = expression(n, r),
         ),
-        accepted("timezone", "Time zone, for example `Europe/Berlin`; default UTC.", timezone),
+        accepted("timezone", "Time zone, for example `Europe/Berlin`; default UTC.", |c, n, r| {
+            c.timezone = timezone(n, r);
+        }),
         accepted(
             "concurrency",
             "Policy if the previous run is still active: `forbid` (default) skips the new run, \
@@ -91,12 +93,10 @@ static HISTORY: Schema<HistoryDraft> = Schema {
     ],
 };
 
-fn timezone(draft: &mut CronDraft, node: &YamlNode, report: &mut ProblemList<'_>) {
-    let Some(text) = values::text(node, report) else { return };
-    match check_timezone(text) {
-        Ok(name) => draft.timezone = Some(name),
-        Err(problem) => refuse(node, text, problem, report),
-    }
+/// Decodes the name of a time zone.
+pub(super) fn timezone(node: &YamlNode, report: &mut ProblemList<'_>) -> Option<String> {
+    let text = values::text(node, report)?;
+    check_timezone(text).map_err(|problem| refuse(node, text, problem, report)).ok()
 }
 
 /// Lists every key of a schedule.

@@ -150,7 +150,8 @@ static BACKUP: MappingSchema = MappingSchema {
     of: "the backup of a volume",
     required: &[],
     keys: &[
-        SchemaKey("schedule", "Cron expression in UTC.", Text("")),
+        SchemaKey("schedule", "Cron expression.", Text("")),
+        SchemaKey("timezone", "Time zone of the schedule. Default: UTC.", Text("")),
         SchemaKey("keep", "Number of backups to keep.", Either(&Number(1, 1000), &KEEP)),
         SchemaKey(
             "dump",

@@ -22,8 +22,13 @@ static BACKUP: Schema<CopyDraft> = Schema {
     attributes: &[
         accepted(
             "schedule",
-            "Cron expression in UTC; default: the setting `volume_backup_schedule`.",
+            "Cron expression; default: the setting `volume_backup_schedule`.",
             |d, n, r| d.backup().schedule = cron::expression(n, r),
+        ),
+        accepted(
+            "timezone",
+            "Time zone of the schedule, for example `Europe/Berlin`; default UTC.",
+            |d, n, r| d.backup().timezone = cron::timezone(n, r),
         ),
         accepted(
             "keep",

@@ -92,7 +92,10 @@ pub(super) fn refuse_unknown_to_members(
     });
     let has_checks = document.routes.iter().any(|route| route.options.check.is_some())
         || schedules().any(|schedule| schedule.ignores_requests);
+    let mut backups = policies().filter_map(|policy| policy.backup.as_ref());
+    let has_time_zone = backups.any(|backup| backup.timezone.is_some());
     let needs = [
+        (has_time_zone, Feature::BackupTimeZones, "`timezone` for backups"),
         (has_checks, Feature::RequestChecks, "`check` or `watch_requests`"),
         (has_extras, Feature::ExtendedIngress, "all options of these routes"),
         (is_shared, Feature::SharedNetworksAndFiles, "networks that deployments share"),

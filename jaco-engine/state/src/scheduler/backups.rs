@@ -1,8 +1,8 @@
 //! Plans backups of volumes, and decides when they are due.
 
 use jaco_model::model::{
-    CronSchedule, Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind,
-    VolumeBackupStatus, VolumeRef, VolumeTransfer,
+    Feature, Node, ReplicaState, Timestamp, Timetable, TransferKind, VolumeBackupStatus, VolumeRef,
+    VolumeTransfer,
 };
 
 use super::transfers::{MAX_RETRY_DELAY, choose_copy_node};
@@ -77,7 +77,7 @@ fn find_next_time(
 ) -> Option<Timestamp> {
     let volume = &state.volume_ref(record);
     let policy = state.backup_policy(volume);
-    let table = Timetable::of(&CronSchedule::new(policy.schedule?))?;
+    let table = Timetable::of(&policy.to_cron_schedule()?)?;
     if state.is_uncopyable(volume) && !policy.is_dump {
         return None;
     }

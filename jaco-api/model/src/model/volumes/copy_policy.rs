@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::{BackupRetention, Span};
+use crate::model::{BackupRetention, CronSchedule, Span};
 use std::collections::BTreeMap;
 
 named_enum! {
@@ -74,13 +74,29 @@ pub struct BackupPolicy {
     /// True if the volume is left out of all backups.
     #[serde(rename = "off")]
     pub is_off: bool,
-    /// A cron expression in UTC; absent means the setting `volume_backup_schedule`.
+    /// A cron expression; absent means the setting `volume_backup_schedule`.
     pub schedule: Option<String>,
+    /// The time zone of the schedule; absent means UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timezone: Option<String>,
     /// The backups to keep; absent means [`BackupRetention::DEFAULT`].
     pub keep: Option<BackupRetention>,
     /// True if the output of a command is backed up instead of the files.
     #[serde(rename = "dump")]
     pub is_dump: bool,
+}
+
+impl BackupPolicy {
+    /// Returns the schedule with its time zone, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_cron_schedule(&self) -> Option<CronSchedule> {
+        let mut schedule = CronSchedule::new(self.schedule.clone()?);
+        if let Some(timezone) = &self.timezone {
+            schedule.timezone.clone_from(timezone);
+        }
+        Some(schedule)
+    }
 }
 
 /// The conditions of an automatic failover.

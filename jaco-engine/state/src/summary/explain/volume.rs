@@ -1,7 +1,7 @@
 //! Explains a volume: its place, its copies, its transfers and its protection.
 
 use jaco_model::model::{
-    CronSchedule, Explanation, ExplanationSubject, Timestamp, Timetable, VolumeDetails, VolumeRef,
+    Explanation, ExplanationSubject, Timestamp, Timetable, VolumeDetails, VolumeRef,
 };
 
 use super::{append_reason, begin_explanation, format_recent};
@@ -59,6 +59,6 @@ pub(super) fn explain_volume(
 }
 
 fn find_next_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Timestamp> {
-    let schedule = CronSchedule::new(state.backup_policy(volume).schedule?);
+    let schedule = state.backup_policy(volume).to_cron_schedule()?;
     Timetable::of(&schedule)?.next_after(now)
 }

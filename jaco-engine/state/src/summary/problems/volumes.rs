@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    CopyRole, CronSchedule, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject,
-    Remedy, Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
+    CopyRole, ExpectedLoss, NodeName, OperatorAction, ProblemKind, ProblemSubject, Remedy,
+    Timestamp, Timetable, TransferKind, VolumeCopy, VolumeRef,
 };
 
 use super::{Symptom, nodes::identify_outage};
@@ -104,7 +104,7 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
     }
 
     let last = status.taken_at?;
-    let timetable = Timetable::of(&CronSchedule::new(policy.schedule?))?;
+    let timetable = Timetable::of(&policy.to_cron_schedule()?)?;
     let due = timetable.next_after(state.start_of_backup_period(status.attempted_at))?;
 
     let is_running = state.transfers().any(|transfer| {
