@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
 use bytes::Bytes;
 use jaco_api::{
     error::ErrorCode,
-    manifest::Diagnostic,
+    manifest::{Diagnostic, Source, check},
     model::{
         DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteSpec,
         VolumeDetails, VolumeKind, VolumeName, path_below, volume_location,
@@ -35,6 +35,8 @@ pub struct ResolvedManifest {
     warnings: Vec<Diagnostic>,
     urls: Vec<String>,
     has_services: bool,
+    /// True if the `jaco.yaml` to send is not the written one, because that has variables.
+    is_jaco_rewritten: bool,
     pub(super) preview: Option<PreviewSpec>,
     pub(super) volumes: BTreeSet<VolumeName>,
 }
@@ -114,18 +116,7 @@ impl ResolvedManifest {
     /// Sends the files and the documents, and adds the warnings and problems that only the cluster finds. They have no position
     /// in the compose file, because the cluster receives the resolved document.
     async fn send(self, client: &Client) -> Result<Applied, Error> {
-        let Self { request, context, mut warnings, contents, .. } = self;
-        let is_new = |d: &Diagnostic| {
-            !warnings.iter().any(|w| (&w.path, &w.message) == (&d.path, &d.message))
-        };
-        let compose_name = request.compose_name.clone();
-        let remove_position = |d: &mut Diagnostic| {
-            if d.file == compose_name {
-                d.line = 0;
-                d.column = 0;
-                d.length = 0;
-            }
-        };
+        let Self { request, context, mut warnings, contents, is_jaco_rewritten, .. } = self;
         let mut attempts = 1;
         let result = loop {
             let sent = if request.dry_run {
@@ -149,18 +140,50 @@ impl ResolvedManifest {
         };
         match result {
             Ok(mut applied) => {
-                applied.warnings.retain(is_new);
-                applied.warnings.iter_mut().for_each(remove_position);
+                remove_known(&mut applied.warnings, &warnings, &request);
+                remove_positions(&mut applied.warnings, &request, is_jaco_rewritten);
                 warnings.append(&mut applied.warnings);
                 applied.warnings = warnings;
                 Ok(applied)
             }
             Err(Error::Api(mut refusal)) => {
-                refusal.diagnostics.retain(is_new);
-                refusal.diagnostics.iter_mut().for_each(remove_position);
+                remove_known(&mut refusal.diagnostics, &warnings, &request);
+                remove_positions(&mut refusal.diagnostics, &request, is_jaco_rewritten);
                 Err(Error::Api(refusal))
             }
             Err(error) => Err(error),
+        }
+    }
+}
+
+/// Removes the cluster's warnings that repeat the `local` ones.
+fn remove_known(problems: &mut Vec<Diagnostic>, local: &[Diagnostic], request: &Apply) {
+    let is_in = |known: &[Diagnostic], problem: &Diagnostic| {
+        known.iter().any(|own| own.path == problem.path && own.message == problem.message)
+    };
+    problems.retain(|problem| !is_in(local, problem));
+    if problems.iter().all(|problem| problem.file.is_empty()) {
+        return;
+    }
+
+    // A warning may count or name other places, which differ in the documents that were sent.
+    let jaco = Source { name: request.jaco_name.clone(), text: request.jaco.clone() };
+    let compose = Source { name: request.compose_name.clone(), text: request.compose.clone() };
+    if let Ok(checked) = check(&jaco, &compose) {
+        problems.retain(|problem| !is_in(&checked.warnings, problem));
+    }
+}
+
+/// Removes the positions in documents that the user has never seen. Their lines contain the values
+/// of variables.
+fn remove_positions(problems: &mut [Diagnostic], request: &Apply, is_jaco_rewritten: bool) {
+    for problem in problems {
+        let is_in_jaco = problem.file == request.jaco_name;
+        if problem.file == request.compose_name || (is_in_jaco && is_jaco_rewritten) {
+            problem.line = 0;
+            problem.column = 0;
+            problem.length = 0;
+            problem.source.clear();
         }
     }
 }
@@ -270,6 +293,7 @@ impl Client {
             deployment: resolved.document.deployment,
             urls: resolved.document.routes.iter().map(RouteSpec::url).collect(),
             has_services: !resolved.document.services.is_empty(),
+            is_jaco_rewritten: resolved.jaco != manifest.jaco.text,
             preview: manifest.preview().cloned(),
             volumes: resolved.document.volumes.into_keys().collect(),
             request: Apply {

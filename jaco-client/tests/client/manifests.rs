@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use jaco_api::manifest::{Source, check};
 use jaco_client::{
     ApiError, Diagnostic, Error, ErrorCode, Hazard, Manifest, ManifestError, Severity,
     context::Environment,
@@ -103,6 +104,23 @@ async fn all_problems_of_a_manifest_are_found_before_anything_is_sent() {
     assert!(problems.len() > 1, "{problems:?}");
     assert!(text.contains("compose.yaml:2:") && text.contains("compose.yaml:3:"), "{text}");
     assert!(fake.calls().is_empty());
+}
+
+#[tokio::test]
+async fn a_warning_is_not_repeated_because_the_cluster_counts_other_places() {
+    let compose = "name: shop\nx-app: &app {image: a, network_mode: bridge}\n\
+                   services: {web: *app, api: *app}";
+    let project = Project::new(&[("compose.yaml", compose)]);
+    let manifest = project.read().unwrap();
+    let resolved = manifest.check(&Default::default()).unwrap();
+    let source = |name: &str, text: String| Source { name: name.to_owned(), text };
+    let jaco = source("jaco.yaml", resolved.jaco);
+    let of_cluster = check(&jaco, &source("compose.yaml", resolved.compose)).unwrap().warnings;
+    assert_ne!(of_cluster[0].message, resolved.warnings[0].message);
+
+    let fake = FakeCluster::default();
+    fake.edit(|cluster| cluster.warnings = of_cluster);
+    assert_eq!(fake.client().deploy(&manifest).await.unwrap().warnings, resolved.warnings);
 }
 
 #[tokio::test]
