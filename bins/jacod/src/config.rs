@@ -8,6 +8,8 @@
 pub(crate) mod acme;
 #[path = "config/error.rs"]
 mod error;
+#[path = "config/keywords.rs"]
+mod keywords;
 #[path = "config/values.rs"]
 mod values;
 
@@ -20,11 +22,15 @@ use std::{
 };
 
 use ipnet::IpNet;
-use jaco_api::model::{AddressPools, Domain, InvalidAddresses, NodeName};
+use jaco_api::{
+    manifest::{Source, TextProblem, decode_text, typed::explain_yaml},
+    model::{AddressPools, Domain, InvalidAddresses, NodeName},
+};
 use serde::Deserialize;
 use serde_saphyr::{Location, Spanned};
 
 pub(crate) use self::error::{ConfigError, ConfigPosition};
+use self::keywords::keyword;
 use self::values::{
     absolute, advertised, engine, filled, forwarder, listener, own_loopback,
     parse_forwarder_timeout, parse_log_limit, port, proxies, socket_address,
@@ -136,8 +142,7 @@ impl Default for Config {
 }
 
 /// WireGuard implementation of the mesh.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MeshModeSetting {
     Auto,
     Kernel,
@@ -146,8 +151,7 @@ pub(crate) enum MeshModeSetting {
 }
 
 /// Automatic repair of the network after changes by other programs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Repair {
     Auto,
     Off,
@@ -163,8 +167,7 @@ struct DnsSection {
 }
 
 /// Log level.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DaemonLogLevel {
     Error,
     Warn,
@@ -186,8 +189,7 @@ impl DaemonLogLevel {
 }
 
 /// Log format.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LogFormat {
     /// The journal under systemd, text on a terminal, JSON otherwise.
     Auto,
@@ -200,17 +202,20 @@ pub(crate) enum LogFormat {
 /// explicitly must exist.
 pub(crate) fn load(path: &Path, is_explicit: bool) -> Result<Config, ConfigError> {
     match fs::read(path) {
-        Ok(bytes) => match String::from_utf8(bytes) {
+        Ok(bytes) => match decode_text(bytes.clone()) {
             Ok(text) => parse(&path.display().to_string(), &text),
-            Err(e) => Err(encoding_error(path, &e)),
+            Err(problem) => Err(encoding_error(path, &bytes, &problem)),
         },
         Err(e) if e.kind() == io::ErrorKind::NotFound && !is_explicit => Ok(Config::default()),
         Err(source) => Err(ConfigError::Read { path: path.to_owned(), source }),
     }
 }
 
-fn encoding_error(path: &Path, error: &std::string::FromUtf8Error) -> ConfigError {
-    let good = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+fn encoding_error(path: &Path, bytes: &[u8], problem: &TextProblem) -> ConfigError {
+    let good = match problem {
+        TextProblem::NotUtf8 { at } => &bytes[..*at],
+        _ => &[],
+    };
     let line = good.iter().filter(|b| **b == b'\n').count() + 1;
     let column = good.iter().rev().take_while(|b| **b != b'\n').count() + 1;
     let place = ConfigPosition {
@@ -218,7 +223,7 @@ fn encoding_error(path: &Path, error: &std::string::FromUtf8Error) -> ConfigErro
         line: line as u64,
         column: column as u64,
     };
-    ConfigError::Parse { place, message: "the file is not UTF-8 text".to_owned() }
+    ConfigError::Parse { place, message: format!("the file {problem}") }
 }
 
 /// Declares the keys of the file.
@@ -232,6 +237,7 @@ macro_rules! schema {
         }
 
         /// All supported keys.
+        #[cfg(test)]
         const KEYS: &[&str] = &[$(stringify!($key),)*];
     };
 }
@@ -249,7 +255,7 @@ schema! {
     files_dir: Spanned<String>,
     container_log_limit: Spanned<String>,
     wg_port: Spanned<String>,
-    mesh: MeshModeSetting,
+    mesh: Spanned<String>,
     dns: DnsSection,
     http_addr: Spanned<String>,
     https_addr: Spanned<String>,
@@ -260,24 +266,25 @@ schema! {
     acme_staging_ca: Spanned<String>,
     acme_skip_staging: bool,
     acme_ca_bundle: Spanned<String>,
-    acme_challenge: Spanned<acme::ChallengeSetting>,
+    acme_challenge: Spanned<String>,
     acme_eab: acme::EabText,
     acme_dns: Spanned<acme::DnsText>,
     trusted_proxies: Vec<Spanned<String>>,
-    repair: Repair,
+    repair: Spanned<String>,
     ipam_pool: Spanned<String>,
     metrics_addr: Spanned<String>,
     dashboard_addr: Spanned<String>,
     dashboard_domain: Spanned<String>,
     log_archive_size: Spanned<String>,
-    log_level: DaemonLogLevel,
-    log_format: LogFormat,
+    log_level: Spanned<String>,
+    log_format: Spanned<String>,
     access_log: bool,
 }
 
 /// Parses the text of the file `file`.
 pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
-    let read: Option<File> = serde_saphyr::from_str(text).map_err(|e| parse_error(file, &e))?;
+    let read: Option<File> =
+        serde_saphyr::from_str(text).map_err(|e| parse_error(file, text, &e))?;
     let read = read.unwrap_or_default();
     let at = |at: Location| ConfigPosition::of(file, Some(at));
     let value = |key, from: &Spanned<String>, problem: String| ConfigError::Value {
@@ -315,7 +322,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
             .transpose()?
             .unwrap_or(defaults.container_log_limit),
         wg_port: port("wg_port", read.wg_port.as_ref(), at)?.unwrap_or(defaults.wg_port),
-        mesh: read.mesh.unwrap_or(defaults.mesh),
+        mesh: keyword("mesh", read.mesh, value)?.map_or(defaults.mesh, |word| word.value),
         forwarders: (dns.forwarders.iter())
             .map(|v| forwarder(&v.value).map_err(|p| value("dns.forwarders", v, p)))
             .collect::<Result<_, _>>()?,
@@ -339,7 +346,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
                 staging_ca: read.acme_staging_ca,
                 skip_staging: read.acme_skip_staging,
                 ca_bundle: read.acme_ca_bundle,
-                challenge: read.acme_challenge,
+                challenge: keyword("acme_challenge", read.acme_challenge, value)?,
                 eab: read.acme_eab,
                 dns: read.acme_dns,
             },
@@ -352,7 +359,7 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
         trusted_proxies: (read.trusted_proxies.iter().flatten())
             .map(|v| proxies(&v.value).map_err(|p| value("trusted_proxies", v, p)))
             .collect::<Result<_, _>>()?,
-        repair: read.repair.unwrap_or(defaults.repair),
+        repair: keyword("repair", read.repair, value)?.map_or(defaults.repair, |word| word.value),
         address_pools: (read.ipam_pool.as_ref())
             .map(|v| {
                 v.value.parse().map_err(|e: InvalidAddresses| value("ipam_pool", v, e.to_string()))
@@ -373,8 +380,10 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
                 values::parse_archive_size(&v.value).map_err(|p| value("log_archive_size", v, p))
             })
             .transpose()?,
-        log_level: read.log_level.unwrap_or(defaults.log_level),
-        log_format: read.log_format.unwrap_or(defaults.log_format),
+        log_level: keyword("log_level", read.log_level, value)?
+            .map_or(defaults.log_level, |word| word.value),
+        log_format: keyword("log_format", read.log_format, value)?
+            .map_or(defaults.log_format, |word| word.value),
         access_log: read.access_log.unwrap_or(defaults.access_log),
     };
     if config.listen_addr.port() == config.cluster_addr.port() && config.listen_addr.port() != 0 {
@@ -395,17 +404,45 @@ impl ConfigPosition {
     }
 }
 
-fn parse_error(file: &str, error: &serde_saphyr::Error) -> ConfigError {
+fn parse_error(file: &str, text: &str, error: &serde_saphyr::Error) -> ConfigError {
     use serde_saphyr::Error;
+
+    // A mistake in the syntax often shows as a value of the wrong kind.
+    if let Some(error) = find_syntax_error(file, text) {
+        return error;
+    }
+
     let message = match error.without_snippet() {
-        Error::SerdeUnknownField { field, .. } => {
-            format!("there is no key `{field}`; the keys are {}", KEYS.join(", "))
+        Error::SerdeUnknownField { field, expected, .. } => {
+            let field = field.escape_default();
+            format!("there is no key `{field}`; the keys are {}", expected.join(", "))
         }
-        Error::DuplicateMappingKey { key: Some(key), .. } => format!("`{key}` is set twice"),
-        Error::Unexpected { expected, .. } => format!("expected {expected}"),
+        Error::Unexpected { expected, .. } => format!("expected {}", describe_kind(expected)),
         other => other.to_string(),
     };
     ConfigError::Parse { place: ConfigPosition::of(file, error.location()), message }
+}
+
+/// Explains invalid YAML in the same words as for a manifest.
+fn find_syntax_error(file: &str, text: &str) -> Option<ConfigError> {
+    let problem = explain_yaml(&Source { name: file.to_owned(), text: text.to_owned() })?;
+    let line = problem.line.into();
+    let place = ConfigPosition { file: problem.file, line, column: problem.column.into() };
+    let message = match problem.hint {
+        Some(hint) => format!("{}; {hint}", problem.message),
+        None => problem.message,
+    };
+    Some(ConfigError::Parse { place, message })
+}
+
+/// Translates the parser's name for a kind of value.
+fn describe_kind(kind: &str) -> &str {
+    match kind {
+        "mapping start" => "keys with values, written as `key: value`",
+        "sequence start" => "a list, written as `[a, b]`",
+        "string scalar" => "a single value",
+        other => other,
+    }
 }
 
 #[cfg(test)]

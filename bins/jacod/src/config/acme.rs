@@ -58,15 +58,11 @@ impl Default for Acme {
 }
 
 /// Type of the ACME challenge.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ChallengeSetting {
-    #[serde(rename = "auto")]
     Auto,
-    #[serde(rename = "http-01")]
     Http01,
-    #[serde(rename = "tls-alpn-01")]
     TlsAlpn01,
-    #[serde(rename = "dns-01")]
     Dns01,
 }
 

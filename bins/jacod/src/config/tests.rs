@@ -130,15 +130,18 @@ fn every_problem_names_its_place() {
             "jacod.yaml:1:22: `container_log_limit` must be at least 64k",
         ),
         ("container_log_limit: 0\n", "jacod.yaml:1:22: `container_log_limit` must be at least 64k"),
-        ("log_level: loud\n", "jacod.yaml:1:12: unknown variant `loud`"),
-        ("log_level: info\nlog_level: warn\n", "jacod.yaml:2:1: `log_level` is set twice"),
-        ("data_dir: [/d]\n", "jacod.yaml:1:11: expected string scalar"),
-        ("- data_dir\n", "jacod.yaml:1:1: expected mapping start"),
+        ("log_level: loud\n", "jacod.yaml:1:12: `log_level` must be one of error, warn, info, "),
+        ("log_level: info\nlog_level: warn\n", "jacod.yaml:2:1: duplicate key `log_level`"),
+        ("data_dir: [/d]\n", "jacod.yaml:1:11: expected a single value"),
+        ("- data_dir\n", "jacod.yaml:1:1: expected keys with values"),
         ("data_dir: '/d\n", "jacod.yaml:1:11: "),
         ("cluster_addr: 0.0.0.0:7000\n", "jacod.yaml:1:15: `cluster_addr` needs another port"),
         ("wg_port: 0\n", "jacod.yaml:1:10: `wg_port` must be a port from 1"),
         ("wg_port: 70000\n", "jacod.yaml:1:10: "),
-        ("mesh: on\n", "jacod.yaml:1:7: unknown variant `on`"),
+        (
+            "mesh: on\n",
+            "jacod.yaml:1:7: `mesh` must be one of auto, kernel, userspace, off, not `on`",
+        ),
         ("http_addr: 80\n", "jacod.yaml:1:12: `http_addr` must be an IP address and a port"),
         ("https_addr: x\n", "jacod.yaml:1:13: `https_addr` must be an IP address and a port"),
         ("https_port: 0\n", "jacod.yaml:1:13: `https_port` must be a port from 1"),
@@ -148,14 +151,24 @@ fn every_problem_names_its_place() {
         ("acme_email: ops\n", "jacod.yaml:1:13: `acme_email` must be an e-mail address"),
         ("acme_ca_bundle: ca.pem\n", "jacod.yaml:1:17: `acme_ca_bundle` must be an absolute path"),
         ("acme_challenge: dns-01\n", "jacod.yaml:1:17: `acme_challenge` dns-01 needs `acme_dns`"),
-        ("acme_challenge: http\n", "jacod.yaml:1:17: unknown variant `http`"),
+        (
+            "acme_challenge: http\n",
+            "jacod.yaml:1:17: `acme_challenge` must be one of auto, http-01, ",
+        ),
         ("acme_dns: {}\n", "jacod.yaml:1:11: `acme_dns` needs either `exec`"),
         ("acme_dns: {server: 10.0.0.1}\n", "jacod.yaml:1:11: `acme_dns` needs `zones`"),
         ("acme_dns: {exec: dns.sh}\n", "jacod.yaml:1:18: `acme_dns` must be an absolute path"),
         ("acme_eab: {key_id: k}\n", "jacod.yaml:1:12: missing field `key_file`"),
         ("trusted_proxies: [10.0.0.0/33]\n", "jacod.yaml:1:19: `trusted_proxies` must be an IP"),
         ("dns: {forwarders: [x]}\n", "jacod.yaml:1:20: `dns.forwarders` must be an IP"),
-        ("dns: {listen: 1}\n", "jacod.yaml:1:15: expected sequence start"),
+        ("dns: {listen: 1}\n", "jacod.yaml:1:15: expected a list"),
+        ("dns: {port: 1}\n", "jacod.yaml:1:7: there is no key `port`; the keys are forwarders, "),
+        (
+            "log_level:\u{a0}info\n",
+            "jacod.yaml:1:11: a no-break space (U+00A0) is not a valid space",
+        ),
+        ("```yaml\nmesh: auto\n```\n", "jacod.yaml:1:1: this line is a code fence of Markdown"),
+        ("dns:\n\tlisten: []\n", "jacod.yaml:2:1: a tab cannot indent; use spaces"),
         ("dns: {listen: [10.0.0.1]}\n", "jacod.yaml:1:16: `dns.listen` must be a loopback address"),
         ("dns: {forwarder_timeout: 2}\n", "jacod.yaml:1:26: `dns.forwarder_timeout` must be from"),
         ("dns: {forwarder_timeout: 1h}\n", "jacod.yaml:1:26: `dns.forwarder_timeout` must be from"),
@@ -169,6 +182,24 @@ fn every_problem_names_its_place() {
         let message = refused(text);
         assert!(message.starts_with(expected), "{text:?} gave {message:?}, expected {expected:?}");
     }
+}
+
+#[test]
+fn keywords_may_have_any_letter_case() {
+    let lower =
+        "log_level: debug\nlog_format: json\nmesh: off\nrepair: off\nacme_challenge: http-01";
+    let upper =
+        "log_level: DEBUG\nlog_format: JSON\nmesh: Off\nrepair: OFF\nacme_challenge: HTTP-01";
+    assert_eq!(parse("f", upper).unwrap(), parse("f", lower).unwrap());
+}
+
+#[test]
+fn a_file_in_utf_16_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("jacod.yaml");
+    let units = "\u{feff}wg_port: 7\r\n".encode_utf16();
+    fs::write(&path, Vec::from_iter(units.flat_map(u16::to_le_bytes))).unwrap();
+    assert_eq!(load(&path, true).unwrap().wg_port, 7);
 }
 
 #[test]
