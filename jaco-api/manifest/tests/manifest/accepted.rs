@@ -493,7 +493,7 @@ services:
 ";
     let out = resolved(NAME, compose, &Memory::default());
     assert_eq!(out.document.services.len(), 1);
-    assert!(out.warnings[0].message.contains("is disabled"));
+    assert_eq!(out.warnings, []);
     let named = "deployment: shop\nservices: [{name: debug}]\n";
     assert_eq!(resolved(named, compose, &Memory::default()).document.services.len(), 2);
 }

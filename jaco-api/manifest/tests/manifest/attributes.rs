@@ -390,7 +390,7 @@ fn below_what_has_no_effect_nothing_is_checked() {
 fn networks_are_the_clusters() {
     let found = problems(
         NAME,
-        "services: {web: {image: a, networks: [a, c]}}\nnetworks: {a: {driver: macvlan}, b: {enable_ipv6: true}, c: {enable_ipv4: false}, d: {ipam: {config: []}}, e: {external: {name: x}}, f: {attachable: true}}\n",
+        "services: {web: {image: a, networks: [a, b, c, d]}}\nnetworks: {a: {driver: macvlan}, b: {enable_ipv6: true}, c: {enable_ipv4: false}, d: {ipam: {config: []}}, e: {external: {name: x}}, f: {attachable: true}}\n",
     );
     insta::with_settings!({ omit_expression => true }, { insta::assert_snapshot!(render(&found, false)) });
 }

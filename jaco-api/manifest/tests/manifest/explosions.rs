@@ -58,3 +58,61 @@ fn every_use_of_an_included_file_counts() {
         "included more than 200 times",
     );
 }
+
+/// Returns extensions whose last anchor, `*many`, stands for a list of 10,000 copies of an item.
+fn many(item: &str) -> String {
+    format!("x-one: &one {item}\nx-many: &many [{}]\n", vec!["*one"; 10_000].join(","))
+}
+
+#[test]
+fn the_aliases_of_all_included_files_count_together() {
+    let text = format!("{}x-more: [{}]\nservices: {{}}", many("a"), vec!["*many"; 30].join(","));
+    let names: Vec<String> = (0..150).map(|n| format!("f{n}.yml")).collect();
+    let files =
+        Memory(names.iter().map(|name| (format!("/srv/app/{name}"), text.clone())).collect());
+    for included in [names.join(","), vec!["f0.yml"; 150].join(",")] {
+        let main = compose(&format!("include: [{included}]"));
+        assert_refused(resolve(&jaco(NAME), &main, &files), "too many values");
+    }
+}
+
+#[test]
+fn every_use_of_a_long_variable_counts() {
+    let long = format!("LONG={}", "x".repeat(900_000));
+    let files = Memory::with(&[(".env", &long), ("short.env", "COPY=$LONG")]);
+    let secrets =
+        String::from_iter((0..10_000).map(|n| format!("  s{n}: {{environment: LONG}}\n")));
+    let used = Vec::from_iter((0..20).map(|n| format!("s{n}"))).join(",");
+    for (text, limit) in [
+        (many("LONG") + "services: {app: {image: a, environment: *many}}", "4 MiB"),
+        (many("$LONG$LONG") + "services: {app: {image: a, command: *many}}", "too long in total"),
+        (many("short.env") + "services: {app: {image: a, env_file: *many}}", "64 MiB"),
+        (services("env_file: short.env"), "4 MiB"),
+        (
+            format!("services: {{app: {{image: a, secrets: [{used}]}}}}\nsecrets:\n{secrets}"),
+            "4 MiB",
+        ),
+    ] {
+        assert_refused(resolve(&jaco(NAME), &compose(&text), &files), limit);
+    }
+
+    let hosts = vec!["$LONG"; 10_000].join(",");
+    let text = format!("{NAME}services: [{{name: app, constraints: [{hosts}]}}]");
+    let stack = compose("services: {app: {image: a}}");
+    assert_refused(resolve(&jaco(&text), &stack, &files), "too long in total");
+}
+
+#[test]
+fn an_alias_counts_on_every_network() {
+    let networks = Vec::from_iter((0..64).map(|n| format!("n{n}")));
+    let name = "x".repeat(20_000);
+    let head = format!(
+        "x-networks: &networks [{}]\nx-name: &name {name}\nx-link: &link s0:{name}\nnetworks: {{{}: }}\n",
+        networks.join(","),
+        networks.join(": , ")
+    );
+    for key in ["container_name: *name", "external_links: [*link]"] {
+        let text = head.clone() + &services(&format!("networks: *networks, {key}"));
+        assert_refused(check(&jaco(NAME), &compose(&text)), "64 MiB");
+    }
+}

@@ -100,7 +100,7 @@ fn services_of_two_included_files_are_alike_only_when_their_files_are() {
     let text = "include: [a/c.yml, b/c.yml]\n";
     let options = ResolveOptions::default();
     let found = resolve_with(&jaco(NAME), &compose(text), &Memory::with(&files), &options);
-    let found = found.expect_err("they differ");
+    let found = found.unwrap().warnings;
     assert!(found[0].message.contains("also defined in b/c.yml:1"), "{found:?}");
 }
 

@@ -126,7 +126,7 @@ fn alias_bombs_are_stopped() {
 #[test]
 fn a_flood_of_problems_is_cut_and_still_an_error() {
     let warnings: String =
-        (0..300).map(|i| format!("  s{i}: {{image: a, user: 'a$X{i}'}}\n")).collect();
+        (0..300).map(|i| format!("  s{i}: {{image: a, environment: [A, A]}}\n")).collect();
     let found = problems(NAME, &format!("services:\n{warnings}  last: {{imgae: a}}\n"));
     assert!(found.len() <= 201);
     assert!(found.iter().any(|d| d.severity == Severity::Error && d.message.contains("imgae")));
@@ -245,7 +245,7 @@ fn the_top_of_a_compose_file() {
         ),
         (
             "networks",
-            "services: {web: {image: a, networks: [c, f]}}\nnetworks: {a: {external: true}, b: {ipam: {}}, c: {driver: macvlan}, d: {driver: overlay}, e: {enable_ipv6: true}, f: text}\n"
+            "services: {web: {image: a, networks: [b, c, d, e, f]}}\nnetworks: {a: {external: true}, b: {ipam: {}}, c: {driver: macvlan}, d: {driver: overlay}, e: {enable_ipv6: true}, f: text}\n"
         ),
         ("unknown dependency", "services: {web: {image: a, depends_on: [dbb]}, db: {image: d}}\n"),
         (

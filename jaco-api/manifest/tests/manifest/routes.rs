@@ -76,7 +76,7 @@ fn every_option_has_its_forms() {
         mapped.iter().map(ToString::to_string).collect::<Vec<_>>(),
         ["10.0.0.0/8", "192.0.2.7/32"]
     );
-    let nothing = "strip_path: no\n    headers: \n    allow: \n    basic_auth: \n    timeout: ";
+    let nothing = "strip_path: no\n    headers: \n    deny: \n    timeout: ";
     assert_eq!(options(nothing), RouteOptions::default());
 }
 

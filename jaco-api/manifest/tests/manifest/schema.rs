@@ -67,6 +67,7 @@ fn what_the_reader_accepts_fits_the_schema() {
     manifests(&root().join("examples"), &mut files);
     assert!(files.len() >= 2);
     files.push(root().join("jaco-api/manifest/tests/manifest/rich.jaco.yml"));
+    files.push(root().join("jaco-api/manifest/tests/manifest/every_key.jaco.yml"));
     for file in &files {
         let text = fs::read_to_string(file).unwrap();
         let wrong: Vec<String> =
@@ -86,7 +87,7 @@ fn what_the_reader_accepts_fits_the_schema() {
         "routes: [{service: web, port: 1}, {domain: '*.Shop.example.', service: db, port: '65535'}]\n",
         "routes: [{service: web, port: 80, path: /a/b, domain: a, tls: off}]\n",
         "routes: [{service: web, port: 80, domain: x_y.z, tls: own.cert, path: }]\n",
-        "acme_email: ops@shop.example\nroutes: [{service: web, port: 80, headers: , allow: , redirect_to: }]\n",
+        "acme_email: ops@shop.example\nroutes: [{service: web, port: 80, headers: , deny: , redirect_to: }]\n",
         "routes: [{service: web, port: 80, strip_path: true, compress: 'yes', sticky: ip, protocol: grpc}]\n",
         "routes: [{service: web, port: 80, headers: {X-A: b, X-B: 1}, timeout: 30s, max_body: 1048576}]\n",
         "routes: [{service: web, port: 80, headers: {request: {set: {X-A: b}, remove: X-B}, response: {remove: [X-C]}}}]\n",
@@ -153,6 +154,7 @@ fn what_does_not_fit_is_refused_by_both() {
         "deployment: shop\nroutes: [{service: web, port: 80, protocol: ftp}]\n",
         "deployment: shop\nroutes: [{service: web, port: 80, cors: {methods: PUT}}]\n",
         "deployment: shop\nroutes: [{service: web, port: 80, cors: {origins: a.example}}]\n",
+        "deployment: shop\nroutes: [{service: web, port: 80, allow: }]\n",
         "- deployment: shop\n",
     ] {
         assert!(check(&jaco(text), &stack).is_err(), "{text}");
@@ -168,9 +170,16 @@ fn editors_get_descriptions_and_words() {
     let schema: Value = serde_json::from_str(&schema()).unwrap();
     let service = &schema["properties"]["services"]["items"]["properties"];
     assert_eq!(
-        service["placement"]["enum"],
+        service["placement"]["anyOf"][0]["enum"],
         json!(["spread", "pack", "hosts", "global", Value::Null])
     );
     assert!(service["replicas"]["description"].as_str().unwrap().contains("deploy.replicas"));
     assert_eq!(schema["properties"]["routes"]["items"]["required"], json!(["service", "port"]));
+}
+
+#[test]
+fn editors_accept_variables() {
+    let route = "{service: web, port: '${PORT}', domain: 'www.${DOMAIN}', compress: $COMPRESS}";
+    assert!(validator().is_valid(&value(&format!("{NAME}routes: [{route}]"))));
+    assert!(!validator().is_valid(&value("deployment: ${NAME}")));
 }

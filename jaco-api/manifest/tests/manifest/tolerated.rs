@@ -142,3 +142,46 @@ fn a_service_with_the_socket_learns_the_name_of_its_network() {
     let text = web_with("use_api_socket: true, networks: [jobs]", "networks: {jobs: {name: jobs}}");
     assert_warning(NAME, &text, "on `jobs` fails; there, that network is `jaco_shop_jobs`");
 }
+
+#[test]
+fn the_standard_tags_that_tools_write_change_nothing() {
+    let tagged = "x-app: &app {image: a, labels: {day: !!timestamp 2026-01-02}}\n\
+                  services:\n  web:\n    !!merge <<: *app";
+    let plain = "services: {web: {image: a, labels: {day: 2026-01-02}}}";
+    assert_eq!(document(tagged), document(plain));
+}
+
+#[test]
+fn what_included_files_define_twice_is_merged() {
+    let files = Memory::with(&[
+        (
+            "a.yml",
+            "services: {app: {image: a, user: a, networks: [lan]}}\nnetworks: {lan: {external: true}}",
+        ),
+        ("b.yml", "services: {app: {user: b, working_dir: /b}}\nnetworks: {lan: {name: wan}}"),
+        ("c.yml", "services: {app: {image: c}}"),
+    ]);
+    for (text, app, lan) in [
+        (
+            "include: [a.yml]\nnetworks: {lan: {name: wan, driver: bridge}}",
+            "image: a",
+            ", name: wan",
+        ),
+        ("include: [a.yml]\nservices: {app: {image: 'a:2'}}", "image: 'a:2'", ""),
+        ("include: [a.yml, b.yml]", "image: a, working_dir: /b", ", name: wan"),
+    ] {
+        let merged = format!(
+            "services: {{app: {{user: a, networks: [lan], {app}}}}}\n\
+             networks: {{lan: {{external: true{lan}}}}}"
+        );
+        let read = resolved(NAME, text, &files);
+        assert_eq!((read.document, read.warnings), (document(&merged), Vec::new()), "{text}");
+    }
+
+    let clash = resolved(NAME, "include: [a.yml, c.yml]", &files);
+    assert_eq!(clash.document.services["app"].1.image, "a");
+    assert!(clash.warnings[0].message.contains("is also defined in c.yml:1"));
+    let other = resolved(NAME, "include: [c.yml]\nservices: {app: {image: own}}", &files);
+    assert_eq!(other.document.services["app"].1.image, "own");
+    assert!(other.warnings[0].message.contains("is also defined in c.yml:1"));
+}
