@@ -6,7 +6,10 @@
 //! without a value takes the value of the variable of this name, if there is one.
 //! [`OuterVariables`] decides which value of a variable has precedence.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use super::interpolate::{Variables, interpolate};
 
@@ -42,6 +45,8 @@ pub(super) struct EnvFileContent {
     pub(super) entries: Entries,
     /// References to variables that probably do not have the intended value.
     pub(super) warnings: Vec<ReferenceWarning>,
+    /// The names of the entries that refer to a variable that is not set.
+    pub(super) incomplete: BTreeSet<String>,
 }
 
 /// A reference to a variable that probably does not have the intended value.
@@ -136,6 +141,9 @@ pub(super) fn read(text: &str, around: OuterVariables<'_>) -> Result<EnvFileCont
         } else {
             let known = FileVariables { around, file: &out.entries };
             let done = interpolate(&raw, &known, left).map_err(|p| fail(p.message))?;
+            if !done.unset.is_empty() {
+                out.incomplete.insert(name.to_owned());
+            }
             let unset = done.unset.into_iter().map(|name| (name, WarningReason::Unset));
             let other = done.other_in_shell.into_iter().map(|name| {
                 if known.is_from_shell(&name) {

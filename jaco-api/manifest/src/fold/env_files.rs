@@ -148,7 +148,7 @@ impl Folding<'_> {
             dotenv::read(text, around)
         };
         match read {
-            Ok(EnvFileContent { entries, warnings }) => {
+            Ok(EnvFileContent { entries, warnings, .. }) => {
                 let shown = self.place_at(file.mark.file, &file.path).shown;
                 self.warn_references_in(shown, &warnings, known, report);
                 entries

@@ -6,7 +6,7 @@ use std::{
 };
 
 use crate::{
-    dotenv::{self, Entries},
+    dotenv::{self, Entries, EnvFileContent},
     interpolate::Variables,
 };
 use jaco_model::model::DeploymentName;
@@ -22,6 +22,8 @@ pub(crate) struct ProjectVariables {
     other_in_shell: BTreeSet<String>,
     /// The names whose values come from the shell.
     from_shell: BTreeSet<String>,
+    /// The names whose values in a file refer to a variable that is not set.
+    incomplete: BTreeSet<String>,
     /// The file in which variables can be set, for messages.
     file: Rc<str>,
     /// The values that derive from `HOME` or `PWD`, with a marker in the place of that directory.
@@ -31,7 +33,7 @@ pub(crate) struct ProjectVariables {
 impl ProjectVariables {
     /// Uses the variables of a file that jaco.yaml names, and those of the shell that it does not set.
     pub(super) fn from_named_file(
-        mut values: Entries,
+        EnvFileContent { entries: mut values, incomplete, .. }: EnvFileContent,
         shell: &BTreeMap<String, String>,
         project: Option<&DeploymentName>,
         file: &str,
@@ -44,7 +46,14 @@ impl ProjectVariables {
         }
         let from_shell = shell.keys().filter(|name| !values.contains_key(*name)).cloned().collect();
         fill_in(&mut values, shell);
-        Self { values, other_in_shell, from_shell, file: file.into(), traced: Entries::new() }
+        Self {
+            values,
+            other_in_shell,
+            from_shell,
+            incomplete,
+            file: file.into(),
+            traced: Entries::new(),
+        }
     }
 
     /// Uses the variables of the shell. `file` is the file in which others can be set.
@@ -63,6 +72,7 @@ impl ProjectVariables {
             values,
             other_in_shell: BTreeSet::new(),
             from_shell,
+            incomplete: BTreeSet::new(),
             file: file.into(),
             traced: Entries::new(),
         }
@@ -73,6 +83,19 @@ impl ProjectVariables {
         let mut all = self.clone();
         fill_in(&mut all.values, more);
         all
+    }
+
+    /// Adds the variables of a file that are not set yet.
+    pub(super) fn with_file(&self, content: &EnvFileContent) -> Self {
+        let mut all = self.with(&content.entries);
+        let added = content.incomplete.iter().filter(|name| !self.values.contains_key(*name));
+        all.incomplete.extend(added.cloned());
+        all
+    }
+
+    /// Returns whether the value of a variable lacks a part, because it refers to one that is not set.
+    pub(crate) fn is_incomplete(&self, name: &str) -> bool {
+        self.incomplete.contains(name)
     }
 
     /// Returns the number of bytes that a copy of them takes.

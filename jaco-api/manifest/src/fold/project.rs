@@ -3,7 +3,7 @@
 use super::{Folding, known::ProjectVariables, paths, unset::describe_replacement};
 use crate::{
     FileProblem, Files, ManifestFile, ResolveOptions,
-    dotenv::{self, Entries, OuterVariables, ReferenceWarning, WarningReason},
+    dotenv::{self, Entries, EnvFileContent, OuterVariables, ReferenceWarning, WarningReason},
     interpolate::Variables as _,
     jaco::JacoDraft,
     report::{Mark, ProblemList, cut},
@@ -54,11 +54,14 @@ fn read_variables(
     if let Some(last) = options.variable_files.last() {
         let shell =
             ProjectVariables::from_shell(&options.shell, jaco.deployment.as_ref(), &last.name);
-        let mut entries = Entries::new();
+        let mut all = EnvFileContent::default();
         for file in &options.variable_files {
-            entries.extend(read_env_file(&file.name, &file.text, &shell, &entries, report)?);
+            let content = read_env_file(&file.name, &file.text, &shell, &all.entries, report)?;
+            all.incomplete.retain(|name| !content.entries.contains_key(name));
+            all.incomplete.extend(content.incomplete);
+            all.entries.extend(content.entries);
         }
-        return Some(shell.with(&entries));
+        return Some(shell.with_file(&all));
     }
     match &jaco.environment {
         Some((path, mark)) => read_named_file(jaco, path, *mark, options, files, jaco_report),
@@ -92,7 +95,7 @@ fn read_named_file(
                 warn_references(&content.warnings, file, path, report);
                 let project = jaco.deployment.as_ref();
                 let shell = &options.shell;
-                Some(ProjectVariables::from_named_file(content.entries, shell, project, path))
+                Some(ProjectVariables::from_named_file(content, shell, project, path))
             }
             Err(problem) => {
                 report.error(mark, format!("{}:{}: {}", cut(path), problem.line, problem.message));
@@ -112,14 +115,19 @@ fn read_default_file(
     let project = jaco.deployment.as_ref();
     let mut known = ProjectVariables::from_shell(&options.shell, project, DEFAULT_ENV_FILE);
     if let Some(file) = &options.env_file {
-        known =
-            known.with(&read_env_file(&file.name, &file.text, &known, &Entries::new(), report)?);
+        known = known.with_file(&read_env_file(
+            &file.name,
+            &file.text,
+            &known,
+            &Entries::new(),
+            report,
+        )?);
     }
     let directory = files.directory(ManifestFile::Compose).unwrap_or_default();
     let shown = paths::join(paths::parent(report.file()), DEFAULT_ENV_FILE);
     match files.read(&paths::resolve(&directory, DEFAULT_ENV_FILE)) {
         Ok(text) => {
-            Some(known.with(&read_env_file(&shown, &text, &known, &Entries::new(), report)?))
+            Some(known.with_file(&read_env_file(&shown, &text, &known, &Entries::new(), report)?))
         }
         Err(FileProblem::NotFound) => Some(known),
         Err(problem) => {
@@ -135,14 +143,14 @@ fn read_env_file(
     known: &ProjectVariables,
     earlier: &Entries,
     report: &mut ProblemList<'_>,
-) -> Option<Entries> {
+) -> Option<EnvFileContent> {
     let file = report.add_file(name.to_owned(), String::new());
     match dotenv::read(text, OuterVariables { above: known, below: earlier }) {
         Ok(mut content) => {
             // The shell has precedence everywhere, so such a reference has the same value as in the compose file.
             content.warnings.retain(|warning| warning.reason != WarningReason::ShellWins);
             warn_references(&content.warnings, file, DEFAULT_ENV_FILE, report);
-            Some(content.entries)
+            Some(content)
         }
         Err(problem) => {
             let line = u32::try_from(problem.line).unwrap_or(u32::MAX);

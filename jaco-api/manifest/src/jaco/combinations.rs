@@ -6,6 +6,7 @@ use super::JacoDraft;
 use crate::{
     report::{ProblemList, cut},
     route::RouteDraft,
+    values,
     yaml::YamlNode,
 };
 
@@ -25,6 +26,7 @@ pub(super) fn review(root: &YamlNode, jaco: &JacoDraft, report: &mut ProblemList
         let found = [
             find_denied_allowance(route),
             find_needless_preflight(route),
+            find_unforwarded_password(node, route),
             find_wrong_exception(route),
             find_misplaced_header_rule(route),
             find_unsent_headers(route),
@@ -76,7 +78,19 @@ fn find_needless_preflight(route: &RouteDraft) -> Option<DefeatedOption> {
     Some(DefeatedOption {
         key: "allow_preflight",
         message: "`allow_preflight` has no effect without `basic_auth` or `auth`".to_owned(),
-        hint: "remove it; it does not add the headers of CORS",
+        hint: "remove it; `cors` adds the headers of CORS",
+    })
+}
+
+fn find_unforwarded_password(node: &YamlNode, route: &RouteDraft) -> Option<DefeatedOption> {
+    let is_asked = values::parse_boolean(node.get("forward_password")?)?;
+    if !is_asked || !route.options.basic_auth.is_empty() {
+        return None;
+    }
+    Some(DefeatedOption {
+        key: "forward_password",
+        message: "`forward_password` has no effect without `basic_auth`".to_owned(),
+        hint: "remove it; the service gets the `Authorization` header anyway",
     })
 }
 
@@ -92,7 +106,7 @@ fn find_wrong_exception(route: &RouteDraft) -> Option<DefeatedOption> {
         });
     }
 
-    let outside = except.iter().find(|public| path_below(public, own).is_none())?;
+    let outside = except.iter().find(|public| !route.matches_path(public))?;
     Some(DefeatedOption {
         key: "auth",
         message: format!("`{}` in `except` is outside the route, and has no effect", cut(outside)),

@@ -123,11 +123,12 @@ impl Replacement<'_> {
                 };
                 if role == TextRole::Password {
                     refuse_bare_names(&written, known, mark, report);
+                    refuse_incomplete(&written, known, mark, report);
                 }
                 if !written.contains("${") {
                     return None;
                 }
-                self.interpolate(&written, known, mark, report)
+                self.interpolate(&written, role, known, mark, report)
             }
             None => None,
         };
@@ -144,11 +145,16 @@ impl Replacement<'_> {
     fn interpolate(
         &mut self,
         text: &str,
+        role: TextRole,
         known: &ProjectVariables,
         mark: Mark,
         report: &mut ProblemList<'_>,
     ) -> Option<String> {
-        let set_it = format!("set it in `{}` or in the shell", cut(known.file()));
+        let mut set_it = format!("set it in `{}` or in the shell", cut(known.file()));
+        if role == TextRole::Password {
+            set_it.push_str("; if this text is the password, write its hash from `htpasswd -nB`");
+        }
+
         let done = match interpolate_braced(text, &FilledVariables(known), self.bytes_left) {
             Ok(done) => done,
             Err(problem) => {
@@ -203,5 +209,22 @@ fn refuse_bare_names(
     {
         let message = format!("`${name}` in the password of {} stays text", report.subject());
         report.error_hint(mark, message, format!("write `${{{name}}}` to use the variable"));
+    }
+}
+
+/// Refuses a password whose variable has lost a part in its file. Without quotes, little more than
+/// a `/` may be left of `$apr1$salt$digest/`.
+fn refuse_incomplete(
+    password: &str,
+    known: &ProjectVariables,
+    mark: Mark,
+    report: &mut ProblemList<'_>,
+) {
+    let references = password.split("${").skip(1);
+    let mut names = references.filter_map(|rest| rest.split(['}', ':', '-', '?', '+']).next());
+    if let Some(name) = names.find(|name| known.is_incomplete(name)) {
+        let message = format!("the value of `{name}` refers to a variable that is not set");
+        let hint = format!("put it in single quotes in `{}`", cut(known.file()));
+        report.error_hint(mark, message, hint);
     }
 }

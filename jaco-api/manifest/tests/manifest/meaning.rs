@@ -53,7 +53,8 @@ fn a_password_with_a_dollar_sign_keeps_its_meaning() {
 
 #[test]
 fn a_placeholder_is_never_the_password() {
-    let files = Memory::with(&[(".env", "SECRET=x\nUNFILLED='{{ secret }}'")]);
+    let files =
+        Memory::with(&[(".env", "SECRET=x\nUNFILLED='{{ secret }}'\nUNQUOTED=$apr1$salt$digest/")]);
     let doubled = BCRYPT.replace('$', "$$");
     let line = format!("ann:{BCRYPT}");
     for written in [
@@ -63,6 +64,7 @@ fn a_placeholder_is_never_the_password() {
         "$${PASSWORD}",
         "${{ secrets.PASSWORD }}",
         "${UNFILLED}",
+        "${UNQUOTED}",
         "shop-$SECRET",
         "{{ password }}",
         "<password>",
