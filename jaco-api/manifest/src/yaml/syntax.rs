@@ -36,6 +36,8 @@ pub(super) fn explain(
         ErrorKind::UnknownAnchor => unknown_anchor(text, mark, report),
         ErrorKind::TabInBlockIndentation
         | ErrorKind::TabInIndentation
+        | ErrorKind::TabInPlainScalar
+        | ErrorKind::TabAtBlockScalarStart
         | ErrorKind::TabNotAllowed => {
             let mark = tab(text, mark).unwrap_or(mark);
             let message = "a tab cannot indent";
