@@ -162,12 +162,13 @@ fn unknown_anchor(text: &str, mark: Mark, report: &ProblemList<'_>) -> SyntaxPro
     }
 }
 
-/// Finds the first tab of the line.
+/// Finds the first tab from the line of a mark on. The mark may be that of the value before it.
 fn tab(text: &str, mark: Mark) -> Option<Mark> {
     let start = line_start(text, mark.line)?;
-    let line = text[start..].lines().next()?;
-    let at = line.chars().position(|c| c == '\t')?;
-    Some(Mark { column: u32::try_from(at + 1).ok()?, length: 1, ..mark })
+    let (before, _) = text[start..].split_once('\t')?;
+    let line = mark.line + u32::try_from(before.matches('\n').count()).ok()?;
+    let at = before.rsplit('\n').next()?.chars().count();
+    Some(Mark { line, column: u32::try_from(at + 1).ok()?, length: 1, ..mark })
 }
 
 /// Explains text after a closing quote. If the quote was opened on an earlier line, its closing quote is probably

@@ -180,7 +180,8 @@ fn a_refusal_shows_the_form_that_was_meant() {
     assert_error(&format!("{NAME}failover: 2m"), WEB, "a mapping such as `{after: 2m");
     assert_error(&format!("{NAME}volumes: {{data: {{backup: daily}}}}"), WEB, "`@daily`");
     assert_error(&format!("```yaml\n{NAME}```\n"), WEB, "a code fence of Markdown");
-    assert_error(&format!("{NAME}previews:\n  limit: 3\n\ttls: off"), WEB, "a tab cannot indent");
+    let tabbed = check(&jaco(&format!("{NAME}previews:\n  limit: 3\n\ttls: off")), &compose(WEB));
+    assert_eq!(tabbed.unwrap_err()[0].to_string(), "jaco.yaml:4:1: a tab cannot indent");
     assert_error(&route("sticky: ip\u{a0}"), WEB, "not `ip<U+00A0>`");
 }
 
