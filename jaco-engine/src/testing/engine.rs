@@ -168,6 +168,9 @@ impl ContainerRuntime for EngineLink {
     async fn image_volumes(&self, image: &ImageRef) -> Result<BTreeSet<String>, RuntimeError> {
         self.query(self.engine.image_volumes(image)).await
     }
+    async fn image_ports(&self, image: &ImageRef) -> Result<Option<BTreeSet<u16>>, RuntimeError> {
+        self.query(self.engine.image_ports(image)).await
+    }
     async fn pull(
         &self,
         image: &ImageRef,

@@ -36,6 +36,7 @@ macro_rules! for_all_methods {
             async image_present(image: &ImageRef) -> bool;
             async image_fetched_at(image: &ImageRef) -> Option<Timestamp>;
             async image_volumes(image: &ImageRef) -> BTreeSet<String>;
+            async image_ports(image: &ImageRef) -> Option<BTreeSet<u16>>;
             async pull(
                 image: &ImageRef,
                 credential: Option<&Credential>,

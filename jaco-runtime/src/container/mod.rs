@@ -88,6 +88,12 @@ pub trait ContainerRuntime: Send + Sync + 'static {
         let _ = image;
         Ok(BTreeSet::new())
     }
+    /// Returns the TCP ports that an image exposes, or `None` if the engine does not have the
+    /// image. Without this method, routes from Traefik labels must specify their ports.
+    async fn image_ports(&self, image: &ImageRef) -> Result<Option<BTreeSet<u16>>, RuntimeError> {
+        let _ = image;
+        Err(RuntimeError::Unsupported { operation: "read the ports of images" })
+    }
     /// Fetches an image. Returns [`RuntimeError::ImageNotFound`] when it does not exist.
     async fn pull(
         &self,

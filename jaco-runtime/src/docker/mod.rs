@@ -267,6 +267,9 @@ impl ContainerRuntime for DockerRuntime {
     async fn image_volumes(&self, image: &ImageRef) -> Result<BTreeSet<String>, RuntimeError> {
         self.volumes_of_image(image).await
     }
+    async fn image_ports(&self, image: &ImageRef) -> Result<Option<BTreeSet<u16>>, RuntimeError> {
+        self.ports_of_image(image).await
+    }
     async fn pull(
         &self,
         image: &ImageRef,

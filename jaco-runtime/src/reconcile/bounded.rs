@@ -65,6 +65,7 @@ bound! {
     image_present(ImageRef) -> bool;
     image_fetched_at(ImageRef) -> Option<Timestamp>;
     image_volumes(ImageRef) -> BTreeSet<String>;
+    image_ports(ImageRef) -> Option<BTreeSet<u16>>;
     stored_image(ImageRef) -> Option<StoredImage>;
     networks(Labels) -> Vec<Network>;
     volume(str) -> Option<Volume>;

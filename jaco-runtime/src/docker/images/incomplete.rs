@@ -1,12 +1,10 @@
 //! Describes images that containerd has pulled without the layers that it had unpacked already.
 //!
 //! Such an image runs, but Docker 28.0 to 29.1.1 reports neither its platform, its layers nor its
-//! volumes (moby#49784).
-
-use std::collections::BTreeSet;
+//! configuration (moby#49784).
 
 use bollard::{
-    models::{ContainerCreateBody, HostConfig, ImageInspect},
+    models::{ContainerConfig, ContainerCreateBody, HostConfig, ImageInspect},
     query_parameters::{
         CreateContainerOptions, InspectContainerOptions, RemoveContainerOptionsBuilder,
     },
@@ -42,14 +40,14 @@ impl DockerRuntime {
         parsed.map_err(|error| RuntimeError::NotUnderstood { operation, source: error.into() })
     }
 
-    /// Reads an image's volumes from a container that never starts. Without them, a database would
-    /// start empty.
-    pub(super) async fn probe_volumes(
+    /// Reads an image's configuration from a container that never starts. Without the volumes in
+    /// it, a database would start empty.
+    pub(super) async fn probe_config(
         &self,
         image: Option<String>,
-    ) -> Result<BTreeSet<String>, RuntimeError> {
+    ) -> Result<ContainerConfig, RuntimeError> {
         let client = self.client().await?;
-        let operation = "read the volumes of an image";
+        let operation = "read the configuration of an image";
 
         let host_config =
             Some(HostConfig { network_mode: Some("none".to_owned()), ..HostConfig::default() });
@@ -67,7 +65,6 @@ impl DockerRuntime {
         let with_volumes = RemoveContainerOptionsBuilder::default().v(true).build();
         client.remove_container(&id, Some(with_volumes)).await.engine(self, operation)?;
 
-        let volumes = described.engine(self, operation)?.config.and_then(|config| config.volumes);
-        Ok(volumes.into_iter().flatten().collect())
+        Ok(described.engine(self, operation)?.config.unwrap_or_default())
     }
 }

@@ -46,6 +46,14 @@ pub(super) fn requested_platform(platform: &str, spoken: ClientVersion) -> Optio
     serde_json::to_string(&platform).ok().filter(|_| is_known)
 }
 
+/// Reads a key of `ExposedPorts` if its protocol is TCP, which is also the default. A range
+/// stands for its first port.
+fn parse_tcp_port(exposed: &str) -> Option<u16> {
+    let (ports, protocol) = exposed.split_once('/').unwrap_or((exposed, "tcp"));
+    let first = ports.split('-').next()?.parse().ok()?;
+    (protocol.eq_ignore_ascii_case("tcp") && first > 0).then_some(first)
+}
+
 fn progress_of(info: CreateImageInfo) -> PullProgress {
     let bytes = |n: Option<i64>| n.and_then(|n| n.try_into().ok());
     let detail = info.progress_detail.unwrap_or_default();
@@ -159,10 +167,29 @@ impl DockerRuntime {
             other => other,
         })?;
         if is_incomplete(&found) {
-            return self.probe_volumes(found.id).await;
+            let volumes = self.probe_config(found.id).await?.volumes;
+            return Ok(volumes.into_iter().flatten().collect());
         }
         let volumes = found.config.and_then(|config| config.volumes);
         Ok(volumes.into_iter().flatten().collect())
+    }
+
+    /// Returns the TCP ports that the image exposes, if the engine has it for the platform.
+    pub(super) async fn ports_of_image(
+        &self,
+        image: &ImageRef,
+    ) -> Result<Option<BTreeSet<u16>>, RuntimeError> {
+        if !self.has_image(image).await? {
+            return Ok(None);
+        }
+
+        let found = self.describe_image(image).await?;
+        let exposed = if is_incomplete(&found) {
+            self.probe_config(found.id).await?.exposed_ports
+        } else {
+            found.config.and_then(|config| config.exposed_ports)
+        };
+        Ok(Some(exposed.iter().flatten().filter_map(|port| parse_tcp_port(port)).collect()))
     }
 
     /// Fetches an image. The client library sometimes takes the end of a complete response for a broken connection. So a
@@ -294,6 +321,22 @@ mod tests {
             let found = engine.runtime().image_present(&image).await.unwrap();
             assert_eq!(found, expected, "{platform}");
         }
+    }
+
+    #[tokio::test]
+    async fn only_the_tcp_ports_of_an_image_are_read() {
+        const INSPECT: &str = "GET /images/web:1/json";
+        const FOUND: Answer = (
+            INSPECT,
+            &[r#"{"Os": "linux", "Architecture": "amd64", "Config": {"ExposedPorts":
+                {"53/udp": {}, "8384/tcp": {}, "22000": {}, "9000-9010/tcp": {}, "0/tcp": {}}}}"#],
+        );
+        let engine = MockEngine::start("1.47", json!({}), &[FOUND, FOUND, (INSPECT, &[])]);
+        let runtime = engine.runtime();
+        let image = ImageRef { name: "web:1".to_owned(), platform: None };
+
+        assert_eq!(runtime.image_ports(&image).await.unwrap(), Some([8384, 9000, 22000].into()));
+        assert_eq!(runtime.image_ports(&image).await.unwrap(), None);
     }
 
     /// An image in containerd. Its ID is the digest of an index of several platforms, and its driver has no data.

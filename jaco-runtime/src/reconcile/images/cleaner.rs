@@ -7,14 +7,14 @@ use std::{fmt, panic::RefUnwindSafe, sync::Arc, time::Duration};
 
 use jaco_model::{
     delay::backoff,
-    model::{ImageOrigin, PrunedImage, Timestamp},
+    model::{ImageOrigin, PrunedImage, PullPolicy, Timestamp},
     sync::replace_if_different,
 };
 use tokio::{sync::watch, time::Instant};
 
 use super::usage::{ImageLifetimes, ImageUse, NeededImages, find_reason, find_unneeded, review};
 use crate::{
-    container::{EngineImage, RuntimeError, full_reference},
+    container::{EngineImage, ImageRef, RuntimeError, full_reference},
     reconcile::{
         EngineStatus,
         engine::{EngineConnection, SharedEngine},
@@ -167,6 +167,15 @@ impl ImageCleaner {
         receive: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         self.engine.record_image(name, origin, receive).await
+    }
+
+    /// Fetches an image as a replica with this policy would, so that it can be removed later.
+    ///
+    /// # Errors
+    /// Neither another node nor the registry provides the image.
+    #[doc(hidden)]
+    pub async fn fetch(&self, image: &ImageRef, policy: PullPolicy) -> Result<(), RuntimeError> {
+        self.engine.fetch(image, policy, self.now()).await
     }
 
     /// Returns from where this node has the image with this id. `None` if it has not got it by this name.

@@ -21,6 +21,17 @@ pub(super) async fn present(test: &EngineTest<'_>) -> Result<(), BrokenRule> {
         let fetched_at = test.ask(&should, engine.image_fetched_at(image)).await?;
         let is_valid = fetched_at.is_none_or(|at| expected && at > Timestamp(0));
         check(is_valid, &should, &fetched_at)?;
+
+        let should = format!("return the ports of the image {image} only if it has the image");
+        let read_ports = async {
+            match engine.image_ports(image).await {
+                Ok(ports) => Ok(ports.is_some() == expected),
+                Err(RuntimeError::Unsupported { .. }) => Ok(true),
+                Err(error) => Err(error),
+            }
+        };
+        let is_valid = test.ask(&should, read_ports).await?;
+        check(is_valid, &should, &is_valid)?;
     }
     Ok(())
 }

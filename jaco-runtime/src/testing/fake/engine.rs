@@ -71,6 +71,17 @@ impl ContainerRuntime for FakeRuntime {
         Ok(world.images.get(&image.name).map(|i| i.volumes.clone()).unwrap_or_default())
     }
 
+    async fn image_ports(&self, image: &ImageRef) -> Result<Option<BTreeSet<u16>>, RuntimeError> {
+        let world = self.lock();
+        world.check_reachable()?;
+        if world.image(&image.name).is_none() {
+            return Ok(None);
+        }
+
+        let declared = world.images.get(&image.name).map(|image| image.ports.clone());
+        Ok(Some(declared.unwrap_or_default()))
+    }
+
     async fn pull(
         &self,
         image: &ImageRef,

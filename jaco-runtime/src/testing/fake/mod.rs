@@ -186,6 +186,12 @@ impl FakeRuntime {
         drop(world);
         self
     }
+    /// Sets the TCP ports that an image exposes, now or once the engine has it by this name.
+    pub fn image_exposes(&self, name: &str, ports: &[u16]) -> &Self {
+        let ports = ports.iter().copied().collect();
+        self.lock().images.entry(name.to_owned()).or_default().ports = ports;
+        self
+    }
     /// Scripts the next pull of an image. Pulls without a script succeed at once.
     pub fn next_pull(
         &self,

@@ -74,6 +74,8 @@ pub(super) struct FakeImage {
     pub(super) health: Option<Healthcheck>,
     /// Paths at which the image declares volumes.
     pub(super) volumes: BTreeSet<String>,
+    /// The TCP ports that the image exposes.
+    pub(super) ports: BTreeSet<u16>,
 }
 
 pub(super) struct Pull {
