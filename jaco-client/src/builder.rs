@@ -33,6 +33,15 @@ pub enum Notice {
         /// Time since its last contact.
         silent_for: Duration,
     },
+    /// An apply waits until a node has fetched images, because they determine the ports of routes.
+    /// Sent immediately, and then every ten seconds. The client's timeout does not end this wait.
+    #[non_exhaustive]
+    FetchingImages {
+        /// The images, as the compose file names them.
+        images: Vec<String>,
+        /// The time since the wait began.
+        elapsed: Duration,
+    },
 }
 
 pub(crate) type NoticeHook = Arc<dyn Fn(Notice) + Send + Sync>;

@@ -36,7 +36,8 @@ impl Client {
         }
     }
 
-    async fn call_with_retries<Req, Resp, F, Fut>(
+    /// Makes a call like [`Self::call`], but without the time limit.
+    pub(crate) async fn call_with_retries<Req, Resp, F, Fut>(
         &self,
         idempotent: Idempotent,
         message: &Req,

@@ -1,6 +1,9 @@
 //! Calls that change deployments or read their revisions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jaco_api::{
     convert::InvalidMessage,
@@ -16,10 +19,13 @@ use serde::Serialize;
 use tonic::transport::Channel;
 
 use crate::{
-    Client, Error,
+    Client, Error, Notice,
     call::{MAX_MESSAGE_BYTES, request_id},
     retry::Idempotent,
 };
+
+/// The time between two notices while an apply waits for images.
+const FETCH_NOTICE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A manifest to apply: two documents, with variables and env files already resolved.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -172,6 +178,7 @@ pub(crate) fn encode_apply(apply: Apply, context: ApplyContext) -> pb::ApplyRequ
         allow: context.allowed.iter().map(ToString::to_string).collect(),
         compose_project: context.compose_project,
         named_after_directory: context.is_named_after_directory,
+        announce_fetches: false,
     }
 }
 
@@ -226,11 +233,34 @@ impl Client {
         apply: Apply,
         context: ApplyContext,
     ) -> Result<Applied, Error> {
-        let request = encode_apply(apply, context);
-        self.call(Idempotent::Yes, &request, |c, r| async move { service(c).apply(r).await })
-            .await?
-            .try_into()
-            .map_err(Error::answer)
+        let send = |c, r| async move { service(c).apply(r).await };
+        let mut request =
+            pb::ApplyRequest { announce_fetches: true, ..encode_apply(apply, context) };
+        let mut response = self.call(Idempotent::Yes, &request, send).await?;
+
+        if !response.images_to_fetch.is_empty() {
+            // A time limit for requests says nothing about the size of an image.
+            request.announce_fetches = false;
+            let call = Box::pin(self.call_with_retries(Idempotent::Yes, &request, send));
+            response = self.report_fetch(response.images_to_fetch, call).await?;
+        }
+        response.try_into().map_err(Error::answer)
+    }
+
+    /// Waits for a call during which the cluster fetches images, and sends notices meanwhile.
+    async fn report_fetch<T>(
+        &self,
+        images: Vec<String>,
+        mut call: impl Future<Output = T> + Unpin,
+    ) -> T {
+        let mut elapsed = Duration::ZERO;
+        loop {
+            self.inner.notify(Notice::FetchingImages { images: images.clone(), elapsed });
+            if let Ok(result) = tokio::time::timeout(FETCH_NOTICE_INTERVAL, &mut call).await {
+                return result;
+            }
+            elapsed += FETCH_NOTICE_INTERVAL;
+        }
     }
 
     /// Restores the content of an earlier revision as a new revision. `None` means the newest one that ran and differs

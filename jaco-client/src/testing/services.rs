@@ -153,6 +153,7 @@ impl deploy_server::Deploy for FakeCluster {
                 changed: true,
                 differences: t.differences.clone(),
                 warnings: encode_warnings(t),
+                images_to_fetch: Vec::new(),
             };
             if request.dry_run {
                 return Ok(response);

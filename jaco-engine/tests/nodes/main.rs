@@ -28,6 +28,7 @@ mod remote;
 mod restarting;
 mod restoring;
 mod route_options;
+mod route_ports;
 mod sandbox;
 mod scheduled_backups;
 mod simulated;

@@ -85,6 +85,14 @@ pub(crate) async fn connect(
         Notice::NextServer { unreachable } if reports_servers => {
             stderr.say(&format!("{unreachable} is unreachable, trying the next server"));
         }
+        Notice::FetchingImages { images, elapsed, .. } => {
+            let images = images.join(", ");
+            if elapsed.is_zero() {
+                stderr.say(&format!("Pulling {images} to find the port for a route"));
+            } else {
+                stderr.say(&format!("Still pulling {images} after {}", span(elapsed)));
+            }
+        }
         Notice::Outdated { silent_for } => {
             outdated.set(true);
             stderr.warn(&format!(

@@ -73,6 +73,8 @@ subcodes! {
     TransferAborted = "transfer_aborted" in TransferFailed;
     /// The download of an archive or a dump ended before it was complete.
     DownloadIncomplete = "download_incomplete" in TransferFailed;
+    /// A route from Traefik labels has no port in its labels, its compose file or its image.
+    RoutePortUnknown = "route_port_unknown" in ValidationFailed;
 }
 
 impl fmt::Display for ErrorSubcode {

@@ -17,7 +17,7 @@ use jaco_api::{
 use prost::Message as _;
 
 use super::{
-    StorageFacts, dumps, file,
+    ImagePorts, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
     open_definition, permit_change, proxy_options, reach, sealing, shared,
     volumes::{StorageChoice, without_kept_paths},
@@ -82,8 +82,8 @@ impl AdmittedManifest {
 }
 
 /// Checks a manifest against the rights of the caller and the nodes of the cluster. Does not rely on checks of the
-/// client. A dry run gets the same result. It does not ask the nodes for their volumes, and it returns hazards as
-/// warnings.
+/// client. A dry run gets the same result. It does not ask the nodes for their volumes or images, and it returns
+/// hazards as warnings.
 ///
 /// # Errors
 /// All problems of the documents at once; `permission_denied`, `unknown_host`, `secret_not_found`,
@@ -95,12 +95,10 @@ pub fn admit_manifest(
     jaco: &Source,
     compose: &Source,
 ) -> Result<AdmittedManifest, ApiError> {
-    RequestedManifest::read(state, who, jaco, compose)?.admit(
-        state,
-        who,
-        keyring,
-        &StorageFacts::default(),
-    )
+    let requested = RequestedManifest::read(state, who, jaco, compose)?;
+    let mut admitted = requested.admit(state, who, keyring, &StorageFacts::default())?;
+    admitted.set_route_ports(state, &ImagePorts::default(), false)?;
+    Ok(admitted)
 }
 
 /// A valid manifest whose storage is not chosen yet.

@@ -48,6 +48,7 @@ pub use file::{delete_file, set_file};
 pub(crate) use gate::{list_exceptions, permit_command, permit_reapply};
 pub use images::builds::names_one_build;
 pub(crate) use images::builds::{NodeBuild, unpin};
+pub(crate) use images::ports::{ImagePorts, RouteImage, TcpPorts, hide_unknown_ports};
 pub(crate) use images::registries::permit_login;
 pub use images::registries::{delete_login, set_login};
 pub(crate) use images::tags::{TagMeaning, TagMeanings, TagUse, TaggedImage, image_names};

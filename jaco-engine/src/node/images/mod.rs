@@ -24,7 +24,7 @@ use std::{
 use async_trait::async_trait;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{Digest, ImageOrigin, PrunedImage, StoredImage, Timestamp},
+    model::{Digest, ImageOrigin, PrunedImage, PullPolicy, StoredImage, Timestamp},
 };
 use jaco_client::ImageTransfer;
 use jaco_runtime::{ContainerRuntime, RuntimeError, container::ImageRef};
@@ -148,6 +148,29 @@ impl OwnImages for EngineImages {
 
     async fn registry_platforms(&self, digest: &str) -> BTreeSet<String> {
         self.runtime.registry_platforms(digest).await.unwrap_or_default()
+    }
+
+    async fn read_ports(
+        &self,
+        name: &str,
+        platform: &str,
+        fetch: Option<PullPolicy>,
+    ) -> Result<Option<BTreeSet<u16>>, ApiError> {
+        // An engine that cannot read ports fails here, before it has fetched anything.
+        let image = image_ref(name, platform);
+        let present = self.runtime.image_ports(&image).await.map_err(convert_image_error)?;
+        let Some(policy) = fetch else { return Ok(present) };
+
+        let node = self.cleaner.borrow().upgrade();
+        let node =
+            node.ok_or_else(|| ApiError::new(ErrorCode::Conflict, "this node is still starting"))?;
+        node.cleaner.fetch(&image, policy).await.map_err(|error| match error {
+            RuntimeError::PullFailed { .. } | RuntimeError::ImageNotFound { .. } => {
+                ApiError::new(ErrorCode::ImagePullFailed, error.to_string())
+            }
+            other => convert_image_error(other),
+        })?;
+        self.runtime.image_ports(&image).await.map_err(convert_image_error)
     }
 
     async fn list(&self) -> Result<Vec<StoredImage>, ApiError> {

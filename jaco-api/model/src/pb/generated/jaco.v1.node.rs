@@ -443,6 +443,22 @@ pub struct RelayNameImage {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayFetchedImage {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayReadImagePorts {
+    #[prost(message, optional, tag = "1")]
+    pub image: ::core::option::Option<RelayImage>,
+    /// A pull policy as JSON. If present, the receiver first fetches the image under this policy.
+    #[prost(string, optional, tag = "2")]
+    pub fetch_policy: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayImagePorts {
+    /// False if the receiver does not have the image.
+    #[prost(bool, tag = "1")]
+    pub found: bool,
+    #[prost(uint32, repeated, tag = "2")]
+    pub ports: ::prost::alloc::vec::Vec<u32>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayImages {}
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2848,6 +2864,31 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "NameImage"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the TCP ports that an image of the receiver exposes. Since 0.1.3.
+        pub async fn read_image_ports(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayReadImagePorts>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayImagePorts>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/ReadImagePorts",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "ReadImagePorts"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Lists the images of the receiver.
         pub async fn images(
             &mut self,
@@ -3418,6 +3459,11 @@ pub mod relay_server {
             tonic::Response<super::RelayFetchedImage>,
             tonic::Status,
         >;
+        /// Returns the TCP ports that an image of the receiver exposes. Since 0.1.3.
+        async fn read_image_ports(
+            &self,
+            request: tonic::Request<super::RelayReadImagePorts>,
+        ) -> std::result::Result<tonic::Response<super::RelayImagePorts>, tonic::Status>;
         /// Lists the images of the receiver.
         async fn images(
             &self,
@@ -4765,6 +4811,51 @@ pub mod relay_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = NameImageSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/ReadImagePorts" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReadImagePortsSvc<T: Relay>(pub Arc<T>);
+                    impl<
+                        T: Relay,
+                    > tonic::server::UnaryService<super::RelayReadImagePorts>
+                    for ReadImagePortsSvc<T> {
+                        type Response = super::RelayImagePorts;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayReadImagePorts>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::read_image_ports(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReadImagePortsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -3941,6 +3941,10 @@ pub struct ApplyRequest {
     /// True if the deployment has its name only from the directory of the compose file.
     #[prost(bool, tag = "10")]
     pub named_after_directory: bool,
+    /// If images must be fetched first, changes nothing and lists them in `images_to_fetch`. The caller
+    /// then repeats the request without this option, and knows why it takes long.
+    #[prost(bool, tag = "11")]
+    pub announce_fetches: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ApplyResponse {
@@ -3957,6 +3961,9 @@ pub struct ApplyResponse {
     pub differences: ::prost::alloc::vec::Vec<Difference>,
     #[prost(message, repeated, tag = "5")]
     pub warnings: ::prost::alloc::vec::Vec<Diagnostic>,
+    /// See `announce_fetches`. If there are any, the other fields are empty.
+    #[prost(string, repeated, tag = "6")]
+    pub images_to_fetch: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RollbackRequest {

@@ -5,6 +5,7 @@
 
 pub(super) mod builds;
 mod platforms;
+pub(super) mod ports;
 pub(super) mod registries;
 pub(super) mod tags;
 

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::join_all};
 use jaco_api::{
     error::{ApiError, ErrorCode},
     manifest::{self, Diagnostic, Source},
@@ -14,8 +14,8 @@ use jaco_api::{
 use super::{closed_ports, host_paths, jobs, revision};
 use crate::{
     admission::{
-        self, AdmittedManifest, RequestedManifest, StorageFacts, TagMeaning, TagMeanings,
-        VolumeQuery,
+        self, AdmittedManifest, ImagePorts, RequestedManifest, RouteImage, StorageFacts,
+        TagMeaning, TagMeanings, VolumeQuery,
     },
     command::STORAGE_CHANGED,
     rpc::{
@@ -56,6 +56,24 @@ impl AllowedHazards {
     }
 }
 
+/// The result of one attempt to apply a manifest.
+enum ApplyAttempt {
+    Finished(pb::ApplyResponse),
+    /// The ports of routes depend on these images, which no node has.
+    NeedsImages {
+        images: Vec<RouteImage>,
+        tags: TagMeanings,
+    },
+}
+
+/// The facts about images that earlier attempts have collected.
+#[derive(Default)]
+struct ImageFacts {
+    /// The builds for which images were fetched. Registries count every lookup of a tag.
+    tags: Option<TagMeanings>,
+    ports: ImagePorts,
+}
+
 /// Applies a manifest, or only shows what it would change.
 pub(in crate::rpc) async fn apply(
     api: &Api,
@@ -63,15 +81,41 @@ pub(in crate::rpc) async fn apply(
     message: pb::ApplyRequest,
 ) -> Result<pb::ApplyResponse, ApiError> {
     let allowed = AllowedHazards::parse(&message.allow)?;
+    let mut known = ImageFacts::default();
     let mut attempt = 1;
     loop {
-        let (membership, _) = api.state()?;
-        match try_apply(api, &membership, who, &message, &allowed).boxed().await {
+        let (membership, state) = api.state()?;
+        match try_apply(api, &membership, who, &message, &allowed, &mut known).boxed().await {
+            Ok(ApplyAttempt::Finished(response)) => return Ok(response),
+            Ok(ApplyAttempt::NeedsImages { images, .. }) if message.announce_fetches => {
+                let names = images.iter().map(|image| admission::unpin(&image.reference));
+                let images_to_fetch = names.map(str::to_owned).collect();
+                return Ok(pb::ApplyResponse { images_to_fetch, ..pb::ApplyResponse::default() });
+            }
+            // A fetch may take minutes, so the manifest is admitted again afterwards.
+            Ok(ApplyAttempt::NeedsImages { images, tags }) => {
+                fetch_images(api, &state, &tags, &images, &mut known.ports).boxed().await;
+                known.tags = Some(tags);
+            }
             Err(error) if error.details.contains_key(STORAGE_CHANGED) && attempt < MAX_ATTEMPTS => {
                 attempt += 1
             }
-            result => return result,
+            Err(error) => return Err(error),
         }
+    }
+}
+
+/// Fetches images, and records their ports or the reason why they are unknown.
+async fn fetch_images(
+    api: &Api,
+    state: &State,
+    tags: &TagMeanings,
+    missing: &[RouteImage],
+    known: &mut ImagePorts,
+) {
+    let fetches = missing.iter().map(|image| images::ports::fetch_ports(api, state, tags, image));
+    for (image, result) in missing.iter().zip(join_all(fetches).await) {
+        known.fetched.insert(image.reference.clone(), result.map_err(|error| error.message));
     }
 }
 
@@ -81,7 +125,8 @@ async fn try_apply(
     who: &Principal,
     message: &pb::ApplyRequest,
     allowed: &AllowedHazards,
-) -> Result<pb::ApplyResponse, ApiError> {
+    known: &mut ImageFacts,
+) -> Result<ApplyAttempt, ApiError> {
     let jaco = Source { name: message.jaco_name.clone(), text: message.jaco.clone() };
     let compose = Source { name: message.compose_name.clone(), text: message.compose.clone() };
     let requested = RequestedManifest::read(&membership.state.newest(), who, &jaco, &compose)?;
@@ -103,7 +148,9 @@ async fn try_apply(
     if !message.dry_run {
         allowed.check(&admitted.warnings)?;
     }
-    let (state, tags) = pin_images(api, membership, who, &mut admitted).boxed().await;
+
+    let resolved = known.tags.clone();
+    let (state, tags) = pin_images(api, membership, who, &mut admitted, resolved).boxed().await;
     let platforms = images::find_platforms(api, &state, &tags, admitted.built_images()).await;
     admitted.record_platforms(&state, &platforms)?;
     let paths = admitted.host_paths();
@@ -111,6 +158,15 @@ async fn try_apply(
         let found = host_paths::ask_nodes(api, membership, &paths).await;
         admitted.follow_paths(&state, &found)?;
     }
+
+    let route_images = admitted.list_route_images(&state);
+    known.ports.held = images::ports::find_ports(api, &state, &tags, route_images).boxed().await;
+    let missing = admitted.list_images_to_fetch(&state, &known.ports);
+    if !missing.is_empty() && !message.dry_run {
+        return Ok(ApplyAttempt::NeedsImages { images: missing, tags });
+    }
+    admitted.set_route_ports(&state, &known.ports, message.dry_run)?;
+
     let deployment = admitted.document.deployment.clone();
     let (after, _) = admitted.simulate(&state, api.clock.now());
     admitted
@@ -124,7 +180,7 @@ async fn try_apply(
     if message.dry_run {
         admitted.rehearse(&state, api.clock.now())?;
         preview_apply(membership, &state, &admitted, message.show_secrets, &mut answer)?;
-        return Ok(answer);
+        return Ok(ApplyAttempt::Finished(answer));
     }
     allowed.check(&admitted.warnings)?;
     // The answer tells what is replaced. An old document that cannot be read must not prevent a new
@@ -153,7 +209,7 @@ async fn try_apply(
     answer
         .warnings
         .extend(jobs::warn_about_waits(&membership.state.newest(), &deployment).map(Into::into));
-    Ok(answer)
+    Ok(ApplyAttempt::Finished(answer))
 }
 
 /// Asks the nodes for their volumes, and lists the sent directories, if the manifest needs that.
@@ -189,12 +245,13 @@ pub(in crate::rpc) async fn collect_facts(
 }
 
 /// Resolves the image tags of a manifest to digests and pins them. Returns the state against which
-/// they were compared, and their meanings.
+/// they were compared, and their meanings. `resolved` has the meanings if they are already known.
 async fn pin_images(
     api: &Api,
     membership: &Membership,
     who: &Principal,
     admitted: &mut AdmittedManifest,
+    resolved: Option<TagMeanings>,
 ) -> (Arc<State>, TagMeanings) {
     let deployment = admitted.document.deployment.clone();
     let keyring = &membership.keyring;
@@ -208,7 +265,10 @@ async fn pin_images(
     if tagged.is_empty() {
         return (state, TagMeanings::new());
     }
-    let tags = images::resolve_tags(api, membership, who, tagged).await;
+    let tags = match resolved {
+        Some(tags) => tags,
+        None => images::resolve_tags(api, membership, who, tagged).await,
+    };
     // The registries may have taken seconds to answer. Another apply may have put newer digests in
     // force meanwhile.
     let state = membership.state.newest();
@@ -231,6 +291,7 @@ fn preview_apply(
         .transpose()?;
     let mut differences = manifest::typed::diff(before.as_ref(), &admitted.document, show_secrets);
     admission::describe_effects(state, admitted, &mut differences);
+    admission::hide_unknown_ports(&mut differences);
     answer.revision = present.map_or(0, |r| r.number);
     answer.changed = before.as_ref() != Some(&admitted.document);
     answer.differences = differences.into_iter().map(Into::into).collect();

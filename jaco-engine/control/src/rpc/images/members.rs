@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Time limit for a member to say whether it has an image.
-const FIND_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const FIND_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for a member to list its images.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for the next piece of an image. An engine may first write all of a large image to its disk.

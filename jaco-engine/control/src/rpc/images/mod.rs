@@ -6,6 +6,7 @@
 mod held;
 mod members;
 mod own;
+pub(super) mod ports;
 mod pruning;
 pub(super) mod registries;
 mod summary;

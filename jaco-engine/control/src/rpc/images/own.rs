@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use futures::stream::BoxStream;
 use jaco_api::{
-    error::ApiError,
-    model::{Digest, ImageOrigin, PrunedImage, StoredImage, Timestamp},
+    error::{ApiError, ErrorCode},
+    model::{Digest, ImageOrigin, PrunedImage, PullPolicy, StoredImage, Timestamp},
     pb::image_piece::Piece,
 };
 use jaco_client::ImageTransfer;
@@ -66,6 +66,19 @@ pub trait OwnImages: Send + Sync {
     /// Returns the platforms of a digest that a registry has returned. Empty if they are unknown.
     async fn registry_platforms(&self, _digest: &str) -> BTreeSet<String> {
         BTreeSet::new()
+    }
+    /// Returns the TCP ports that an image exposes, or `None` if the engine does not have it. With
+    /// a policy, first fetches the image as a replica would.
+    ///
+    /// # Errors
+    /// `image_pull_failed`, or the engine's error.
+    async fn read_ports(
+        &self,
+        _name: &str,
+        _platform: &str,
+        _fetch: Option<PullPolicy>,
+    ) -> Result<Option<BTreeSet<u16>>, ApiError> {
+        Err(ApiError::new(ErrorCode::EngineError, "this node cannot read the ports of images"))
     }
     /// Lists all images.
     ///

@@ -455,6 +455,14 @@ impl relay_server::Relay for RelayService {
         Ok(Response::new(images::find(&self.0, request.into_inner()).await?))
     }
 
+    async fn read_image_ports(
+        &self,
+        request: Request<pb::RelayReadImagePorts>,
+    ) -> Result<Response<pb::RelayImagePorts>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(images::ports::read_own(&self.0, request.into_inner()).await?))
+    }
+
     async fn send_image(
         &self,
         request: Request<pb::RelaySendImage>,
