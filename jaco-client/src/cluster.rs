@@ -47,7 +47,7 @@ pub struct Joined {
     pub node_id: u64,
 }
 
-fn service(
+pub(crate) fn service(
     channel: tonic::transport::Channel,
 ) -> pb::cluster_client::ClusterClient<tonic::transport::Channel> {
     pb::cluster_client::ClusterClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -133,13 +133,14 @@ impl Client {
         .map_err(Error::answer)
     }
 
-    /// Returns all settings with their values.
+    /// Returns all settings with their values. For `traefik_config`, that is only its size: see
+    /// [`Self::traefik_config`].
     ///
     /// # Errors
     /// When no node answers.
     pub async fn settings(&self) -> Result<BTreeMap<String, String>, Error> {
         Ok(self
-            .call(Idempotent::Yes, &pb::GetSettingsRequest {}, |c, r| async move {
+            .call(Idempotent::Yes, &pb::GetSettingsRequest::default(), |c, r| async move {
                 service(c).get_settings(r).await
             })
             .await?

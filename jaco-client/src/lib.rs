@@ -83,6 +83,7 @@ pub use local_file::write_private;
 pub use logs::{LogBatch, LogGap, LogLine, LogQuery};
 pub use manifest::{
     ClonedVolumes, Manifest, ManifestError, ManifestOptions, NameConflict, ResolvedManifest,
+    TraefikConfig, TraefikConfigSet,
 };
 pub use monitoring::UsageQuery;
 pub use node::{JoinToken, NodeDetail, NodeLoad, NodeSummary, TaskState};

@@ -7,6 +7,7 @@ mod options;
 mod pack;
 mod preview;
 mod resolved;
+mod traefik;
 
 use std::{collections::BTreeMap, fmt, path::Path};
 
@@ -21,8 +22,12 @@ use jaco_api::{
 
 use self::local_files::{Directories, LocalFiles};
 pub use self::{
-    error::ManifestError, naming::NameConflict, options::ManifestOptions, preview::ClonedVolumes,
+    error::ManifestError,
+    naming::NameConflict,
+    options::ManifestOptions,
+    preview::ClonedVolumes,
     resolved::ResolvedManifest,
+    traefik::{TraefikConfig, TraefikConfigSet},
 };
 use crate::deploy::ApplyContext;
 

@@ -213,7 +213,7 @@ fn read_sources(paths: &[PathBuf]) -> Result<Vec<Source>, ManifestError> {
     paths.iter().map(|path| read_source(path)).collect()
 }
 
-fn read_source(path: &Path) -> Result<Source, ManifestError> {
+pub(super) fn read_source(path: &Path) -> Result<Source, ManifestError> {
     match read_text(path) {
         Ok(text) => Ok(Source { name: path.display().to_string(), text }),
         Err(source) => Err(ManifestError::File { path: path.to_owned(), source }),

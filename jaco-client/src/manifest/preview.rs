@@ -11,7 +11,7 @@ use jaco_api::{
     pb::{self, deployment_modes_client::DeploymentModesClient},
 };
 
-use super::{Manifest, ResolvedManifest};
+use super::{Manifest, ManifestError, ResolvedManifest};
 use crate::{Client, CloneOptions, Error, call::request_id, retry::Idempotent};
 
 /// The result of [`Client::clone_into_preview`].
@@ -30,16 +30,31 @@ impl Manifest {
     ///
     /// # Errors
     /// `validation_failed` for an invalid name or lifetime, or if the manifest is invalid or cannot be isolated.
+    /// The problems of a manifest that translates Traefik labels are reported when it is deployed.
     pub fn set_preview(&mut self, name: &str, ttl: Duration) -> Result<(), Error> {
         let of = self.preview().map_or_else(|| self.deployment(), |spec| Ok(spec.of.clone()))?;
         let spec = PreviewSpec::new(of, name, ttl.into())?;
         let mut preview = self.clone();
         preview.set_deployment(&spec.deployment)?;
-        preview.options.preview = Some(spec.clone());
-        // The compose file can use the URLs, which are known only once it has been read.
-        let document = preview.check(&self.options.bind_allowlist)?.document;
-        preview.options.shell.extend(list_preview_variables(&document, &spec));
+        preview.options.preview = Some(spec);
+
+        // Labels may refer to the cluster's `traefik_config`, so only a deploy can judge them.
+        if let Err(error) = preview.set_preview_variables()
+            && !preview.translates_labels()
+        {
+            return Err(error.into());
+        }
         *self = preview;
+        Ok(())
+    }
+
+    /// Lets the compose file of a preview use its URLs, which are known only once it has been read.
+    pub(super) fn set_preview_variables(&mut self) -> Result<(), ManifestError> {
+        let Some(spec) = self.preview() else { return Ok(()) };
+
+        let document = self.check(&self.options.bind_allowlist)?.document;
+        let variables = list_preview_variables(&document, spec);
+        self.options.shell.extend(variables);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Resolves manifests for a cluster and sends them.
 
-use std::{collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
+use std::{borrow::Cow, collections::BTreeSet, fmt, future::pending, panic::resume_unwind};
 
 use bytes::Bytes;
 use jaco_api::{
@@ -260,9 +260,17 @@ impl Client {
     /// is sent. If services mount paths of this machine, asks the cluster for its volumes: a path whose data the cluster
     /// has may be missing here, or too large to send.
     ///
+    /// If routes come from Traefik labels, asks the cluster for its `traefik_config`.
+    ///
     /// # Errors
     /// [`Error::Manifest`], or when the cluster does not respond.
     pub async fn resolve(&self, manifest: &Manifest) -> Result<ResolvedManifest, Error> {
+        let mut manifest = Cow::Borrowed(manifest);
+        if manifest.translates_labels() {
+            manifest.to_mut().set_traefik_config(&Box::pin(self.traefik_config()).await?);
+        }
+        let manifest = &*manifest;
+
         let node = self.own_node().await?;
         let mut resolution = resolve_in_background(manifest, node.clone(), Vec::new()).await;
         if resolution.has_local_mounts {

@@ -2,6 +2,7 @@
 
 use jaco_api::{
     error::{ApiError, ErrorCode},
+    manifest::typed::mask_traefik_config,
     model,
     pb::*,
 };
@@ -35,15 +36,32 @@ impl cluster_server::Cluster for FakeCluster {
         self.answer(&r, "cluster status".into(), |t| Ok(t.cluster.clone().into()))
     }
     async fn get_settings(&self, r: Request<GetSettingsRequest>) -> Answer<GetSettingsResponse> {
+        let with_traefik_config = r.get_ref().with_traefik_config;
         self.answer(&r, "get settings".into(), |t| {
-            Ok(GetSettingsResponse { settings: t.settings.clone() })
+            let mut response = GetSettingsResponse::default();
+            response.settings.clone_from(&t.settings);
+            if with_traefik_config {
+                response.traefik_config = t.traefik_config.as_deref().map(mask_traefik_config);
+            }
+            Ok(response)
         })
     }
     async fn set_setting(&self, r: Request<SetSettingRequest>) -> Answer<GetSettingsResponse> {
         let SetSettingRequest { key, value } = r.get_ref().clone();
         self.answer(&r, format!("set {key}={value}"), |t| {
-            t.settings.insert(key, value);
-            Ok(GetSettingsResponse { settings: t.settings.clone() })
+            let mut response = GetSettingsResponse::default();
+            if key == "traefik_config" {
+                t.traefik_config = Some(value).filter(|text| !text.is_empty());
+                let size = t.traefik_config.as_ref().map(|text| format!("({} bytes)", text.len()));
+                t.settings.insert(key, size.unwrap_or_default());
+                // The fake does not parse manifests, so every deployment counts as translated.
+                response.outdated_deployments =
+                    t.deployments.keys().map(ToString::to_string).collect();
+            } else {
+                t.settings.insert(key, value);
+            }
+            response.settings.clone_from(&t.settings);
+            Ok(response)
         })
     }
     async fn join(&self, r: Request<JoinRequest>) -> Answer<JoinResponse> {

@@ -117,6 +117,8 @@ pub struct Tables {
     pub listeners: Vec<pb::Listener>,
     /// Settings.
     pub settings: BTreeMap<String, String>,
+    /// The text of the setting `traefik_config`.
+    pub traefik_config: Option<String>,
     /// The archive of a backup.
     pub backup: Vec<u8>,
     /// Status of scheduled backups.

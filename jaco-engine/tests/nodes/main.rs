@@ -36,6 +36,7 @@ mod streams;
 mod tags;
 mod teams;
 mod timed;
+mod traefik_config;
 mod upgrading;
 mod volumes;
 

@@ -41,7 +41,7 @@ pub(super) fn back_up(node: &Node, key: &RecoveryKey, dir: &Path) -> PathBuf {
 }
 
 /// Puts a backup into a new data directory, as `jaco restore` does.
-fn stage(dir: &Path, backup: &Path, key: RecoveryKey) {
+pub(super) fn stage(dir: &Path, backup: &Path, key: RecoveryKey) {
     let archive = BackupArchive::open(File::open(backup).unwrap()).unwrap();
     let keys = archive.open_keys(&RecoverySecret::Key(key)).unwrap();
     let data = dir.join("data");

@@ -26,10 +26,18 @@ pub struct PreviewArgs {
 impl PreviewArgs {
     /// Turns a manifest into the preview, if there is one. Call it before images are built, which
     /// are named after the deployment.
-    pub(crate) fn convert(&self, mut manifest: Manifest) -> Result<Manifest, Error> {
-        if let Some(name) = &self.preview {
-            manifest.set_preview(name, self.ttl.unwrap_or(PreviewSpec::DEFAULT_TTL.to_std()))?;
+    pub(crate) async fn convert(
+        &self,
+        mut manifest: Manifest,
+        client: &Client,
+    ) -> Result<Manifest, Error> {
+        let Some(name) = &self.preview else { return Ok(manifest) };
+
+        // Builds can use the URLs of the preview, which depend on how its labels are translated.
+        if manifest.translates_labels() {
+            manifest.set_traefik_config(&client.traefik_config().await?);
         }
+        manifest.set_preview(name, self.ttl.unwrap_or(PreviewSpec::DEFAULT_TTL.to_std()))?;
         Ok(manifest)
     }
 

@@ -99,8 +99,9 @@ pub async fn run(
     client: &Client,
     out: &mut Output,
 ) -> Result<(), Error> {
-    let mut manifest = args.options.preview.convert(args.manifest.read(project, out)?)?;
     let options = &args.options;
+    let manifest = args.manifest.read(project, out)?;
+    let mut manifest = options.preview.convert(manifest, client).await?;
 
     // A new preview has no earlier build to keep.
     let builds = BuildOptions {

@@ -61,7 +61,8 @@ pub async fn run(
     out: &mut Output,
 ) -> Result<(), Error> {
     let UpArgs { options, services, .. } = args;
-    let mut manifest = options.preview.convert(project.merge(&args.project).read(Some(out))?)?;
+    let manifest = project.merge(&args.project).read(Some(out))?;
+    let mut manifest = options.preview.convert(manifest, client).await?;
     let deployment = manifest.deployment()?;
 
     let mut builds = BuildOptions {

@@ -7,7 +7,7 @@ use jaco_api::{
     manifest::{self, Explanation, ManifestFile, Resolved, explain},
     model::{BindAllowlist, ManifestDocument, MountSource, NetworkSpec, Password, RouteDefinition},
 };
-use jaco_client::Manifest;
+use jaco_client::{Manifest, TraefikConfig};
 
 use crate::{
     cli::Format,
@@ -33,6 +33,10 @@ pub struct ValidateArgs {
     /// none).
     #[arg(long, value_name = "PATHS")]
     pub bind_allowlist: Option<BindAllowlist>,
+    /// A YAML file of Traefik that defines entry points or middlewares for the labels, like the
+    /// traefik_config cluster setting (repeatable).
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    pub traefik_config: Vec<PathBuf>,
     /// Print the JSON Schema of jaco.yaml for use in editors, and exit.
     #[arg(long)]
     pub schema: bool,
@@ -59,7 +63,13 @@ pub fn run(args: &ValidateArgs, project: &ProjectArgs, out: &mut Output) -> Resu
         return out.text(&Printable::from_lines(&manifest::schema()));
     }
     let path = args.jaco.clone().or_else(|| args.manifest.manifest.clone());
-    let manifest = ManifestArgs { manifest: path, ..args.manifest.clone() }.read(project, out)?;
+    let mut manifest =
+        ManifestArgs { manifest: path, ..args.manifest.clone() }.read(project, out)?;
+    manifest.set_traefik_config(&TraefikConfig::read(&args.traefik_config)?);
+    if !args.traefik_config.is_empty() && !manifest.translates_labels() {
+        out.warn("--traefik-config has no effect, because this manifest translates no labels");
+    }
+
     let allowed = args.bind_allowlist.clone().unwrap_or_default();
     if args.print {
         // The merged document is printed even if it is invalid, because it helps to find the mistake.

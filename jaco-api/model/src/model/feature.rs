@@ -115,6 +115,8 @@ features! {
         RequestChecks,
         /// Nodes report when the writers of a standing copy stop, and how late they fence them.
         StandbyStatus,
+        /// The cluster has the setting `traefik_config`, and revisions record which one they used.
+        TraefikConfig,
         /// Anonymous volumes have rules of their own, and volumes can be disposable.
         WholeApplicationFailover,
         /// Each call between nodes about the data of volumes has a method of its own.

@@ -20,6 +20,7 @@ use super::{
     ImagePorts, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
     open_definition, permit_change, proxy_options, reach, sealing, shared,
+    traefik::open_traefik_config,
     volumes::{StorageChoice, without_kept_paths},
 };
 use crate::{
@@ -45,6 +46,8 @@ pub struct AdmittedManifest {
     /// The services of inactive profiles, which are stored for one-off tasks.
     pub(crate) inactive: Option<InactiveServices>,
     preview: Option<PreviewSpec>,
+    /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
+    translated_with: Option<Digest>,
 }
 
 impl AdmittedManifest {
@@ -59,6 +62,7 @@ impl AdmittedManifest {
                 basis,
                 inactive: self.inactive,
                 preview: self.preview,
+                translated_with: self.translated_with,
             })),
             None => Command::from(self.command),
         }
@@ -95,7 +99,7 @@ pub fn admit_manifest(
     jaco: &Source,
     compose: &Source,
 ) -> Result<AdmittedManifest, ApiError> {
-    let requested = RequestedManifest::read(state, who, jaco, compose)?;
+    let requested = RequestedManifest::read(state, who, keyring, jaco, compose)?;
     let mut admitted = requested.admit(state, who, keyring, &StorageFacts::default())?;
     admitted.set_route_ports(state, &ImagePorts::default(), false)?;
     Ok(admitted)
@@ -107,6 +111,10 @@ pub(crate) struct RequestedManifest<'a> {
     /// The manifest with the storage that the client proposes.
     proposed: CheckedManifest,
     storage: StorageRequest,
+    /// The setting `traefik_config`, if it is set and the manifest translates labels.
+    traefik_config: Option<String>,
+    /// Digest of that setting when the manifest was read.
+    traefik_digest: Digest,
 }
 
 impl<'a> RequestedManifest<'a> {
@@ -114,17 +122,25 @@ impl<'a> RequestedManifest<'a> {
     pub(crate) fn read(
         state: &State,
         who: &Principal,
+        keyring: &Keyring,
         jaco: &'a Source,
         compose: &'a Source,
     ) -> Result<Self, ApiError> {
+        let traefik_config = if typed::translates_labels(jaco) {
+            open_traefik_config(state, keyring)?
+        } else {
+            None
+        };
+
         let members = state.nodes().map(|n| n.name.clone()).collect();
         let unknown = manifest::unknown_hosts(jaco, &members);
-        let (proposed, storage) = match typed::read_storage(jaco, compose, None) {
-            Ok(read) => read,
-            Err(problems) => {
-                return Err(combine_errors(problems.into_iter().chain(unknown).collect()));
-            }
-        };
+        let (proposed, storage) =
+            match typed::read_storage(jaco, compose, traefik_config.as_deref()) {
+                Ok(read) => read,
+                Err(problems) => {
+                    return Err(combine_errors(problems.into_iter().chain(unknown).collect()));
+                }
+            };
         let problems = if unknown.is_empty() {
             file::missing(state, &proposed.document, compose)
         } else {
@@ -138,7 +154,8 @@ impl<'a> RequestedManifest<'a> {
             &proposed.document.deployment,
             storage.preview.as_ref().map(|preview| &preview.spec),
         )?;
-        Ok(Self { sources: (jaco, compose), proposed, storage })
+        let traefik_digest = state.traefik_config_digest();
+        Ok(Self { sources: (jaco, compose), proposed, storage, traefik_config, traefik_digest })
     }
 
     pub(crate) fn deployment(&self) -> &DeploymentName {
@@ -224,9 +241,17 @@ impl<'a> RequestedManifest<'a> {
         )?;
         let has_mounts =
             proposed.services.values().any(|(_, container)| !container.mounts.is_empty());
-        let CheckedManifest { mut document, mut warnings, written_routes, .. } = if has_mounts {
-            typed::check_with_storage(self.sources.0, self.sources.1, &choice.bindings, None)
-                .map_err(combine_errors)?
+        let CheckedManifest {
+            mut document, mut warnings, written_routes, has_label_routes, ..
+        } = if has_mounts {
+            let (jaco, compose) = self.sources;
+            typed::check_with_storage(
+                jaco,
+                compose,
+                &choice.bindings,
+                self.traefik_config.as_deref(),
+            )
+            .map_err(combine_errors)?
         } else {
             self.proposed.clone()
         };
@@ -271,6 +296,7 @@ impl<'a> RequestedManifest<'a> {
         let found = state
             .supports(Feature::VolumeIdentity)
             .then(|| (choice.records, command.storage_basis(state)));
+        let records_translation = has_label_routes && state.supports(Feature::TraefikConfig);
         Ok(AdmittedManifest {
             document,
             warnings,
@@ -280,6 +306,7 @@ impl<'a> RequestedManifest<'a> {
             aliases: choice.aliases,
             inactive: None,
             preview: self.storage.preview.clone().map(|preview| preview.spec),
+            translated_with: records_translation.then_some(self.traefik_digest),
         })
     }
 }

@@ -131,6 +131,7 @@ impl DrillCopy {
             volumes: Vec::new(),
             aliases: BTreeMap::new(),
             inactive: None,
+            translated_with: None,
             preview: Some(self.spec),
         }))
     }

@@ -32,6 +32,7 @@ mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
 mod token;
+mod traefik;
 mod visible;
 mod volumes;
 
@@ -63,6 +64,7 @@ pub use setting::set;
 pub(crate) use shared::require_feature;
 pub(crate) use tasks::{TaskRequest, TaskSource};
 pub use token::{TokenRequest, issue, revoke};
+pub(crate) use traefik::{set_traefik_config, show_traefik_config, warn_about_outdated_routes};
 pub use visible::{VisibleDeployments, permit_read};
 pub(crate) use volumes::backup_choice::{BackupHistory, list_last_backed_up};
 pub use volumes::commands::remove_volume;

@@ -11,7 +11,8 @@ use jaco_model::{
 };
 
 use super::{
-    cron, delete::can_remove_left_volumes, rejection::Rejection, volumes::records::name_volumes,
+    cron, delete::can_remove_left_volumes, rejection::Rejection, traefik,
+    volumes::records::name_volumes,
 };
 use crate::state::{
     RevisionContent, State, StoredRevision, StoredService, Transaction, was_rolled_back,
@@ -172,7 +173,8 @@ pub(super) fn put_revision(
     deployment.unplaced.retain(|service, _| content.services.contains_key(service));
     let former = tx.view().stored_revision(&deployment.name, deployment.revision).cloned();
     cron::update_schedules(&mut deployment, former.as_deref(), &content.services, tx.at());
-    let revision = StoredRevision::new(number, origin, tx.actor().clone(), tx.at(), content);
+    let mut revision = StoredRevision::new(number, origin, tx.actor().clone(), tx.at(), content);
+    revision.translated_with = traefik::inherit_translation(tx.view(), &deployment, origin);
     if tx.view().supports(Feature::AccessRules) {
         tx.put_owners(tx.view().contested_owners(&deployment.name, &revision));
     }

@@ -34,6 +34,7 @@ mod stop;
 mod subnet;
 mod tasks;
 mod token;
+mod traefik;
 mod volumes;
 
 use jaco_model::{
@@ -73,6 +74,7 @@ pub use subnet::ReleaseSubnets;
 pub(crate) use tasks::stop_tasks;
 pub use tasks::{CreateTask, StopTask};
 pub use token::{IssueToken, RevokeToken};
+pub use traefik::SetTraefikConfig;
 pub use volumes::NoteVolumes;
 pub use volumes::backup_changes::RecordBackupChange;
 pub use volumes::bind_to_volumes;
@@ -240,6 +242,8 @@ commands! {
     RecordBackupChange(RecordBackupChange),
     /// Changes the standby status of a standing copy.
     ReportStandby(ReportStandby),
+    /// Replaces the setting `traefik_config`.
+    SetTraefikConfig(SetTraefikConfig),
 }
 
 /// The result of applying a command.

@@ -36,6 +36,8 @@ pub const CA: &str = "ca";
 pub const LOG_TAIL: &str = "log-tail";
 /// Context of the addresses and keys of notification targets.
 pub const NOTIFICATION: &str = "notification";
+/// Context of the setting `traefik_config`.
+pub const TRAEFIK_CONFIG: &str = "traefik-config";
 
 /// An error of sealing or opening a value, or of storing a key.
 #[derive(Debug, thiserror::Error)]

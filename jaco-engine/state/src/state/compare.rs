@@ -21,6 +21,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         settings,
         backup_settings,
         access_settings,
+        traefik_config,
         nodes,
         tokens,
         retired_tokens,
@@ -72,6 +73,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && *settings == other.settings
         && *backup_settings == other.backup_settings
         && *access_settings == other.access_settings
+        && *traefik_config == other.traefik_config
         && is_same(owners, &other.owners)
         && is_same(nodes, &other.nodes)
         && is_same(tokens, &other.tokens)

@@ -111,6 +111,7 @@ pub fn has_same_content(one: &StoredRevision, other: &StoredRevision) -> bool {
         routes,
         acme_email,
         undone: _,
+        translated_with: _,
         released: _,
     } = one;
     let has_service = |(name, service): (&ServiceName, &StoredService)| {

@@ -31,6 +31,7 @@ pub mod snapshot;
 mod subnets;
 mod table;
 mod tasks;
+mod traefik;
 mod transaction;
 mod version;
 mod view;
@@ -69,6 +70,7 @@ pub use rollout::{RolloutFloor, rollout_floor};
 pub use rollout::{needed_revisions, was_rolled_back};
 pub use table::{RowChange, Table};
 pub use tasks::{InactiveServices, TaskDefinition};
+pub use traefik::StoredTraefikConfig;
 pub use transaction::{Transaction, payload};
 pub use view::TokenMatch;
 pub use volumes::copies::Tombstone;
@@ -137,6 +139,7 @@ pub struct State {
     pub(crate) settings: Arc<Settings>,
     pub(crate) backup_settings: Arc<BackupSettings>,
     pub(crate) access_settings: Arc<AccessSettings>,
+    pub(crate) traefik_config: Option<Arc<StoredTraefikConfig>>,
     /// The nodes of the cluster.
     pub nodes: Table<NodeId, Node>,
     pub(crate) tokens: Table<Identity, OperatorToken>,

@@ -59,6 +59,9 @@ pub struct StoredRevision {
     pub acme_email: Option<String>,
     /// The update that this automatic rollback has undone, until the next apply.
     pub(crate) undone: Option<UndoneUpdate>,
+    /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
+    /// It is not content: an apply that yields the same routes updates it in place.
+    pub(crate) translated_with: Option<Digest>,
     pub(super) released: ReleasedRevision,
 }
 
@@ -90,6 +93,7 @@ impl StoredRevision {
             routes,
             acme_email,
             undone: None,
+            translated_with: None,
             released,
         }
     }

@@ -18,7 +18,8 @@ use prost::Message as _;
 
 use super::{
     Cluster, DataLoss, Document, Issuance, Remembered, ReplicaVolume, RetiredToken, State,
-    StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord, row::Row,
+    StoredRevision, Table, Tombstone, VolumeProtection, VolumeRecord,
+    row::{Row, optional},
 };
 use crate::command;
 
@@ -79,6 +80,7 @@ fn message(state: &State) -> pb::Snapshot {
         settings,
         backup_settings,
         access_settings,
+        traefik_config,
         nodes,
         tokens,
         retired_tokens,
@@ -137,6 +139,7 @@ fn message(state: &State) -> pb::Snapshot {
             .chain(access_settings.changed_entries())
             .map(|(k, v)| (k.to_owned(), v))
             .collect(),
+        traefik_config: traefik_config.as_deref().map(Row::write),
         nodes: nodes.iter().map(|(_, n)| (**n).clone().into()).collect(),
         tokens: rows(tokens),
         retired_tokens: retired_tokens.iter().map(|(k, v)| (*k, (**v).clone()).write()).collect(),
@@ -225,6 +228,7 @@ pub fn read(bytes: &[u8]) -> Result<State, SnapshotError> {
         settings: Arc::new(settings),
         backup_settings: Arc::new(backup_settings),
         access_settings: Arc::new(access_settings),
+        traefik_config: value("traefik_config", optional(m.traefik_config))?.map(Arc::new),
         nodes: table("node", m.nodes, |n| {
             let node = Node::try_from(n)?;
             Ok((node.id, node))

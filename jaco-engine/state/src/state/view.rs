@@ -8,7 +8,7 @@ use jaco_model::model::{
     Replica, ReplicaEvent, ReplicaId, RouteDefinition, Sealed, ServiceName, Settings, Slot, Volume,
 };
 
-use super::{Cluster, State, StoredRevision, StoredService};
+use super::{Cluster, State, StoredRevision, StoredService, StoredTraefikConfig};
 use crate::command::Outcome;
 
 impl State {
@@ -52,7 +52,9 @@ impl State {
     pub fn setting_entries(&self) -> std::collections::BTreeMap<&'static str, String> {
         let newer =
             self.backup_settings.entries().into_iter().chain(self.access_settings.entries());
-        newer.chain(self.monitoring.settings.entries()).chain(self.settings.entries()).collect()
+        let traefik = (StoredTraefikConfig::KEY, self.describe_traefik_config());
+        let newer = newer.chain(self.monitoring.settings.entries()).chain([traefik]);
+        newer.chain(self.settings.entries()).collect()
     }
     /// Members in order of their numbers.
     pub fn nodes(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {

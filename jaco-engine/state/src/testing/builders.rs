@@ -17,7 +17,10 @@ use crate::{
     command::{
         Action, ApplyDefinition, Command, Envelope, InitCluster, Outcome, Reconcile, UpdateNode,
     },
-    state::{Cluster, InactiveServices, State, StoredService, TaskDefinition, Transaction},
+    state::{
+        Cluster, InactiveServices, State, StoredService, StoredTraefikConfig, TaskDefinition,
+        Transaction,
+    },
 };
 
 /// A secret that [`Stack`] puts into every container's environment. No log entry or snapshot may contain it.
@@ -389,6 +392,17 @@ pub fn task(planned: StoredService) -> TaskDefinition {
         is_attached: true,
         is_manual_run: true,
         exclusive_data: vec!["/srv/data".to_owned()],
+    }
+}
+
+/// Returns the setting `traefik_config` with this text.
+#[must_use]
+pub fn traefik_config(text: &str) -> StoredTraefikConfig {
+    let plain = text.as_bytes();
+    StoredTraefikConfig {
+        text: sealed(plain),
+        digest: Digest::of(plain),
+        size_bytes: plain.len() as u64,
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod init_host;
 mod recovery_key;
 pub mod settings;
 pub mod status;
+mod traefik;
 pub mod transfer_leader;
 pub mod upgrade;
 

@@ -7,7 +7,7 @@ use jaco_backup::RecoveryKey;
 use jaco_client::Client;
 use serde::Serialize;
 
-use super::recovery_key;
+use super::{recovery_key, traefik};
 use crate::{
     error::Error,
     output::{Output, table::Table},
@@ -19,8 +19,10 @@ pub struct SetArgs {
     /// Setting to change. Use `recovery-key` to generate a recovery key for future backups, or
     /// `rotate-key` to rotate the data key.
     pub key: String,
-    /// New value for the setting.
-    pub value: Option<String>,
+    /// New value for the setting. For `traefik_config`, one or more YAML files of Traefik, or "" to
+    /// clear it.
+    #[arg(value_name = "VALUE")]
+    pub values: Vec<String>,
 }
 
 /// The key that rotates the data key, which encrypts secrets at rest. It is an action, not a setting.
@@ -44,12 +46,17 @@ fn setting_name(typed: &str) -> &str {
 /// When the setting does not exist or the value is invalid.
 pub async fn set(args: &SetArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let key = setting_name(&args.key);
-    let value = match (key, &args.value) {
-        (ROTATE_KEY, None) => return rotate_key(client, out).await,
-        (ROTATE_KEY, Some(_)) => return Err(Error::ValueNotTaken),
-        (recovery_key::SETTING, None) => return recovery_key::replace(client, out).await,
-        (key, None) => return Err(Error::ValueMissing { key: key.to_owned() }),
-        (_, Some(value)) => match value.parse::<RecoveryKey>() {
+    let value = match (key, args.values.as_slice()) {
+        (ROTATE_KEY, []) => return rotate_key(client, out).await,
+        (ROTATE_KEY, _) => return Err(Error::ValueNotTaken),
+        (recovery_key::SETTING, []) => return recovery_key::replace(client, out).await,
+        (key, []) => return Err(Error::ValueMissing { key: key.to_owned() }),
+        (traefik::SETTING, files) => return traefik::set(files, client, out).await,
+        (key, [_, _, ..]) => {
+            let hint = "put the value in quotes if it contains spaces";
+            return Err(Error::usage(format!("{key} takes one value"), hint));
+        }
+        (_, [value]) => match value.parse::<RecoveryKey>() {
             // A secret half must not leave this machine.
             Ok(secret) => secret.recipient().to_string(),
             Err(_) => value.clone(),
@@ -88,6 +95,7 @@ pub async fn get(args: &GetArgs, client: &Client, out: &mut Output) -> Result<()
             out.text(&table)
         }),
         Some(key) => match all.get(setting_name(key)) {
+            Some(_) if key == traefik::SETTING => traefik::show(client, out).await,
             Some(value) => out.result(value, |out| out.line(value)),
             None => Err(Error::UnknownSetting {
                 key: key.clone(),

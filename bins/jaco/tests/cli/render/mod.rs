@@ -24,6 +24,7 @@ mod registries;
 mod restore;
 mod runs;
 mod servers;
+mod traefik;
 mod upgrades;
 mod validate;
 mod volumes;

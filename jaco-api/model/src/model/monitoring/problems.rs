@@ -47,6 +47,8 @@ named_enum! {
         Maintenance = "maintenance",
         /// A drain does not finish, or services wait for a drained node.
         Drain = "drain",
+        /// Routes from Traefik labels were translated with a `traefik_config` that has changed.
+        RoutesOutdated = "routes_outdated",
     }
 }
 

@@ -53,6 +53,7 @@ impl ProblemSubject {
             ("clock", _) => ProblemSubject::Clock(name.parse().ok()?),
             ("drain", _) => ProblemSubject::Drain(name.parse().ok()?),
             ("maintenance", _) => ProblemSubject::Maintenance(name.parse().ok()?),
+            ("traefik", _) => ProblemSubject::LabelRoutes(name.parse().ok()?),
             _ => return None,
         })
     }

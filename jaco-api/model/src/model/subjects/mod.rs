@@ -77,6 +77,8 @@ pub enum ProblemSubject {
     Drain(NodeName),
     /// The maintenance mode of a deployment.
     Maintenance(DeploymentName),
+    /// The routes that were translated from the Traefik labels of a deployment.
+    LabelRoutes(DeploymentName),
 }
 
 impl ProblemSubject {
@@ -111,6 +113,7 @@ impl fmt::Display for ProblemSubject {
             Self::Clock(node) => write!(f, "clock/{node}"),
             Self::Drain(node) => write!(f, "drain/{node}"),
             Self::Maintenance(deployment) => write!(f, "maintenance/{deployment}"),
+            Self::LabelRoutes(deployment) => write!(f, "traefik/{deployment}"),
         }
     }
 }

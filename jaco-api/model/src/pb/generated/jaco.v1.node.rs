@@ -5703,6 +5703,19 @@ pub struct Snapshot {
     pub tombstones: ::prost::alloc::vec::Vec<TombstoneRow>,
     #[prost(message, repeated, tag = "84")]
     pub protections: ::prost::alloc::vec::Vec<ProtectionRow>,
+    #[prost(message, optional, tag = "85")]
+    pub traefik_config: ::core::option::Option<TraefikConfigRow>,
+}
+/// The setting `traefik_config`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TraefikConfigRow {
+    #[prost(message, optional, tag = "1")]
+    pub text: ::core::option::Option<SealedValue>,
+    /// Digest and size of the plain text.
+    #[prost(bytes = "vec", tag = "2")]
+    pub digest: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub size_bytes: u64,
 }
 /// The rules for the copies and backups of a volume, as the last apply has set them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6168,6 +6181,9 @@ pub struct RevisionRow {
     pub undone_reason: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(uint64, tag = "9")]
     pub undone_revision: u64,
+    /// Since 0.1.3: digest of the `traefik_config` with which its labels were translated.
+    #[prost(bytes = "vec", optional, tag = "10")]
+    pub translated_with: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaRow {
@@ -6516,7 +6532,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6628,6 +6644,8 @@ pub mod log_entry {
         RecordBackupChange(super::RecordBackupChange),
         #[prost(message, tag = "66")]
         ReportStandby(super::ReportStandby),
+        #[prost(message, tag = "67")]
+        SetTraefikConfig(super::SetTraefikConfig),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -6861,6 +6879,9 @@ pub struct ApplyWithVolumes {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// Digest of the `traefik_config` with which its labels were translated; absent without such routes.
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub translated_with: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 /// Creates a one-off task.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7007,6 +7028,12 @@ pub struct SetSetting {
     pub key: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTraefikConfig {
+    /// Absent clears the setting.
+    #[prost(message, optional, tag = "1")]
+    pub config: ::core::option::Option<TraefikConfigRow>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ApplyDeployment {

@@ -2775,14 +2775,25 @@ pub struct PoolStatus {
     pub free: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetSettingsRequest {}
+pub struct GetSettingsRequest {
+    /// Also returns the text of `traefik_config`. Since 0.1.3.
+    #[prost(bool, tag = "1")]
+    pub with_traefik_config: bool,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetSettingsResponse {
+    /// The value of `traefik_config` is only its size.
     #[prost(btree_map = "string, string", tag = "1")]
     pub settings: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// The text of `traefik_config` with placeholders for its secrets, if it is set and was requested.
+    #[prost(string, optional, tag = "2")]
+    pub traefik_config: ::core::option::Option<::prost::alloc::string::String>,
+    /// After a change of `traefik_config`: the deployments whose routes were translated with another one.
+    #[prost(string, repeated, tag = "3")]
+    pub outdated_deployments: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetSettingRequest {

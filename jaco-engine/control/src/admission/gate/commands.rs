@@ -77,6 +77,7 @@ pub(crate) fn permit_command(
         | Command::RotateKey(_)
         | Command::ReserveKey(_)
         | Command::SetSetting(_)
+        | Command::SetTraefikConfig(_)
         | Command::DeleteFile(_)
         | Command::DeleteDeployment(_)
         | Command::Reconcile(_)

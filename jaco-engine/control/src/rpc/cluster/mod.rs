@@ -8,7 +8,9 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{BackupTarget, ClusterStatus, MemberStatus, Node, PoolStatus, RaftRole, Timestamp},
+    model::{
+        BackupTarget, ClusterStatus, MemberStatus, Node, PoolStatus, Principal, RaftRole, Timestamp,
+    },
     pb::{self, cluster_server},
 };
 use tonic::{Request, Response, Status};
@@ -18,7 +20,7 @@ use crate::{
     admission,
     mount_table::{MountTable, PathRestriction},
     pki::{self, JoinSecret},
-    state::State,
+    state::{State, StoredTraefikConfig},
     summary,
 };
 
@@ -105,10 +107,14 @@ impl cluster_server::Cluster for ClusterService {
 
     async fn get_settings(
         &self,
-        _: Request<pb::GetSettingsRequest>,
+        request: Request<pb::GetSettingsRequest>,
     ) -> Result<Response<pb::GetSettingsResponse>, Status> {
-        let (_, state) = self.0.state()?;
-        Ok(Response::new(settings(&state)))
+        let (membership, state) = self.0.state()?;
+        let mut response = settings(&state);
+        if request.get_ref().with_traefik_config {
+            response.traefik_config = admission::show_traefik_config(&state, &membership.keyring)?;
+        }
+        Ok(Response::new(response))
     }
 
     async fn set_setting(
@@ -118,6 +124,10 @@ impl cluster_server::Cluster for ClusterService {
         let who = caller(&request)?;
         let (membership, state) = self.0.state()?;
         let message = request.into_inner();
+        if message.key == StoredTraefikConfig::KEY {
+            return Ok(Response::new(set_traefik_config(&membership, &who, &message.value).await?));
+        }
+
         let command = admission::set(&state, &who, message.key.clone(), message.value.clone())?;
         if message.key.ends_with("backup_target") {
             check_backup_target(&message.key, &message.value).await?;
@@ -125,6 +135,21 @@ impl cluster_server::Cluster for ClusterService {
         membership.submit(&who, "", command).await?;
         Ok(Response::new(settings(&membership.state.newest())))
     }
+}
+
+/// Replaces the setting `traefik_config`, and lists the deployments that must be applied again.
+async fn set_traefik_config(
+    membership: &Membership,
+    who: &Principal,
+    text: &str,
+) -> Result<pb::GetSettingsResponse, ApiError> {
+    let state = membership.state.newest();
+    let command = admission::set_traefik_config(&state, who, &membership.keyring, text)?;
+    membership.submit(who, "", command).await?;
+
+    let state = membership.state.newest();
+    let outdated_deployments = state.list_with_outdated_routes().map(ToString::to_string).collect();
+    Ok(pb::GetSettingsResponse { outdated_deployments, ..settings(&state) })
 }
 
 /// Checks that a new value of `backup_target` can keep backups if this node becomes the leader. This is not part of
@@ -148,6 +173,7 @@ fn settings(state: &State) -> pb::GetSettingsResponse {
     let entries = state.setting_entries().into_iter();
     pb::GetSettingsResponse {
         settings: entries.map(|(key, value)| (key.to_owned(), value)).collect(),
+        ..pb::GetSettingsResponse::default()
     }
 }
 

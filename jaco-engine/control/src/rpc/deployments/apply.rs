@@ -129,7 +129,8 @@ async fn try_apply(
 ) -> Result<ApplyAttempt, ApiError> {
     let jaco = Source { name: message.jaco_name.clone(), text: message.jaco.clone() };
     let compose = Source { name: message.compose_name.clone(), text: message.compose.clone() };
-    let requested = RequestedManifest::read(&membership.state.newest(), who, &jaco, &compose)?;
+    let state = membership.state.newest();
+    let requested = RequestedManifest::read(&state, who, &membership.keyring, &jaco, &compose)?;
     let mut facts = StorageFacts {
         compose_project: message.compose_project.clone(),
         named_after_directory: message.named_after_directory,

@@ -56,6 +56,7 @@ impl deploy_server::Deploy for DeployService {
         AllowedHazards::parse(&message.allow)?.check(&hazards)?;
         let mut warnings = data_warnings(&state, &command);
         warnings.extend(hazards.into_iter().map(Into::into));
+        warnings.extend(admission::warn_about_outdated_routes(&state, &command).map(Into::into));
         match membership.submit(&who, &message.request_id, command).await? {
             Outcome::RolledBack { restored, number } => {
                 Ok(Response::new(pb::RollbackResponse { restored, revision: number, warnings }))

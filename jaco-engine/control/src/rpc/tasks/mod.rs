@@ -161,7 +161,7 @@ async fn admit_manifest(
     let jaco = Source { name: message.jaco_name, text: message.jaco };
     let compose = Source { name: message.compose_name, text: message.compose };
     let compose = manifest::enable_for_task(&compose, request.service.as_str());
-    let requested = RequestedManifest::read(&state, who, &jaco, &compose)?;
+    let requested = RequestedManifest::read(&state, who, keyring, &jaco, &compose)?;
     let facts = StorageFacts {
         compose_project: message.compose_project,
         named_after_directory: message.named_after_directory,

@@ -182,6 +182,7 @@ fn commands() -> Vec<Command> {
             aliases: [("shop_data".to_owned(), "pgdata".to_owned())].into(),
             basis: Digest::of(b"basis"),
             inactive: Some(crate::testing::builders::inactive_services()),
+            translated_with: Some(Digest::of(b"traefik")),
         })),
         Command::CreateTask(Box::new(crate::command::CreateTask {
             deployment: deployment(),
@@ -250,6 +251,9 @@ fn commands() -> Vec<Command> {
             copy: "5f2c01d9a7e3".to_owned(),
             node: name("b"),
             report: crate::command::StandbyReport::Stopping(jaco_model::model::StopCause::Shutdown),
+        }),
+        Command::SetTraefikConfig(crate::command::SetTraefikConfig {
+            config: Some(crate::testing::builders::traefik_config("http: {}")),
         }),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
@@ -428,10 +432,11 @@ fn commands() -> Vec<Command> {
             Command::PurgeVolumes(_) => 64,
             Command::RecordBackupChange(_) => 65,
             Command::ReportStandby(_) => 66,
+            Command::SetTraefikConfig(_) => 67,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 50, "one of each command");
+    assert_eq!(kinds.len(), 51, "one of each command");
     all
 }
 

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     command::{
         ApplyDefinition, Outcome, delete, modes::renew_lease, placing, rejection::Rejection,
-        volumes,
+        traefik::record_translation, volumes,
     },
     state::{
         InactiveServices, State, StorageCondition, Transaction, VolumeRecord, key_in_revision,
@@ -50,6 +50,8 @@ pub struct ApplyWithVolumes {
     pub inactive: Option<InactiveServices>,
     /// The preview that the deployment is, if any.
     pub preview: Option<PreviewSpec>,
+    /// Digest of the `traefik_config` with which its labels were translated, if it has such routes.
+    pub translated_with: Option<Digest>,
 }
 
 /// Records what a node has found out about its volumes.
@@ -108,6 +110,7 @@ impl ApplyWithVolumes {
         }
         let outcome = self.apply.apply(tx)?;
         tx.put_inactive_services(&self.apply.deployment, self.inactive.clone());
+        record_translation(tx, &self.apply.deployment, self.translated_with);
         for record in &self.volumes {
             select(tx, record);
         }
@@ -440,6 +443,7 @@ impl Row for ApplyWithVolumes {
             basis: self.basis.0.to_vec(),
             inactive: self.inactive.as_ref().map(Row::write),
             preview: self.preview.as_ref().map(json),
+            translated_with: self.translated_with.map(|digest| digest.0.to_vec()),
         }
     }
     fn read(m: pb::ApplyWithVolumes) -> Result<Self, InvalidMessage> {
@@ -450,6 +454,10 @@ impl Row for ApplyWithVolumes {
             basis: digest("basis", &m.basis)?,
             inactive: optional(m.inactive)?,
             preview: m.preview.map(|spec| from_json("preview", &spec)).transpose()?,
+            translated_with: m
+                .translated_with
+                .map(|bytes| digest("translated_with", &bytes))
+                .transpose()?,
         })
     }
 }

@@ -137,6 +137,11 @@ impl<'a> Transaction<'a> {
         self.state.access_settings = Arc::new(settings);
     }
 
+    /// Replaces the setting `traefik_config`.
+    pub(crate) fn put_traefik_config(&mut self, config: Option<super::StoredTraefikConfig>) {
+        self.state.traefik_config = config.map(Arc::new);
+    }
+
     /// Replaces the recorded owners of resources.
     pub(crate) fn put_owners(&mut self, owners: BTreeMap<ResourceName, DeploymentName>) {
         self.state.owners = Table::default();

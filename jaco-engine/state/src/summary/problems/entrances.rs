@@ -124,6 +124,22 @@ impl DeploymentCheck<'_> {
         Some(symptom)
     }
 
+    pub(super) fn check_label_routes(&self) -> Option<Symptom> {
+        let name = &self.row.name;
+        if !self.state.has_outdated_routes(self.state.active_revision(name)?) {
+            return None;
+        }
+
+        let subject = ProblemSubject::LabelRoutes(name.clone());
+        let title = format!("The routes of {name} do not follow the current traefik_config");
+        let mut symptom =
+            Symptom::new(ProblemKind::RoutesOutdated, subject, title, self.first_sight());
+        "its Traefik labels were translated with another value of that setting, whose users, \
+         address lists and other guards still apply"
+            .clone_into(&mut symptom.problem.cause);
+        Some(symptom.with_remedies(self.suggest_apply("translates them again")).affecting([name]))
+    }
+
     pub(super) fn check_maintenance(&self) -> Option<Symptom> {
         let name = &self.row.name;
         self.state.maintenance(name)?;

@@ -48,6 +48,7 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
         | Subject::Rollout(deployment)
         | Subject::Ports(deployment)
         | Subject::Maintenance(deployment)
+        | Subject::LabelRoutes(deployment)
         | Subject::StoredSettings(deployment)
             if !is_running(deployment) =>
         {

@@ -52,6 +52,7 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
         }
         found.extend(check.check_ports());
         found.extend(check.check_maintenance());
+        found.extend(check.check_label_routes());
         found.extend(check.check_stored_settings());
         found.extend(status.services.iter().filter_map(|service| check.check_schedule(service)));
         found.extend(services.into_values());
