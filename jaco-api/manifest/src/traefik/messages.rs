@@ -6,7 +6,6 @@ use jaco_model::model::ServiceName;
 
 use super::{
     objects::{ObjectKind, TraefikObject, TraefikProtocol},
-    priority::Candidate,
     proxy::is_traefik,
 };
 use crate::{
@@ -172,12 +171,4 @@ impl<'r, 's> LabelReport<'r, 's> {
         let message = format!("`{proxy}` is left out with its dashboard: the ingress replaces it");
         self.at_service(proxy, |mark, report| report.warn(mark, message, None));
     }
-}
-
-/// Shows a candidate as a route of jaco.yaml, if it is a whole one.
-pub(super) fn describe_example(candidate: &Candidate<'_>) -> Option<String> {
-    let keys = &candidate.entry()?.keys;
-    let domain = cut(candidate.matcher.host.as_deref()?);
-    let service = cut(keys["service"].as_str()?);
-    Some(format!("{{domain: {domain}, service: {service}, port: {}}}", keys["port"].as_u64()?))
 }

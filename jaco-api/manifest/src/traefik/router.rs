@@ -161,6 +161,10 @@ impl<'a> Translator<'a> {
                 let before = self.copied_bytes.get();
                 let outcome =
                     self.find_outcome(router, entry_point, matcher, target.as_ref(), scheme)?;
+                if scheme == Scheme::HttpOnPort443 && matches!(outcome, Outcome::Upgrade) {
+                    // It has never served a request there, and takes none from a router with TLS.
+                    continue;
+                }
                 candidates.push(Candidate {
                     router: Some(router),
                     matcher: matcher.clone(),
@@ -190,7 +194,7 @@ impl<'a> Translator<'a> {
             .and_then(|()| chain.check_complete());
 
         // What follows a redirect is never reached.
-        if chain.requires_https && scheme == Scheme::Http && !self.is_exhausted() {
+        if chain.requires_https && scheme <= Scheme::HttpOnPort443 && !self.is_exhausted() {
             return Ok(Outcome::Upgrade);
         }
         match finished {

@@ -1,7 +1,7 @@
 //! The labels that Traefik knows.
 //!
 //! Traefik skips a container with an unknown label or a value of the wrong type, even in a
-//! middleware that nothing uses. Its routers have never been public, so they must not become routes.
+//! middleware that nothing uses. Its routers were never public, so they must not become routes.
 
 use super::{
     objects::ObjectKind,

@@ -58,7 +58,8 @@ fn an_option_that_is_not_understood_refuses_the_routes() {
 
     for (keys, phrase) in [
         (
-            "command: [--providers.docker], environment: [TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES=a]",
+            "command: [--providers.docker], \
+             environment: [TRAEFIK_ENTRYPOINTS_WEB_HTTP_MIDDLEWARES=a]",
             "because it has flags",
         ),
         ("command: [sh, -c, 'exec traefik --providers.docker']", "starts through `sh`"),
@@ -85,6 +86,18 @@ fn a_router_that_its_entry_point_redirects_has_no_route() {
     let text = file(&[proxy, service("web", &format!("{HOST}; routers.r.entrypoints=web"))]);
     assert!(list_routes(&text).is_empty());
     assert_warning(ON, &text, "the redirection of the entry point takes its requests");
+}
+
+#[test]
+fn a_router_that_only_redirects_to_an_https_that_nothing_serves_has_no_route() {
+    let flags = FLAGS.trim_end_matches(" --entrypoints.websecure.http.tls");
+    let proxy = proxy(&format!("command: '{flags}'"));
+    let upgrade =
+        format!("{HOST}; routers.r.middlewares=up; middlewares.up.redirectscheme.scheme=https");
+    assert!(list_routes(&file(&[proxy.clone(), service("web", &upgrade)])).is_empty());
+
+    let with_tls = format!("{upgrade}; routers.s.rule=Host(`a.test`); routers.s.tls=true");
+    assert_eq!(list_routes(&file(&[proxy, service("web", &with_tls)])), ["https://a.test web"]);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use crate::support::{assert_error, resolved};
 
 const OAUTH: &str = "services.oauth.loadbalancer.server.port=4180; \
                      middlewares.ask.forwardauth.address=https://login.test/oauth2/auth; \
-                     middlewares.page.errors.status=401-403; middlewares.page.errors.service=oauth; \
+                     middlewares.page.errors.status=401-403; \
+                     middlewares.page.errors.service=oauth; \
                      middlewares.page.errors.query=/oauth2/sign_in?rd={url}; \
                      middlewares.page.errors.statusRewrites.401=302";
 
