@@ -45,6 +45,7 @@ pub const TARGETS: &[Target] = &[
     ("sent_directory", jaco_runtime::testing::fuzz_sent_directory),
     ("snapshot", disk::snapshot),
     ("tokens", configuration::tokens),
+    ("traefik", manifest::traefik),
     ("values", texts::values),
     ("volume_copy", volumes::copy),
     ("websocket", jaco_ingress::testing::fuzzing::websocket),

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use jaco_api::{
     manifest::{
         self, Checked, Diagnostic, FileProblem, Files, ManifestFile, Severity, Source, render,
+        typed,
     },
-    model::{ContainerSpec, ManifestDocument, NodeName},
+    model::{ContainerSpec, ManifestDocument, NodeName, RouteDefinition},
 };
 
 /// Separates the parts of an input.
@@ -90,6 +91,30 @@ pub(crate) fn jaco_yaml(data: &[u8]) {
                 assert!(checked.document.services.contains_key(&route.service));
             }
         }
+        Err(found) => problems(&found, &[&jaco, &compose], false),
+    }
+}
+
+/// Translates Traefik's labels with a value of the setting `traefik_config`. Its masked form must
+/// stay valid, and lead to the same URLs.
+pub(crate) fn traefik(data: &[u8]) {
+    let Some(text) = super::text(data) else { return };
+    let (setting, compose) = text.split_once(PART_SEPARATOR).unwrap_or(("", text));
+    if typed::check_traefik_config(setting).is_err() {
+        return;
+    }
+    let masked = typed::mask_traefik_config(setting);
+    assert_eq!(typed::check_traefik_config(&masked), Ok(()), "{masked}");
+
+    let jaco = source("jaco.yaml", "deployment: shop\nroutes_from_labels: traefik\n");
+    let compose = source("compose.yaml", compose);
+    let list_urls = |setting: &str| -> Result<Vec<String>, Vec<Diagnostic>> {
+        let (checked, _) = typed::read_storage(&jaco, &compose, Some(setting))?;
+        problems(&checked.warnings, &[&jaco, &compose], true);
+        Ok(checked.document.routes.iter().map(RouteDefinition::url).collect())
+    };
+    match list_urls(setting) {
+        Ok(urls) => assert_eq!(list_urls(&masked), Ok(urls), "{masked}"),
         Err(found) => problems(&found, &[&jaco, &compose], false),
     }
 }
