@@ -154,9 +154,11 @@ impl<'a> Translator<'a> {
         let rule = self.read_rule(router)?;
 
         let mut candidates = Vec::new();
+        let mut is_public = false;
         for entry_point in &entry_points {
             entry_point.check()?;
-            let scheme = self.find_scheme(router, entry_point)?;
+            let Some(scheme) = self.find_scheme(router, entry_point)? else { continue };
+            is_public = true;
             for matcher in &rule.alternatives {
                 let before = self.copied_bytes.get();
                 let outcome =
@@ -174,6 +176,10 @@ impl<'a> Translator<'a> {
                     bytes: self.copied_bytes.get() - before,
                 });
             }
+        }
+
+        if !is_public && target.is_some() {
+            return Err("it has `tls`, but no entry point on the public port 443".to_owned());
         }
         Ok(candidates)
     }
@@ -279,24 +285,25 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns how clients reach a router at an entry point, and checks the options of its TLS.
+    /// Returns `None` for TLS on port 80, which no client uses.
     fn find_scheme(
         &self,
         router: &TraefikObject,
         entry_point: &EntryPoint,
-    ) -> Result<Scheme, Refusal> {
+    ) -> Result<Option<Scheme>, Refusal> {
         let has_tls = is_section_on(&router.options, "tls")? || entry_point.has_tls()?;
         let is_secure_port = entry_point.port == Some(WebPort::Https);
         let scheme = match (has_tls, is_secure_port) {
             (true, true) => Scheme::Https,
-            (true, false) => Scheme::MaybeHttps,
+            (true, false) if entry_point.is_known => return Ok(None),
             (false, true) if entry_point.is_known => Scheme::HttpOnPort443,
-            (false, true) => Scheme::MaybeHttps,
-            (false, false) => return Ok(Scheme::Http),
+            (true, false) | (false, true) => Scheme::MaybeHttps,
+            (false, false) => return Ok(Some(Scheme::Http)),
         };
 
         self.check_tls_options(router.option("tls.options"), router.origin.provider())?;
         self.check_tls_options(entry_point.tls_options(), self.proxy.provider)?;
-        Ok(scheme)
+        Ok(Some(scheme))
     }
 
     /// Checks that a set of TLS options asks for no certificates of clients.

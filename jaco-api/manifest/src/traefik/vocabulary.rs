@@ -33,7 +33,8 @@ const ROUTER: KnownKeys = KnownKeys {
         "service",
         "tls",
         "tls.certresolver",
-        "tls.domains[*",
+        "tls.domains[0].main",
+        "tls.domains[0].sans",
         "tls.options",
     ],
 };
@@ -204,11 +205,12 @@ pub(super) fn check_option(kind: ObjectKind, key: &str, value: &str) -> Result<(
         }
     };
 
-    let expected = if is_listed(known.switches, key) {
+    let general = &reset_index(key);
+    let expected = if is_listed(known.switches, general) {
         parse_switch(value).is_none().then_some("`true` or `false`")
-    } else if is_listed(known.numbers, key) {
+    } else if is_listed(known.numbers, general) {
         value.parse::<i64>().is_err().then_some("a number")
-    } else if is_listed(known.texts, key) {
+    } else if is_listed(known.texts, general) {
         None
     } else {
         return Err(format!("has the unknown option `{}`", cut(key)));
@@ -220,5 +222,14 @@ pub(super) fn check_option(kind: ObjectKind, key: &str, value: &str) -> Result<(
             Err("is empty, perhaps because a variable is not set".into())
         }
         Some(expected) => Err(format!("must be {expected}")),
+    }
+}
+
+/// Returns a key such as `tls.domains[2].main` for the first item of its list.
+fn reset_index(key: &str) -> String {
+    let parts = key.split_once('[').and_then(|(list, rest)| Some((list, rest.split_once(']')?)));
+    match parts {
+        Some((list, (index, rest))) if index.parse::<u32>().is_ok() => format!("{list}[0]{rest}"),
+        _ => key.to_owned(),
     }
 }

@@ -26,6 +26,9 @@ const FILE_PATHS: [&str; 6] = [
 /// The sections whose variables matter. People also begin their own variables with `TRAEFIK_`.
 const VARIABLE_SECTIONS: [&str; 4] = ["core", "entrypoints", "providers", "serverstransport"];
 
+/// The sections of an entry point in which Traefik takes every flag without a `=` for a switch.
+const SWITCH_SECTIONS: [&str; 2] = [".http.redirections", ".http.tls"];
+
 /// The programs that start Traefik with its flags.
 const PROGRAMS: [&str; 2] = ["traefik", "entrypoint.sh"];
 
@@ -91,12 +94,18 @@ fn read_flags(words: &[&str]) -> Result<Vec<WrittenOption>, Refusal> {
     let mut words = words.iter().peekable();
     while let Some(word) = words.next() {
         let Some(flag) = word.strip_prefix('-') else {
-            return Err(format!("Traefik ignores the flags after `{}`", cut(word)));
+            return Err(format!(
+                "Traefik ignores the flags after `{}`; join it to its flag with `=`",
+                cut(word)
+            ));
         };
         let flag = flag.trim_start_matches('-');
 
         // A switch takes no value in the next word.
-        let is_value = |next: &&&str| !next.starts_with('-') && parse_switch(next).is_none();
+        let lower = flag.to_ascii_lowercase();
+        let is_in_switch = SWITCH_SECTIONS.iter().any(|section| lower.contains(section));
+        let is_value =
+            |next: &&&str| !is_in_switch && !next.starts_with('-') && parse_switch(next).is_none();
         let (key, value) = match flag.split_once('=') {
             Some(pair) => pair,
             None => (flag, words.next_if(is_value).copied().unwrap_or("true")),

@@ -48,6 +48,7 @@ fn an_option_that_is_not_understood_refuses_the_routes() {
         (&["--providers.redis.endpoints=redis:6379"], "`providers.redis.endpoints`"),
         (&["--providers.file.directory=/rules"], "`/rules` is not a YAML file of this project"),
         (&["--providers.docker.exposedbydefault", "false"], "ignores the flags after `false`"),
+        (&["--entrypoints.web.http.redirections.entrypoint.to", "websecure"], "with `=`"),
         (&["--entrypoints.websecure.http.middleware=lan"], "`http.middleware`"),
         (&["--entrypoints.websecure.http.middlewares="], "`http.middlewares` is empty"),
         (&["--entrypoints.websecure.http.tls.options=mtls@file"], "`mtls@file`"),
@@ -98,6 +99,13 @@ fn a_router_that_only_redirects_to_an_https_that_nothing_serves_has_no_route() {
 
     let with_tls = format!("{upgrade}; routers.s.rule=Host(`a.test`); routers.s.tls=true");
     assert_eq!(list_routes(&file(&[proxy, service("web", &with_tls)])), ["https://a.test web"]);
+}
+
+#[test]
+fn tls_on_a_private_port_stays_private() {
+    let proxy = with_flags(&["--entrypoints.websecure.address=:81"]);
+    let text = file(&[proxy, service("web", &format!("{HOST}; routers.r.tls=true"))]);
+    assert_error(ON, &text, "no entry point on the public port 443");
 }
 
 #[test]

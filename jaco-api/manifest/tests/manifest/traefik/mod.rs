@@ -228,6 +228,8 @@ fn nothing_becomes_public_by_accident() {
         (format!("{HOST}; routers.r.middlewares=lan,; {}", lan()), "has an empty item"),
         (format!("{HOST}; routers.r.middlewares=LAN; {}", lan()), "the case matters"),
         (format!("{HOST}; routers.r.middlewares[0]=lan; {}", lan()), "unknown option"),
+        (format!("{HOST}; routers.r.middlewares=lan@swarm; {}", lan()), "`lan@swarm` is not"),
+        (format!("{HOST}; routers.r.tls.domains[0.main=a.test"), "unknown option"),
         (format!("{HOST}; routers.r.entrypoints="), "`entrypoints` is empty"),
         (format!("{HOST}; routers.r.tls=yes"), "neither `true` nor `false`"),
         (format!("{HOST}; router.r.middlewares=lan"), "is not a label of Traefik 2 or 3"),
@@ -291,8 +293,12 @@ fn traefik_itself_is_left_out_and_its_options_count() {
 
 #[test]
 fn a_router_that_may_have_had_tls_gets_it() {
-    for options in ["", "; routers.r.entrypoints=web_secure", "; routers.r.entrypoints=http,https"]
-    {
+    for options in [
+        "",
+        "; routers.r.tls.domains[12].main=a.test",
+        "; routers.r.entrypoints=web_secure",
+        "; routers.r.entrypoints=http,https",
+    ] {
         assert_routes(&format!("{HOST}{options}"), &[""]);
     }
     let hostless = labelled("routers.r.rule=PathPrefix(`/`)", "");
