@@ -60,47 +60,25 @@ pub(crate) fn rows(view: &StatusView) -> Vec<RouteRow<'_>> {
     of_deployment.collect()
 }
 
-const COLUMNS: [&str; 7] = ["DOMAIN", "PATH", "SERVICE", "TLS", "BACKENDS", "CERT", "OPTIONS"];
-
-/// Builds the table of routes for an overview, which has the guards among the options.
+/// Builds the table of routes.
 #[must_use]
 pub(crate) fn table(rows: &[RouteRow<'_>]) -> Table {
-    let mut table = Table::new(&COLUMNS).with_optional(&["OPTIONS", "TLS"]);
+    let mut table =
+        Table::new(&["DOMAIN", "PATH", "SERVICE", "TLS", "BACKENDS", "CERT", "OPTIONS"])
+            .with_optional(&["OPTIONS", "TLS"]);
     for row in rows {
-        let options = describe(row.route, |route| route_options::format_options(&route.options));
-        table.add_row(list_fields(row).into_iter().chain([options]));
+        let route = row.route;
+        table.row([
+            format_domain(&route.domain).into(),
+            route.path.as_str().into(),
+            leads_to(row.deployment, route).into(),
+            tls(route).into(),
+            Field::counted(format!("{}/{}", row.healthy, row.backends)),
+            Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
+            describe_options(route).into(),
+        ]);
     }
     table
-}
-
-/// Builds the table of routes with a column for their guards, which no terminal leaves out.
-fn table_with_guards(rows: &[RouteRow<'_>]) -> Table {
-    let columns = [&COLUMNS[..], &["GUARDS"]].concat();
-    let mut table = Table::new(&columns).with_optional(&["OPTIONS", "TLS"]);
-    for row in rows {
-        table.add_row(list_fields(row).into_iter().chain(list_options_and_guards(row.route)));
-    }
-    table
-}
-
-/// Returns the fields before the options.
-fn list_fields(row: &RouteRow<'_>) -> [Field; 6] {
-    let route = row.route;
-    [
-        format_domain(&route.domain).into(),
-        route.path.as_str().into(),
-        leads_to(row.deployment, route).into(),
-        tls(route).into(),
-        Field::counted(format!("{}/{}", row.healthy, row.backends)),
-        Field::state(row.certificate.map_or_else(|| "-".to_owned(), |phase| upper(&phase))),
-    ]
-}
-
-fn list_options_and_guards(route: &RouteSpec<Hidden>) -> [Field; 2] {
-    [
-        describe(route, |route| route_options::list_without_guards(&route.options).join("; ")),
-        describe(route, RouteDefinition::describe_guards),
-    ]
 }
 
 /// Returns the domain as people write it.
@@ -108,10 +86,10 @@ fn format_domain(domain: &str) -> &str {
     if domain.is_empty() { "*" } else { domain }
 }
 
-fn describe(route: &RouteSpec<Hidden>, format: fn(&RouteDefinition<Hidden>) -> String) -> Field {
+fn describe_options(route: &RouteSpec<Hidden>) -> String {
     match RouteDefinition::try_from(route.clone()) {
-        Ok(route) => format(&route).into(),
-        Err(error) => error.to_string().into(),
+        Ok(route) => route_options::format_options(&route.options),
+        Err(error) => error.to_string(),
     }
 }
 
@@ -136,7 +114,7 @@ pub(crate) async fn all(client: &Client, out: &mut Output) -> Result<(), Error> 
     let view = client.status(&StatusQuery::default()).await?;
     let rows = rows(&view);
     out.result(&rows, |out| {
-        let table = table_with_guards(&rows).render(out);
+        let table = table(&rows).render(out);
         out.text(&table)
     })?;
     warn_of_maintenance(rows.iter().map(|row| row.deployment).collect(), client, out).await
@@ -205,15 +183,13 @@ fn print(detail: &RouteDetail, out: &mut Output) -> Result<(), Error> {
 }
 
 fn stored_table(detail: &RouteDetail) -> Table {
-    let mut table = Table::new(&["PATH", "SERVICE", "TLS", "OPTIONS", "GUARDS"]);
+    let mut table = Table::new(&["PATH", "SERVICE", "TLS", "OPTIONS"]);
     for stored in &detail.stored.routes {
-        let [options, guards] = list_options_and_guards(&stored.route);
         table.row([
             stored.route.path.as_str().into(),
             leads_to(&stored.deployment, &stored.route).into(),
             tls(&stored.route).into(),
-            options,
-            guards,
+            describe_options(&stored.route).into(),
         ]);
     }
     table
