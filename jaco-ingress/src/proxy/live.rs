@@ -159,6 +159,19 @@ impl LiveConfig {
         self.table.find_accepted(host, path, |route, end| route.matches(path, end))
     }
 
+    /// Returns whether a path would have another route, or none, without its final slash.
+    pub(super) fn depends_on_final_slash(
+        &self,
+        route: &Arc<LiveRoute>,
+        host: &str,
+        path: &str,
+    ) -> bool {
+        match path.strip_suffix('/') {
+            None | Some("") => false,
+            Some(bare) => self.find_route(host, bare).is_none_or(|own| !Arc::ptr_eq(own, route)),
+        }
+    }
+
     /// Returns whether stripping a literal path would lead around another route to the same service,
     /// and so around its guards: `/appadmin` would reach the service as `/app/admin` does.
     pub(super) fn bypasses_other_route(

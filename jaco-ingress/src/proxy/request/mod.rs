@@ -130,11 +130,11 @@ fn match_request(
     if matches!(request.method, Method::CONNECT | Method::TRACE) {
         return Err(ProxyRefusal::Method);
     }
-    let path = match request.uri.path() {
+    let written = match request.uri.path() {
         "*" => "/",
         path => path,
     };
-    let path = normal(path);
+    let path = normal(written);
     let live = server.shared.live.load();
     let route = live.find_route(&authority.host, &path);
     match path.strip_prefix(CHALLENGE_PREFIX).map(|token| live.config.challenges.get(token)) {
@@ -148,7 +148,12 @@ fn match_request(
         _ => {}
     }
     let route = route.ok_or(ProxyRefusal::NoRoute)?;
-    if live.bypasses_other_route(route, &authority.host, &path) {
+
+    // Servers disagree on whether `/admin/.` is `/admin` or `/admin/`.
+    let has_gained_slash = path.ends_with('/') && !written.ends_with('/');
+    if (has_gained_slash && live.depends_on_final_slash(route, &authority.host, &path))
+        || live.bypasses_other_route(route, &authority.host, &path)
+    {
         return Err(AMBIGUOUS_PATH);
     }
     Ok(MatchedRequest::Route(Arc::clone(route), authority))

@@ -59,7 +59,7 @@ async fn the_longest_matching_path_wins_among_literal_and_ordinary_routes() {
         ("admin", &["/api/../admin2", "/administrators", "/admin/page/2", "/admin/pages"]),
         ("administrator", &["/administrator", "/administrator/x"]),
         ("page", &["/admin/page", "/admin/page/"]),
-        ("api", &["/api/", "/api/v1", "/api/.", "/api//"]),
+        ("api", &["/api/", "/api/v1", "/api/v1/.", "/api//"]),
         ("x", &["/x", "/x?a=/"]),
         ("y", &["/y/"]),
         ("tilde", &["/~anna"]),
@@ -69,6 +69,23 @@ async fn the_longest_matching_path_wins_among_literal_and_ordinary_routes() {
             let answer = site.get("a.test", path, "").await;
             assert!(answer.contains(&format!("by {name}\n")), "{path}: {answer}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_final_dot_segment_cannot_choose_between_routes() {
+    let site = serve(vec![
+        ordinary("root", "/").await,
+        literal("api", "/api/").await,
+        exact(literal("admin", "/admin").await),
+    ])
+    .await;
+
+    for path in ["/admin/.", "/admin/x/..", "/admin/%2e", "/api/."] {
+        assert_eq!(status(&site.get("a.test", path, "").await), "400", "{path}");
+    }
+    for path in ["/.", "/other/.", "/admin/.."] {
+        assert!(site.get("a.test", path, "").await.contains("by root\n"), "{path}");
     }
 }
 
