@@ -225,7 +225,6 @@ impl<'a> Translator<'a> {
         if !target.has("port") {
             return Err("its port is unknown without `loadbalancer.server.port`".to_owned());
         }
-        target.has_image_port = false;
         target.remove("timeout");
         target.keys["tls"] = "passthrough".into();
 

@@ -116,9 +116,23 @@ pub(super) fn decode(
     }
 
     let mut draft = route::route(&YamlNode::from_json(mark, &entry.keys), report);
-    draft.options.port_from_image = entry.has_image_port;
-    if entry.has_image_port && !has_port {
-        draft.port = Some(0);
+    match (&draft.options.passthrough, entry.has_image_port) {
+        (_, false) => {}
+        (Some(target), true) => {
+            let message = format!(
+                "TLS is passed to port {} of `{}`; \
+                 unlike in Traefik, its image's ports do not count",
+                target.port, target.service
+            );
+            let hint = "name the port in the label `loadbalancer.server.port`";
+            report.warn(mark, message, Some(hint.to_owned()));
+        }
+        (None, true) => {
+            draft.options.port_from_image = true;
+            if !has_port {
+                draft.port = Some(0);
+            }
+        }
     }
     if draft.broken { None } else { Some(draft) }
 }

@@ -129,6 +129,7 @@ fn rules_entry_points_and_services_are_translated() {
     assert_routes(upgrade, &[]);
     let tcp = labelled("routers.r.rule=HostSNI(`a.test`); routers.r.tls.passthrough=true", "")
         .replace(".http.", ".tcp.");
+    assert_warning(ON, &tcp, "its image's ports do not count");
     assert_eq!(
         RouteDefinition::try_from(resolved(ON, &tcp, &()).document.routes[0].clone())
             .unwrap()
