@@ -211,7 +211,7 @@ impl ObjectTable {
         let Some(definitions) = found else {
             return Err(format!(
                 "{subject} is not defined in this file, nor in the cluster's setting \
-                 `traefik_config`"
+                 `traefik_config` (for `jaco validate`: `--traefik-config`)"
             ));
         };
 

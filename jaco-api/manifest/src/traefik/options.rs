@@ -7,6 +7,9 @@ use crate::{
     yaml::{self, Value, YamlNode},
 };
 
+/// The sections of Traefik's files that define objects. All others are options of its start.
+pub(super) const OBJECT_SECTIONS: [&str; 4] = ["http", "tcp", "udp", "tls"];
+
 /// The reason why something cannot be translated. It completes a sentence about a router.
 pub(super) type Refusal = String;
 
@@ -70,6 +73,12 @@ impl FlatDocument {
             return Err("its keys have more than 4 MiB".to_owned());
         }
 
+        // People leave `routers:` in place when they comment out its entries.
+        let is_empty = node.is_null() || matches!(&node.value, Value::Map(own) if own.is_empty());
+        if is_empty && is_collection(key) {
+            return Ok(());
+        }
+
         match &node.value {
             Value::Map(entries) if !entries.is_empty() => {
                 for entry in entries {
@@ -92,6 +101,14 @@ impl FlatDocument {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns whether a key only groups others, as `entryPoints` and `http.routers` do.
+fn is_collection(key: &str) -> bool {
+    match key.split_once('.') {
+        None => true,
+        Some((section, rest)) => OBJECT_SECTIONS.contains(&section) && !rest.contains('.'),
     }
 }
 

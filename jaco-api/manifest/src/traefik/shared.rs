@@ -7,7 +7,7 @@ use jaco_model::diagnostic::Diagnostic;
 
 use super::{
     objects::{self, ObjectKey, ObjectKind, ObjectOrigin, TraefikObject},
-    options::{Refusal, WrittenOption, flatten, split_list},
+    options::{OBJECT_SECTIONS, Refusal, WrittenOption, flatten, split_list},
     proxy::{ProxySettings, is_harmless},
 };
 use crate::{
@@ -17,9 +17,6 @@ use crate::{
 };
 
 const SETTING: &str = "traefik_config";
-
-/// The sections of Traefik's files that define objects. All others are options of its start.
-const OBJECT_SECTIONS: [&str; 4] = ["http", "tcp", "udp", "tls"];
 
 /// A valid hash that no password is known to have.
 const HIDDEN_HASH: &str = "{SHA}HiddenHiddenHiddenHiddenHid=";
@@ -159,7 +156,10 @@ fn mask_value(option: &WrittenOption) -> String {
     }
 
     // An empty value removes a header.
-    if SECRET_KEYS.iter().any(|part| key.contains(part)) && !option.value.is_empty() {
+    let is_secret = SECRET_KEYS.iter().any(|part| key.contains(part)) && !option.value.is_empty();
+    let authority = option.value.split('/').nth(2).unwrap_or_default();
+    let has_login = key.ends_with("forwardauth.address") && authority.contains('@');
+    if is_secret || has_login {
         return HIDDEN_VALUE.to_owned();
     }
     option.value.clone()

@@ -64,6 +64,18 @@ fn the_masked_setting_has_no_secrets() {
 }
 
 #[test]
+fn a_login_in_an_address_is_masked() {
+    let setting = "http.middlewares.a.forwardAuth.address: http://ann:s3cret@sso/verify";
+    assert!(!mask_traefik_config(setting).contains("s3cret"));
+}
+
+#[test]
+fn sections_without_entries_are_valid() {
+    let setting = "entryPoints:\nhttp:\n  routers:\n    # none\n  middlewares: {}\ntcp: {}\n";
+    assert_eq!(translate(setting, "routers.r.tls=true").unwrap(), ["https://a.test web"]);
+}
+
+#[test]
 fn a_setting_that_would_lose_something_is_refused() {
     for (text, phrase) in [
         ("http: [", "traefik_config"),
