@@ -42,7 +42,10 @@ impl SharedConfig {
     pub(super) fn parse(text: &str) -> Result<Self, Vec<Diagnostic>> {
         let text = without_bom(text);
         let mut report = ProblemList::new(SETTING, text);
-        if let Some(root) = yaml::read_file(0, text, yaml::Tags::Merging, &mut report) {
+        if is_toml(text) {
+            let message = format!("`{SETTING}` must be YAML, not TOML");
+            report.error_hint(Mark::default(), message, "write the same options in YAML");
+        } else if let Some(root) = yaml::read_file(0, text, yaml::Tags::Merging, &mut report) {
             match Self::read(root) {
                 Ok(config) => return Ok(config),
                 Err(reason) => report.error(Mark::default(), format!("`{SETTING}`: {reason}")),
@@ -71,6 +74,11 @@ impl SharedConfig {
     pub(super) fn list_objects(&self) -> Vec<TraefikObject> {
         objects::group(&self.object_options, &ObjectOrigin::Setting)
     }
+}
+
+/// Returns whether a text has the heading of a table, such as `[http.middlewares]`.
+fn is_toml(text: &str) -> bool {
+    text.lines().any(|line| line.starts_with('[') && line.trim_end().ends_with(']'))
 }
 
 /// Returns the labels of a list or a mapping from a compose file, without their root.

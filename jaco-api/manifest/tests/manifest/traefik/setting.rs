@@ -79,6 +79,7 @@ fn sections_without_entries_are_valid() {
 fn a_setting_that_would_lose_something_is_refused() {
     for (text, phrase) in [
         ("http: [", "traefik_config"),
+        ("[http.middlewares.a.compress]\n", "must be YAML, not TOML"),
         ("- a", "a list instead of a YAML mapping"),
         ("middlewares: {a: {compress: {}}}", "`middlewares.a.compress` is not supported"),
         ("http: {middleware: {a: {compress: {}}}}", "not an option of Traefik"),
