@@ -279,6 +279,10 @@ impl<'c, 'a> HostContest<'c, 'a> {
         if certain.is_empty() && rivals.iter().any(|own| own.scheme == Scheme::HttpOnPort443) {
             rivals.extend(plain.into_iter().filter(|own| own.entry().is_some()));
         }
+        if !certain.is_empty() {
+            // A redirect of plain HTTP takes no request from a router with TLS.
+            rivals.retain(|own| !matches!(own.outcome, Outcome::Upgrade));
+        }
         rivals.extend(certain);
         rivals
     }

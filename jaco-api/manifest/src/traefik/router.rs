@@ -163,10 +163,6 @@ impl<'a> Translator<'a> {
                 let before = self.copied_bytes.get();
                 let outcome =
                     self.find_outcome(router, entry_point, matcher, target.as_ref(), scheme)?;
-                if scheme == Scheme::HttpOnPort443 && matches!(outcome, Outcome::Upgrade) {
-                    // It has never served a request there, and takes none from a router with TLS.
-                    continue;
-                }
                 candidates.push(Candidate {
                     router: Some(router),
                     matcher: matcher.clone(),

@@ -97,6 +97,11 @@ fn a_router_that_only_redirects_to_an_https_that_nothing_serves_has_no_route() {
         format!("{HOST}; routers.r.middlewares=up; middlewares.up.redirectscheme.scheme=https");
     assert!(list_routes(&file(&[proxy.clone(), service("web", &upgrade)])).is_empty());
 
+    let outer = "routers.s.rule=Host(`a.test`)";
+    let inner = upgrade.replace(HOST, &format!("{HOST} && PathPrefix(`/login`)"));
+    let nested = file(&[proxy.clone(), service("web", &format!("{inner}; {outer}"))]);
+    assert_error(ON, &nested, "the requests for `/login`");
+
     let with_tls = format!("{upgrade}; routers.s.rule=Host(`a.test`); routers.s.tls=true");
     assert_eq!(list_routes(&file(&[proxy, service("web", &with_tls)])), ["https://a.test web"]);
 }
