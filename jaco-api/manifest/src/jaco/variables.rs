@@ -1,6 +1,6 @@
 //! Replaces the variables in `jaco.yaml`, on the client.
 //!
-//! The rules are stricter than those of the compose file, in both directions. Passwords and their
+//! The rules are stricter than the compose file's, in both directions. Passwords and their
 //! hashes contain `$`, so only `${…}` and a value that is just `$NAME` refer to a variable. And an
 //! empty value can turn a guard off, so a variable without a value is an error.
 

@@ -1,4 +1,4 @@
-//! Reads the labels of a service as Traefik reads those of its containers: whether it is exposed,
+//! Reads a service's labels as Traefik reads a container's: whether it is exposed,
 //! and which routers, services and middlewares it defines or implies.
 
 use std::collections::BTreeMap;

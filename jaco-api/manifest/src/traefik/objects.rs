@@ -134,7 +134,7 @@ impl<'k> ObjectKey<'k> {
     }
 }
 
-/// Groups options into objects, and skips those of no object. Names that differ only in case are
+/// Groups options into objects, and skips all other options. Names that differ only in case are
 /// one object.
 pub(super) fn group(options: &[WrittenOption], origin: &ObjectOrigin) -> Vec<TraefikObject> {
     let mut objects = BTreeMap::new();

@@ -62,7 +62,7 @@ pub(super) fn flatten(root: &YamlNode) -> Result<Vec<WrittenOption>, Refusal> {
 #[derive(Default)]
 struct FlatDocument {
     options: Vec<WrittenOption>,
-    /// Each key repeats those of its parents, so the options can be much larger than the document.
+    /// Each key repeats its parents' keys, so the options can be much larger than the document.
     key_bytes: usize,
 }
 

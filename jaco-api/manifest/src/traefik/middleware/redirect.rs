@@ -1,4 +1,4 @@
-//! Translates redirects to HTTPS, and those of a whole domain.
+//! Translates HTTPS redirects and whole-domain redirects.
 
 use serde_json::{Value as Json, json};
 

@@ -104,7 +104,7 @@ impl EntryPoint {
         self.options.get("http.tls.options").map(String::as_str)
     }
 
-    /// Lists the middlewares that come before those of each router.
+    /// Lists the middlewares that run before each router's own.
     pub(in crate::traefik) fn list_middlewares(&self) -> Result<Vec<&str>, Refusal> {
         let Some(list) = self.options.get("http.middlewares") else { return Ok(Vec::new()) };
         split_complete("http.middlewares", list).map_err(|reason| self.explain(&reason))
