@@ -123,7 +123,8 @@ fn rules_entry_points_and_services_are_translated() {
             "domain: b.test, path: /y, literal_path: true, exact_path: true",
         ],
     );
-    let upgrade = "routers.h.rule=Host(`a.test`); routers.h.entrypoints=web; routers.h.middlewares=up; middlewares.up.redirectscheme.scheme=https";
+    let upgrade = "routers.h.rule=Host(`a.test`); routers.h.entrypoints=web; \
+                   routers.h.middlewares=up; middlewares.up.redirectscheme.scheme=https";
     assert_routes(&format!("{}; {upgrade}", with_middleware("compress=true")), &["compress: true"]);
     // Under Traefik, this router alone never reaches the application.
     assert_routes(upgrade, &[]);
@@ -364,7 +365,11 @@ fn labels_that_route_nothing_get_a_warning() {
 proptest! {
     #[test]
     fn any_rule_is_refused_or_keeps_its_middleware(rule in r"(Host\(`[ab]`\)|Path(Prefix)?\(`/[xy]?`\)|&&|\|\||[()`,!é ]){1,7}") {
-        let text = labelled(&format!("routers.r.rule={rule}; routers.r.entrypoints=web; routers.r.middlewares=m; middlewares.m.ipallowlist.sourcerange=10.0.0.1"), "");
+        let labels = format!(
+            "routers.r.rule={rule}; routers.r.entrypoints=web; routers.r.middlewares=m; \
+             middlewares.m.ipallowlist.sourcerange=10.0.0.1"
+        );
+        let text = labelled(&labels, "");
         if problems(ON, &text).is_empty() {
             let routes = resolved(ON, &text, &()).document.routes;
             prop_assert!(!routes.is_empty() && routes.iter().all(|route| route.options.allow.len() == 1));
