@@ -1,9 +1,11 @@
 //! Keeps the route options of [`Feature::ProxyOptions`] from nodes that would ignore them.
 
+use std::fmt;
+
 use jaco_api::{
     error::ApiError,
     manifest::Diagnostic,
-    model::{DeploymentDefinition, Feature, Password, RouteSettings},
+    model::{DeploymentDefinition, Feature, Password, RouteDefinition, RouteSettings},
 };
 
 use super::shared::require_feature;
@@ -13,7 +15,7 @@ const APPLY_AGAIN_HINT: &str = "finish the upgrade, and apply the deployment aga
 
 /// Refuses the options while a node lacks them. Routes from labels lose `literal_path` and
 /// `forward_password` instead, with a warning: earlier versions translated the same labels without
-/// these options, and their files must still apply.
+/// these options, and their files must still apply, unless requests would then escape a guard.
 ///
 /// `written` has the options of the routes that jaco.yaml lists itself.
 ///
@@ -41,11 +43,18 @@ pub(super) fn adapt_to_members(
         }
     }
 
+    for route in &document.routes {
+        if let Some(example) = find_unguarded_path(state, document, route) {
+            let what = format!("Traefik's paths, so {}{example} would lose a guard", route.domain);
+            require_feature(state, Feature::ProxyOptions, &what)?;
+        }
+    }
+
     let mut effects = Vec::new();
     for route in &mut document.routes {
         let url = route.url();
         if let Some(literal) = route.options.literal_path.take() {
-            let difference = describe_difference(&route.path, &literal, &route.options);
+            let difference = PathDifference::of(&route.path, &literal, &route.options);
             effects.push(format!("the route {url} {difference}"));
         }
         if std::mem::take(&mut route.options.forward_password) {
@@ -61,17 +70,77 @@ pub(super) fn adapt_to_members(
     Ok(effects.into_iter().map(warn).collect())
 }
 
-/// Says which requests a route matches differently without its literal path.
-fn describe_difference(path: &str, literal: &str, options: &RouteSettings<Password>) -> String {
-    if literal != path {
-        format!("also matches {path}, without the final slash")
-    } else if options.exact_path {
-        format!("also matches {path}/")
-    } else if options.list_guards().is_empty() {
-        format!("does not match paths such as {path}.php or {path}x")
-    } else {
-        format!("neither matches nor guards paths such as {path}.php or {path}x")
+/// The requests that a route matches differently without its literal path.
+enum PathDifference {
+    /// It takes this path from a shorter prefix.
+    Gains(String),
+    /// It leaves paths like this one to a shorter prefix.
+    Loses(String),
+}
+
+impl PathDifference {
+    fn of(path: &str, literal: &str, options: &RouteSettings<Password>) -> Self {
+        if literal != path {
+            Self::Gains(path.to_owned())
+        } else if options.exact_path {
+            Self::Gains(format!("{path}/"))
+        } else {
+            Self::Loses(format!("{path}.php"))
+        }
     }
+}
+
+impl fmt::Display for PathDifference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Gains(path) => write!(f, "also matches {path}"),
+            Self::Loses(path) => write!(f, "does not match paths such as {path}"),
+        }
+    }
+}
+
+/// Returns a path that would be served with fewer guards if a route lost its literal path.
+fn find_unguarded_path(
+    state: &State,
+    document: &DeploymentDefinition,
+    route: &RouteDefinition<Password>,
+) -> Option<String> {
+    let options = &route.options;
+    let literal = options.literal_path.as_ref()?;
+    let encloses = |domain: &str, path: &str| {
+        domain == route.domain && path != route.path && route.path.starts_with(path)
+    };
+
+    // The passwords of other deployments are encrypted, so their guards count as different ones.
+    let mut own = document.routes.iter().filter(|outer| encloses(&outer.domain, &outer.path));
+    let mut foreign = state.active_routes_of_domain(&route.domain).filter(|(owner, outer)| {
+        **owner != document.deployment && encloses(&outer.domain, &outer.path)
+    });
+    match PathDifference::of(&route.path, literal, options) {
+        PathDifference::Gains(path) => {
+            let escapes = own.any(|outer| !has_guards_of(options, &outer.options))
+                || foreign.any(|(_, outer)| is_guarded(&outer.options));
+            escapes.then_some(path)
+        }
+        PathDifference::Loses(path) => {
+            let escapes = own.any(|outer| !has_guards_of(&outer.options, options))
+                || (is_guarded(options) && foreign.next().is_some());
+            escapes.then_some(path)
+        }
+    }
+}
+
+fn is_guarded<P>(options: &RouteSettings<P>) -> bool {
+    let has_login = !options.basic_auth.is_empty() || options.auth.is_some();
+    has_login || !options.allow.is_empty() || !options.deny.is_empty()
+}
+
+/// Returns whether a route has every password, login and address list that another one has.
+fn has_guards_of(own: &RouteSettings<Password>, other: &RouteSettings<Password>) -> bool {
+    (other.basic_auth.is_empty() || own.basic_auth == other.basic_auth)
+        && (other.auth.is_none() || own.auth == other.auth)
+        && (other.allow.is_empty() || own.allow == other.allow)
+        && (other.deny.is_empty() || own.deny == other.deny)
 }
 
 #[cfg(test)]
@@ -137,7 +206,7 @@ mod tests {
         let released = route_with("path: /admin, basic_auth: {ann: a}");
         assert_eq!(document, admit(&mixed_world(), &released, "").unwrap().document);
         let [path, password] = &warnings[..] else { panic!("{warnings:?}") };
-        assert!(path.message.contains("nor guards paths such as /admin.php"), "{path:?}");
+        assert!(path.message.contains("not match paths such as /admin.php"), "{path:?}");
         assert!(password.message.contains("`Authorization` to web"), "{password:?}");
     }
 
@@ -153,5 +222,62 @@ mod tests {
         let options = &admitted.command().routes[0].options;
         assert!(options.literal_path.is_none() && !options.forward_password);
         assert!(options.basic_auth.contains_key("ann"));
+    }
+
+    /// Returns the labels of a router with a rule for the path, and with a password if `is_locked`.
+    fn router(name: &str, path_rule: &str, is_locked: bool) -> String {
+        let router = format!("traefik.http.routers.{name}");
+        let mut labels = format!("'{router}.rule=Host(`shop.example`) && {path_rule}', ");
+        if is_locked {
+            labels.push_str(&format!("'{router}.middlewares=lock', "));
+        }
+        labels
+    }
+
+    fn admit_routers(world: &World, routers: &[String]) -> Result<AdmittedManifest, ApiError> {
+        let shared = "'traefik.enable=true', \
+            'traefik.http.middlewares.lock.basicauth.users=ann:{SHA}/vNB+F2HQ559kaLUZbmHHvZrXpg=', \
+            'traefik.http.services.web.loadbalancer.server.port=80'";
+        admit(world, "routes_from_labels: traefik", &(routers.concat() + shared))
+    }
+
+    #[test]
+    fn labels_wait_for_the_upgrade_if_a_path_would_lose_its_guard() {
+        for (rule, is_locked, is_site_locked, unguarded) in [
+            ("PathPrefix(`/admin`)", true, false, Some("/admin.php")),
+            ("PathPrefix(`/public/`)", false, true, Some("/public ")),
+            ("Path(`/health`)", false, true, Some("/health/")),
+            ("PathPrefix(`/admin`)", true, true, None),
+            ("PathPrefix(`/admin/`)", true, false, None),
+            ("PathPrefix(`/public`)", false, true, None),
+        ] {
+            let site = router("site", "PathPrefix(`/`)", is_site_locked);
+            let routers = [site, router("part", rule, is_locked)];
+            admit_routers(&world(&["a"]), &routers).unwrap();
+
+            match (admit_routers(&mixed_world(), &routers), unguarded) {
+                (Ok(_), None) => {}
+                (Err(refused), Some(path)) => {
+                    assert_eq!(refused.code, ErrorCode::VersionMismatch);
+                    assert!(refused.message.contains(&format!("shop.example{path}")), "{refused}");
+                }
+                (result, _) => panic!("{rule}: {result:?}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_guarded_path_does_not_fall_to_another_deployment_during_the_upgrade() {
+        let mut world = mixed_world();
+        let source = |text: &str| Source { name: "file".to_owned(), text: text.to_owned() };
+        let jaco = source(&format!("deployment: blog\n{}", route_with("path: /")));
+        let compose = source("services: {web: {image: 'web:1'}}");
+        let keyring = Keyring::ephemeral();
+        let blog = admit_manifest(world.state(), &deployer(), &keyring, &jaco, &compose).unwrap();
+        world.command(blog.into_command());
+
+        let locked = [router("part", "PathPrefix(`/admin`)", true)];
+        let refused = admit_routers(&world, &locked).unwrap_err();
+        assert_eq!(refused.code, ErrorCode::VersionMismatch, "{refused}");
     }
 }
