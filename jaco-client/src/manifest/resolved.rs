@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet, fmt, future::pending, panic::resum
 use bytes::Bytes;
 use jaco_api::{
     error::ErrorCode,
-    manifest::{Diagnostic, Source, check},
+    manifest::{Diagnostic, Source, typed},
     model::{
         DeploymentName, Digest, Hazard, MountSource, NodeName, PreviewSpec, RouteSpec,
         VolumeDetails, VolumeKind, VolumeName, path_below, volume_location,
@@ -37,6 +37,8 @@ pub struct ResolvedManifest {
     has_services: bool,
     /// True if the `jaco.yaml` to send is not the written one, because that has variables.
     is_jaco_rewritten: bool,
+    /// The setting with which its labels were translated.
+    traefik_config: Option<String>,
     pub(super) preview: Option<PreviewSpec>,
     pub(super) volumes: BTreeSet<VolumeName>,
 }
@@ -117,6 +119,7 @@ impl ResolvedManifest {
     /// in the compose file, because the cluster receives the resolved document.
     async fn send(self, client: &Client) -> Result<Applied, Error> {
         let Self { request, context, mut warnings, contents, is_jaco_rewritten, .. } = self;
+        let traefik_config = self.traefik_config.as_deref();
         let mut attempts = 1;
         let result = loop {
             let sent = if request.dry_run {
@@ -140,14 +143,14 @@ impl ResolvedManifest {
         };
         match result {
             Ok(mut applied) => {
-                remove_known(&mut applied.warnings, &warnings, &request);
+                remove_known(&mut applied.warnings, &warnings, &request, traefik_config);
                 remove_positions(&mut applied.warnings, &request, is_jaco_rewritten);
                 warnings.append(&mut applied.warnings);
                 applied.warnings = warnings;
                 Ok(applied)
             }
             Err(Error::Api(mut refusal)) => {
-                remove_known(&mut refusal.diagnostics, &warnings, &request);
+                remove_known(&mut refusal.diagnostics, &warnings, &request, traefik_config);
                 remove_positions(&mut refusal.diagnostics, &request, is_jaco_rewritten);
                 Err(Error::Api(refusal))
             }
@@ -157,7 +160,12 @@ impl ResolvedManifest {
 }
 
 /// Removes the cluster's warnings that repeat the `local` ones.
-fn remove_known(problems: &mut Vec<Diagnostic>, local: &[Diagnostic], request: &Apply) {
+fn remove_known(
+    problems: &mut Vec<Diagnostic>,
+    local: &[Diagnostic],
+    request: &Apply,
+    traefik_config: Option<&str>,
+) {
     let is_in = |known: &[Diagnostic], problem: &Diagnostic| {
         known.iter().any(|own| own.path == problem.path && own.message == problem.message)
     };
@@ -169,7 +177,7 @@ fn remove_known(problems: &mut Vec<Diagnostic>, local: &[Diagnostic], request: &
     // A warning may count or name other places, which differ in the documents that were sent.
     let jaco = Source { name: request.jaco_name.clone(), text: request.jaco.clone() };
     let compose = Source { name: request.compose_name.clone(), text: request.compose.clone() };
-    if let Ok(checked) = check(&jaco, &compose) {
+    if let Ok((checked, _)) = typed::read_storage(&jaco, &compose, traefik_config) {
         problems.retain(|problem| !is_in(&checked.warnings, problem));
     }
 }
@@ -302,6 +310,7 @@ impl Client {
             urls: resolved.document.routes.iter().map(RouteSpec::url).collect(),
             has_services: !resolved.document.services.is_empty(),
             is_jaco_rewritten: resolved.jaco != manifest.jaco.text,
+            traefik_config: manifest.options.traefik_config.clone(),
             preview: manifest.preview().cloned(),
             volumes: resolved.document.volumes.into_keys().collect(),
             request: Apply {
