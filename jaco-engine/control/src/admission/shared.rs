@@ -204,4 +204,20 @@ mod tests {
         let plain = compose("services: {web: {image: 'web:1'}}\n");
         apply_named("shop", &world, &deployer(), &plain).unwrap();
     }
+
+    #[test]
+    fn a_time_zone_for_backups_waits_for_members_that_would_use_utc() {
+        let jaco = "deployment: shop\n\
+            volumes: {data: {backup: {schedule: '@daily', timezone: Asia/Tokyo}}}\n";
+        let jaco = Source { name: "jaco.yaml".to_owned(), text: jaco.to_owned() };
+        let text = "services: {db: {image: 'db:1', volumes: ['data:/data']}}\nvolumes: {data: {}}";
+        let document = jaco_api::manifest::typed::read_storage(&jaco, &compose(text), None);
+        let document = document.unwrap().0.document;
+
+        let mut world = world(&["a", "b"]);
+        refuse_unknown_to_members(world.state(), &document).unwrap();
+        world.set_node("b", |row| row.facts.version = "0.1.2".to_owned());
+        let refused = refuse_unknown_to_members(world.state(), &document).unwrap_err();
+        assert!(refused.message.contains("`timezone`"), "{refused}");
+    }
 }

@@ -218,6 +218,21 @@ async fn one_setting_schedules_all_volumes_but_those_that_opt_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_schedule_follows_its_time_zone() {
+    // Every second of this hour and the next in Tokyo, which is always nine hours ahead of UTC.
+    let hour = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() / 3600 + 9;
+    let schedule = format!("* * {},{} * * *", hour % 24, (hour + 1) % 24);
+
+    let (site, shop) = Site::with_shop(2, &database("")).await;
+    let policy = format!("backup: {{schedule: '{schedule}', timezone: Asia/Tokyo}}");
+    site.configure(&shop, &policy).await;
+    site.volume("shop/data", |volume| {
+        volume.backup.as_ref().is_some_and(|status| status.count > 2)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_or_empty_dump_is_no_backup_and_prunes_nothing() {
     let (site, shop) = Site::with_shop(2, &database("")).await;
     site.configure(&shop, "backup: {keep: 1, dump: echo rows}").await;
