@@ -244,6 +244,9 @@ impl Run {
             if now >= next {
                 next = now + REPAIR_INTERVAL;
                 let tidy = self.world.repair_nodes().await?;
+                if tidy {
+                    self.world.repair_wiki();
+                }
                 if is_about_data {
                     let is_repaired = tidy && self.world.repair_data();
                     repaired = is_repaired.then(|| repaired.unwrap_or(now));

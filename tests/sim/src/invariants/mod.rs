@@ -12,6 +12,7 @@ mod floor;
 mod foreign_containers;
 mod idle;
 mod indexes;
+mod label_routes;
 mod owners;
 mod revisions;
 mod sidecars;
@@ -97,6 +98,7 @@ impl Default for Invariants {
                 Box::new(floor::Floor),
                 Box::new(idle::Idle::default()),
                 Box::new(indexes::Indexes::default()),
+                Box::new(label_routes::LabelRoutes::default()),
                 Box::new(owners::Owners::default()),
                 Box::new(revisions::Revisions::default()),
                 Box::new(singleton::Singleton::default()),

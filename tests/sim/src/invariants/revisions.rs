@@ -67,5 +67,13 @@ fn same_content(was: &StoredRevision, is: &StoredRevision) -> bool {
             }
         }
     }
-    then == *is
+
+    // The record of the `traefik_config` that has translated its labels may change.
+    let has_same_cause = (then.origin, &then.actor, then.at) == (is.origin, &is.actor, is.at);
+    has_same_cause
+        && then.services == is.services
+        && then.networks == is.networks
+        && then.volumes == is.volumes
+        && then.routes == is.routes
+        && then.acme_email == is.acme_email
 }

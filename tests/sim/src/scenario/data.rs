@@ -43,8 +43,6 @@ pub(super) fn scenario(seed: u64) -> Scenario {
     if script.rng.random_bool(0.4) {
         script.add_restore(length);
     }
-    let mut events = script.events;
-    events.sort_by_key(|(at, _)| *at);
     Scenario {
         seed,
         members,
@@ -52,7 +50,7 @@ pub(super) fn scenario(seed: u64) -> Scenario {
         snapshots: (every, every / 4),
         delay: (Duration::from_micros(200), Duration::from_millis(slow)),
         length,
-        events,
+        events: script.events,
     }
 }
 

@@ -67,9 +67,14 @@ impl Scenario {
     /// Derives the scenario of a seed.
     #[must_use]
     pub fn of(seed: u64) -> Self {
-        if Self::is_about_data(seed) {
-            return data::scenario(seed);
-        }
+        let mut scenario =
+            if Self::is_about_data(seed) { data::scenario(seed) } else { Self::of_workloads(seed) };
+        scenario.events.extend(labelled(seed, scenario.hosts, scenario.length));
+        scenario.events.sort_by_key(|(at, _)| *at);
+        scenario
+    }
+
+    fn of_workloads(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let members = rng.random_range(1..=7);
         let hosts = (members + rng.random_range(0..=2)).min(8);
@@ -92,7 +97,6 @@ impl Scenario {
             at += Duration::from_millis(rng.random_range(trouble / 4..=trouble * 2));
         }
         events.extend(timed(seed, hosts, length));
-        events.sort_by_key(|(at, _)| *at);
         Self {
             seed,
             members,
@@ -124,6 +128,25 @@ fn timed(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Event)> {
         let operation = Operation::draw_timed(&mut rng);
         events.push((at, Event::Operate(operation, rng.random_range(0..hosts))));
     }
+}
+
+/// Returns the operations on the deployment with labels, which the seeds that end in 4 have. Uses
+/// its own generator, so that the rest of the scenario stays the same.
+fn labelled(seed: u64, hosts: usize, length: Duration) -> Vec<(Duration, Event)> {
+    let mut events = Vec::new();
+    if seed % 10 != 4 {
+        return events;
+    }
+
+    let mut rng = StdRng::seed_from_u64(seed.reverse_bits());
+    let mut operation = Operation::AdmitUser(Operation::USERS[0]);
+    let mut at = Duration::ZERO;
+    while at < length {
+        events.push((at, Event::Operate(operation, rng.random_range(0..hosts))));
+        operation = Operation::draw_labelled(&mut rng);
+        at += span(&mut rng, 20, 5_000);
+    }
+    events
 }
 
 /// Returns a random choice by weight.

@@ -24,6 +24,8 @@ pub enum Deployment {
     Shop,
     /// A job with a schedule.
     Timed,
+    /// A service whose Traefik labels take its password from the setting `traefik_config`.
+    Wiki,
     /// Services with data, in scenarios about data.
     Prod,
     /// A second deployment with data, which often copies the first.
@@ -31,8 +33,8 @@ pub enum Deployment {
 }
 
 impl Deployment {
-    /// The deployments of scenarios about workloads, except [`Self::Timed`], which never becomes idle and uses its own
-    /// generator.
+    /// The deployments of scenarios about workloads, except [`Self::Timed`] and [`Self::Wiki`],
+    /// which have their own generators.
     pub const ALL: [Self; 7] =
         [Self::Web, Self::Pool, Self::Db, Self::Agent, Self::Batch, Self::Cron, Self::Shop];
 
@@ -51,6 +53,7 @@ impl Deployment {
             Self::Cron => "cron",
             Self::Shop => "shop",
             Self::Timed => "timed",
+            Self::Wiki => "wiki",
             Self::Prod => "prod",
             Self::Staging => "staging",
         }
@@ -118,6 +121,8 @@ pub enum Operation {
     Label(usize, u32),
     /// Changes a setting: its index, and a number for the value.
     Set(u32, u32),
+    /// Sets `traefik_config` to admit only one of [`Self::USERS`].
+    AdmitUser(&'static str),
     /// Issues an operator token.
     Token(u32),
     /// Rotates the data key.
@@ -136,7 +141,9 @@ pub enum Operation {
 
 impl Operation {
     /// The number of kinds.
-    pub const KINDS: usize = 18;
+    pub const KINDS: usize = 19;
+    /// The users that `traefik_config` may admit.
+    pub const USERS: [&str; 3] = ["ann", "bob", "cy"];
 
     pub(super) fn draw(rng: &mut StdRng, hosts: usize) -> Self {
         let deployment = Deployment::ALL[rng.random_range(0..Deployment::ALL.len())];
@@ -184,6 +191,23 @@ impl Operation {
             3 => Self::Restart(timed),
             _ => Self::Delete(timed, false),
         }
+    }
+
+    /// Returns a random operation on the deployment with labels, or on the setting that they use.
+    pub(super) fn draw_labelled(rng: &mut StdRng) -> Self {
+        let wiki = Deployment::Wiki;
+        let user = Self::USERS[rng.random_range(0..Self::USERS.len())];
+        let choices = [
+            (6, Self::AdmitUser(user)),
+            (8, Self::Apply(wiki, Recipe::draw(rng))),
+            (3, Self::Rollback(wiki)),
+            (2, Self::Scale(wiki, rng.random_range(0..=3))),
+            (1, Self::Restart(wiki)),
+            (1, Self::Stop(wiki)),
+            (2, Self::Start(wiki)),
+            (1, Self::Delete(wiki, false)),
+        ];
+        weighted(rng, &choices)
     }
 }
 

@@ -60,6 +60,15 @@ impl World {
         }
     }
 
+    /// Applies a manifest that can run to the deployment with labels, until the cluster converges.
+    pub fn repair_wiki(&mut self) {
+        let Some(leader) = self.leader() else { return };
+        let phase = phase_of(&self.newest_state(), Deployment::Wiki);
+        if phase == Some(DeploymentPhase::Running) && !self.unsettled().is_empty() {
+            self.operate(Operation::Apply(Deployment::Wiki, Recipe::good(100, 2)), leader);
+        }
+    }
+
     /// Lets the deployments mount all their data, which checks every token, and gives up the volumes that have vanished.
     /// Returns true if nothing is left to do.
     pub fn repair_data(&mut self) -> bool {

@@ -9,6 +9,20 @@ use crate::scenario::{Deployment, Image, Recipe};
 /// The time between two scheduled runs of [`Deployment::Timed`].
 pub const PERIOD: Duration = Duration::from_secs(15);
 
+const TRAEFIK_LABELS: &str = "    labels:
+      - traefik.http.routers.wiki.rule=Host(`wiki.example`)
+      - traefik.http.routers.wiki.entrypoints=web
+      - traefik.http.routers.wiki.middlewares=staff@file
+      - traefik.http.services.wiki.loadbalancer.server.port=80
+";
+
+/// Returns the setting `traefik_config` whose middleware `staff` admits one user.
+#[must_use]
+pub fn traefik_config(user: &str) -> String {
+    let entry = format!("{user}:{{SHA}}W6ph5Mm5Pz8GgiULbPgzG37mj9g=");
+    format!("http: {{middlewares: {{staff: {{basicAuth: {{users: ['{entry}']}}}}}}}}\n")
+}
+
 /// Returns the manifest of a deployment for a cluster with `hosts` hosts.
 #[must_use]
 pub fn manifest(deployment: Deployment, recipe: &Recipe, hosts: usize) -> Apply {
@@ -33,6 +47,9 @@ pub fn manifest(deployment: Deployment, recipe: &Recipe, hosts: usize) -> Apply 
             services(&[app(recipe, &deploy, "")])
         }
         Deployment::Timed => timed(recipe),
+        Deployment::Wiki => {
+            services(&[app(recipe, &replicated(recipe, "start-first", 1), TRAEFIK_LABELS)])
+        }
         Deployment::Shop => {
             let waits = "    depends_on: { db: { condition: service_healthy } }\n";
             let page = app(recipe, &replicated(recipe, "start-first", 1), waits);
@@ -42,7 +59,10 @@ pub fn manifest(deployment: Deployment, recipe: &Recipe, hosts: usize) -> Apply 
         }
     };
     let name = deployment.name();
-    let jaco = format!("deployment: {name}\n{}", placement(deployment, recipe, hosts));
+    let mut jaco = format!("deployment: {name}\n{}", placement(deployment, recipe, hosts));
+    if deployment == Deployment::Wiki {
+        jaco.push_str("routes_from_labels: traefik\n");
+    }
     Apply {
         jaco,
         compose,

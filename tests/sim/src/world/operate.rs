@@ -10,7 +10,10 @@ use jaco_client::{Client, Error, IssueToken};
 use jaco_engine::testing::cluster::host_name;
 use tokio::time::Instant;
 
-use super::{acks::Fact, manifest::manifest};
+use super::{
+    acks::Fact,
+    manifest::{manifest, traefik_config},
+};
 use crate::scenario::{Deployment, Operation};
 
 /// Maximum time for which an operator waits for a response.
@@ -104,6 +107,9 @@ impl Operator {
                 client.label_node(&host_name(host), set, Vec::new()).await.map(|_| None)
             }
             Operation::Set(which, number) => self.set(which, number).await,
+            Operation::AdmitUser(user) => {
+                client.set_setting("traefik_config", &traefik_config(user)).await.map(|_| None)
+            }
             Operation::Token(number) => self.issue(number).await,
             Operation::Rotate => {
                 let key = client.rotate_key().await?;
