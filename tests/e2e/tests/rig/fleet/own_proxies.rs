@@ -4,7 +4,7 @@
 use std::{fs, net::Ipv4Addr};
 
 use jaco_e2e::{Fleet, Outcome};
-use jaco_harness::{ApplicationImage, Run as _, Timeout};
+use jaco_harness::{ApplicationImage, Run as _, Timeout, busybox_image};
 
 use super::{
     own_certificates::made,
@@ -44,10 +44,10 @@ routes:
     auth: {service: edge/nginx, port: 9091, path: /verify, copy_headers: [Remote-User]}
 ";
 
-/// The three forms of rules that real projects have. The password is `s3cret`.
+/// The three forms of rules that real projects have. The password is `s3cret`, and only the image
+/// names the port.
 const LABELS: &str = "    labels:
       - traefik.enable=true
-      - traefik.http.services.app.loadbalancer.server.port=8080
       - traefik.http.routers.host.rule=Host(`one.test`)
       - traefik.http.routers.host.middlewares=staff
       - traefik.http.middlewares.staff.basicauth.users=ann:$$apr1$$r31Vx9ab$$NNyRBQzQKg.hxT/10Nbch/
@@ -61,7 +61,10 @@ networks: {default: {external: true, name: edge_default}}
 pub(crate) fn own_proxies_labels_and_authentication_work_on_every_node(
     fleet: &mut Fleet,
 ) -> Outcome {
-    fleet.cluster().rig().load_applications(&[ApplicationImage::Nginx])?;
+    let rig = fleet.cluster().rig();
+    rig.load_applications(&[ApplicationImage::Nginx])?;
+    let busybox = busybox_image(&rig.directory())?;
+    rig.load_image(&busybox, "exposing:1", &["ENV PATH=/bin", "EXPOSE 8080 9090"])?;
     fleet.form()?;
     let hosts: Vec<Ipv4Addr> =
         fleet.cluster().rig().hosts().iter().map(|host| host.address()).collect();
@@ -72,8 +75,8 @@ pub(crate) fn own_proxies_labels_and_authentication_work_on_every_node(
     edge.put("site.pem", [fs::read(&theirs)?, fs::read(their_key)?].concat())?;
     let site = fleet.stack(SITE, &mirrors(2))?;
     site.put("maintenance.html", "<p>back soon")?;
-    let labels =
-        fleet.stack("deployment: labels\nroutes_from_labels: traefik\n", &(mirrors(3) + LABELS))?;
+    let labelled = mirrors(3).replace("busybox:rig", "exposing:1") + LABELS;
+    let labels = fleet.stack("deployment: labels\nroutes_from_labels: traefik\n", &labelled)?;
     let cli = fleet.cli(0);
     cli.run(&["cert", "import", "ours.test", "--cert", &ours, "--key", &our_key])?;
     assert!(cli.run(&["diff", &labels.manifest()])?.stdout.contains("+ route two.test/accounts"));

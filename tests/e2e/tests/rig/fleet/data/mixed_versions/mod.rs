@@ -1,16 +1,17 @@
-//! Upgrades a cluster with a database, a standing copy, backups, forward authentication and a notification target, one
-//! node at a time and under requests.
+//! Upgrades a cluster with a database, a standing copy, backups, forward authentication, Traefik's
+//! labels and a notification target, one node at a time and under requests.
 //!
 //! `JACO_EARLIER_JACOD` and `JACO_EARLIER_JACO` specify the released binaries. Without them, the current ones stand in.
 
 mod notes;
 mod pager;
 mod shop;
+mod wiki;
 
 use jaco_e2e::{Fleet, Outcome};
 use jaco_harness::{ApplicationImage, Cli, Timeout};
 
-use self::{notes::Notes, pager::Pager, shop::Shop};
+use self::{notes::Notes, pager::Pager, shop::Shop, wiki::Wiki};
 use super::upgrade::{form_earlier_cluster, upgrade_host, use_earlier_binary};
 
 /// The host that is upgraded first. It runs the database, so the standing copy is on the other version.
@@ -51,6 +52,7 @@ pub(crate) fn guards_moves_and_backups_work_while_versions_are_mixed(fleet: &mut
     let earlier = use_earlier_binary(&testbed.laptop);
     let mut shop = Shop::deploy(&testbed, &earlier, FIRST)?;
     let mut notes = Notes::deploy(&testbed, &earlier)?;
+    let wiki = Wiki::deploy(&testbed, &earlier)?;
     let pager = Pager::add(&testbed, &earlier)?;
     let requests = shop.start_requests(testbed.fleet)?;
 
@@ -73,12 +75,15 @@ pub(crate) fn guards_moves_and_backups_work_while_versions_are_mixed(fleet: &mut
         shop.change_route(fleet, cli)
     })?;
     shop.copy_and_back_up(testbed.fleet)?;
+    choose_leader(testbed.fleet, FIRST)?;
+    wiki.apply_while_mixed(testbed.fleet, &testbed.fleet.cli(FIRST))?;
     pager.wait_for_problem()?;
 
     // From here on, the cluster writes everything in the current formats.
     upgrade_host(testbed.fleet, LAST)?;
     wait_for_one_version(testbed.fleet)?;
     pager.resolve_problem(&testbed.laptop)?;
+    wiki.apply_after_upgrade(testbed.fleet, &testbed.laptop)?;
     for cli in [&testbed.laptop, &earlier] {
         shop.apply_unchanged(testbed.fleet, cli)?;
         shop.change_route(testbed.fleet, cli)?;
