@@ -51,8 +51,8 @@ impl Folding<'_> {
         overlay::files(base, own, report)
     }
 
-    /// Adds the entries of an included file. As in Compose, an entry of an earlier file is merged
-    /// over that of a later one.
+    /// Adds the entries of an included file. As in Compose, an earlier file's entry is merged
+    /// over a later file's.
     pub(super) fn import(
         &self,
         model: &mut YamlNode,

@@ -190,8 +190,8 @@ impl<'c, 'a> RouteChoice<'c, 'a> {
 
             if is_everywhere {
                 if entry.restricts_access() && candidate.matcher.path != PathMatch::everything() {
-                    let text = "has no `Host`, but does not protect the domains of other routes \
-                                than those of these labels";
+                    let text = "has no `Host`, but its guard does not apply to the domains of \
+                                jaco.yaml or of other deployments";
                     self.warn(candidate, text.to_owned());
                 }
             } else if candidate.scheme == Scheme::Http {

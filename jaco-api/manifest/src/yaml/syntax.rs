@@ -162,7 +162,7 @@ fn unknown_anchor(text: &str, mark: Mark, report: &ProblemList<'_>) -> SyntaxPro
     }
 }
 
-/// Finds the first tab from the line of a mark on. The mark may be that of the value before it.
+/// Finds the first tab from the line of a mark on. The mark may belong to the value before it.
 fn tab(text: &str, mark: Mark) -> Option<Mark> {
     let start = line_start(text, mark.line)?;
     let (before, _) = text[start..].split_once('\t')?;

@@ -41,7 +41,8 @@ fn what_does_not_run_gets_no_warnings() {
     let tool =
         "{image: a, profiles: [x], network_mode: bridge, volumes: ['./cache:/c', './up:/up']}";
     let text = format!(
-        "services:\n  app: {tool}\n  app.web: {{image: a, network_mode: bridge, volumes: ['./up:/up']}}\n\
+        "services:\n  app: {tool}\n  \
+         app.web: {{image: a, network_mode: bridge, volumes: ['./up:/up']}}\n\
          networks: {{default: {{driver: overlay}}, unused: {{ipam: {{}}}}}}"
     );
     let found = warnings(&text);

@@ -18,7 +18,7 @@ const SHARED_PORTS: [u16; 3] = [53, 80, 443];
 /// The time after the start in which no port is withdrawn, because the dashboard opens later.
 const WITHDRAWAL_DELAY: Duration = Duration::from_secs(30);
 
-/// The ports of this daemon, without those of the API, raft and the mesh, which its facts contain.
+/// This daemon's ports, except for the API, raft and the mesh, which its facts contain.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DaemonPorts(watch::Sender<BTreeSet<u16>>);
 

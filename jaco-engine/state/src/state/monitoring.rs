@@ -145,7 +145,7 @@ impl State {
         }
     }
 
-    /// Returns the ports that a node's daemon has reported, such as that of its dashboard.
+    /// Returns the ports that a node's daemon has reported, such as its dashboard's.
     #[must_use]
     pub fn daemon_ports_of(&self, node: &NodeName) -> Option<&BTreeSet<u16>> {
         self.monitoring.daemon_ports.get(node)

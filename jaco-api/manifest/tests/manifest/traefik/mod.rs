@@ -115,7 +115,8 @@ fn rules_entry_points_and_services_are_translated() {
         &["port: 81"],
     );
     assert_routes(
-        "routers.r.rule=Host(`A.test`, \"b.test\") && (PathPrefix(`/x/`) || Path(`/y`)); routers.r.tls.certresolver=le",
+        "routers.r.rule=Host(`A.test`, \"b.test\") && (PathPrefix(`/x/`) || Path(`/y`)); \
+         routers.r.tls.certresolver=le",
         &[
             "path: /x/, literal_path: true",
             "path: /y, literal_path: true, exact_path: true",
@@ -172,16 +173,19 @@ fn middlewares_become_options() {
             "headers: {request: {set: {X-A: 1}}, response: {remove: Server}}",
         ),
         (
-            r"redirectregex.regex=^https?://a\.test/(.*); redirectregex.replacement=https://b.test/${1}",
+            "redirectregex.regex=^https?://a\\.test/(.*); \
+             redirectregex.replacement=https://b.test/${1}",
             "redirect_to: 'https://b.test'",
         ),
         (
-            r"redirectregex.regex=^https://a\.(.+); redirectregex.replacement=https://www.$1; redirectregex.permanent=true",
+            "redirectregex.regex=^https://a\\.(.+); redirectregex.replacement=https://www.$1; \
+             redirectregex.permanent=true",
             "redirect_to: {url: 'https://www.test', permanent: true}",
         ),
         (r"redirectregex.regex=^https://www\.(.+); redirectregex.replacement=https://${1}", ""),
         (
-            "forwardauth.address=http://web:9091/v?x=1; forwardauth.authResponseHeaders=Remote-User",
+            "forwardauth.address=http://web:9091/v?x=1; \
+             forwardauth.authResponseHeaders=Remote-User",
             "auth: {service: web, port: 9091, path: '/v?x=1', copy_headers: [remote-user]}",
         ),
         (
@@ -238,7 +242,8 @@ fn nothing_becomes_public_by_accident() {
         (format!("{HOST}; middlewares.unused.basicauth.user=x"), "unknown option"),
         (
             format!(
-                "{HOST}; services.r.loadbalancer.server.port=1; services.s.loadbalancer.server.port=2"
+                "{HOST}; services.r.loadbalancer.server.port=1; \
+                 services.s.loadbalancer.server.port=2"
             ),
             "has several",
         ),
@@ -272,7 +277,8 @@ fn nothing_becomes_public_by_accident() {
 fn traefik_itself_is_left_out_and_its_options_count() {
     let with = |flags: &str, port: &str| {
         let proxy = format!(
-            "  proxy: {{image: 'traefik:v3', ports: ['{port}'], command: '--entryPoints.tls.address=:8443 {flags}'}}"
+            "  proxy: {{image: 'traefik:v3', ports: ['{port}'], \
+             command: '--entryPoints.tls.address=:8443 {flags}'}}"
         );
         labelled(&format!("{HOST}; routers.r.entrypoints=tls"), &proxy)
             .replace("expose:", "depends_on: [proxy], expose:")
@@ -357,7 +363,8 @@ fn labels_that_route_nothing_get_a_warning() {
     assert_warning(
         NAME,
         &text,
-        "`routes_from_labels: traefik` to jaco.yaml to get routes such as `{domain: a.test, service: web, port: 80}`",
+        "`routes_from_labels: traefik` to jaco.yaml to get routes such as \
+         `{domain: a.test, service: web, port: 80}`",
     );
     assert_eq!(document(&text).routes, []);
 }

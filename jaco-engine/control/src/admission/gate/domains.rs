@@ -169,7 +169,7 @@ impl<'a> DomainClaimant<'a> {
         self.state.preview(deployment).map_or(deployment, |lease| &lease.of)
     }
 
-    /// Returns whether a deployment is among those of an assignment. Without one, all are.
+    /// Returns whether a deployment is named in an assignment. Without one, all are.
     fn is_assigned(&self, globs: &[String], deployment: &'a DeploymentName) -> bool {
         covers(globs, deployment.as_str()) || covers(globs, self.find_original(deployment).as_str())
     }
@@ -219,7 +219,7 @@ fn is_site(name: &str) -> bool {
 }
 
 /// Returns whether the names below a name have unrelated owners. Suffixes that this does not know,
-/// such as those of dynamic DNS services, can be opened with `domain_owners`.
+/// such as a dynamic DNS service's, can be opened with `domain_owners`.
 fn is_public_suffix(name: &str) -> bool {
     let labels: Vec<&str> = name.split('.').collect();
     match labels[..] {

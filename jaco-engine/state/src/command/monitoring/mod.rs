@@ -89,7 +89,7 @@ impl UpdateMonitoring {
     }
 }
 
-/// Records the ports of a node, and forgets those of the nodes that have left.
+/// Records a node's ports, and forgets the ports of nodes that have left.
 fn record_ports(tx: &mut Transaction<'_>, node: &NodeName, ports: &BTreeSet<u16>) {
     let view = tx.view();
     let mut all = view.monitoring().daemon_ports.clone();

@@ -97,7 +97,7 @@ fn rename(dice: &mut Dice, labels: &mut Labels, label: &str, change: fn(&str) ->
     labels.insert(parts.join("."), value);
 }
 
-/// Empties a value, preferably that of a guard.
+/// Empties a value, preferably a guard's.
 fn empty_value(dice: &mut Dice, labels: &mut Labels, label: &str) {
     let is_guard = |label: &&String| {
         [".users", ".sourcerange", ".address", ".middlewares"]

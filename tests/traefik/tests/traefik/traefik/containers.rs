@@ -1,6 +1,6 @@
 //! Describes the containers that Compose would create for a set, as the engine's inspection does.
 //!
-//! Ports and the address of the authentication service are replaced by those of the backends.
+//! Ports and the address of the authentication service are changed to point at the backends.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Turns the static options of a compose file's Traefik into those of a process that is confined to
+//! Adapts the static options of a compose file's Traefik for a process that is confined to
 //! this machine.
 //!
 //! The options keep their spelling, their order and their source, so that Traefik itself decides
