@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use jaco_api::model::{Digest, NodeId, Replica, Timestamp};
 
+use crate::state::State;
+
 /// The text before the digits in the second tag of a build.
 const MARK: &str = "jaco-";
 /// Number of hexadecimal digits that identify a build.
@@ -37,11 +39,15 @@ impl NodeBuild {
         fits.then(|| format!("{tagged}{separator}{MARK}{}", build.short()))
     }
 
-    /// Returns whether a replica that knows only the tag was created without this build.
-    pub(super) fn is_new_to(&self, replica: &Replica) -> bool {
+    /// Returns whether a replica that knows only the tag was asked for without this build.
+    pub(super) fn is_new_to(&self, state: &State, replica: &Replica) -> bool {
+        // The delivery of a missing image creates the replica again, so its revision counts.
+        let revision = state.stored_revision(&replica.id.deployment, replica.revision);
+        let asked_at = revision.map_or(replica.created_at, |own| own.at.min(replica.created_at));
+
         let is_older =
             replica.starting_at.zip(self.created).is_some_and(|(start, built)| start < built);
-        is_older || self.sent_at > Some(replica.created_at) || replica.observed.pull_failures > 0
+        is_older || self.sent_at > Some(asked_at) || replica.observed.pull_failures > 0
     }
 }
 

@@ -182,7 +182,10 @@ impl AdmittedManifest {
             let replicas: Vec<&Replica> = replicas.map(|replica| &**replica).collect();
             let moved = tags_of(spec).into_iter().filter(|image| {
                 let Some(now) = tags.get(image) else { return false };
-                own.get(image).into_iter().flatten().any(|old| has_moved(old, now, &replicas))
+                own.get(image)
+                    .into_iter()
+                    .flatten()
+                    .any(|old| has_moved(state, old, now, &replicas))
             });
             let moved: BTreeSet<String> = moved.map(|image| image.name).collect();
             let unchanged = with_references(spec, |image| {
@@ -243,10 +246,12 @@ impl AdmittedManifest {
 }
 
 /// Returns whether a tag stands for a different build than the current reference of these replicas.
-fn has_moved(before: &str, now: &TagMeaning, replicas: &[&Replica]) -> bool {
+fn has_moved(state: &State, before: &str, now: &TagMeaning, replicas: &[&Replica]) -> bool {
     match (before.split_once('@'), now) {
         (_, TagMeaning::Build(build)) if unpin(before) != before => before != build.reference,
-        (_, TagMeaning::Build(build)) => replicas.iter().any(|replica| build.is_new_to(replica)),
+        (_, TagMeaning::Build(build)) => {
+            replicas.iter().any(|replica| build.is_new_to(state, replica))
+        }
         (None, TagMeaning::InRegistry { .. }) if unpin(before) != before => true,
         (Some((_, before)), TagMeaning::InRegistry { digest, .. }) => before != digest,
         (None, TagMeaning::InRegistry { outdated, .. }) => {
@@ -268,6 +273,7 @@ mod tests {
             admit_manifest, describe_effects, open_definition,
             tests::{deployer, world},
         },
+        command::{Command, RestartDeployment},
         testing::world::{World, name},
     };
 
@@ -374,6 +380,37 @@ mod tests {
         let changed = shop.apply(edited, at_registry("sha256:01"));
         assert_eq!(changed.images, ["app:latest@sha256:01"]);
         assert!(changed.effect.starts_with("1 replica replaced"), "{changed:?}");
+    }
+
+    #[test]
+    fn a_build_that_was_sent_after_the_apply_is_pinned_even_if_the_replica_is_newer() {
+        for is_sent_later in [false, true] {
+            let mut shop = Shop::new();
+            let before_apply = shop.world.now();
+            shop.apply(WEB, TagMeaning::OnNodes);
+            let sent_at = if is_sent_later { shop.world.now() } else { before_apply };
+
+            shop.world.pass_time(Span::secs(1));
+            let restart = RestartDeployment { deployment: name("shop"), services: [].into() };
+            shop.world.command(Command::RestartDeployment(restart));
+            for _ in 0..2 {
+                shop.world.settle(&[]);
+                shop.world.pass_time(Span::secs(10));
+            }
+            shop.world.settle(&[]);
+
+            let reference = format!("{TAG}.jaco-9f86d081884c");
+            let build = NodeBuild {
+                reference: reference.clone(),
+                created: None,
+                platform: "linux/amd64".to_owned(),
+                is_sent: true,
+                sent_at: Some(sent_at),
+                holders: BTreeMap::new(),
+            };
+            let expected = if is_sent_later { &reference } else { TAG };
+            assert_eq!(shop.apply(WEB, TagMeaning::Build(build)).images, [expected]);
+        }
     }
 
     #[test]
