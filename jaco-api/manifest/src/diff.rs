@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use jaco_model::model::{
     Change, ContainerSpec, DeploymentDefinition, Difference, DifferenceSubject, Digest, FileSource,
-    Healthcheck, Mode, MountSource, NetworkName, Password, RouteDefinition, ServiceDefinition,
-    ServiceName, UpdateOrder, VolumeName,
+    Healthcheck, Mode, MountSource, NO_ROUTE_TIMEOUT, NetworkName, Password, RouteDefinition,
+    ServiceDefinition, ServiceName, UpdateOrder, VolumeName,
 };
 
 /// The placeholder for a secret.
@@ -67,12 +67,16 @@ pub fn diff(
     out
 }
 
-/// Replaces the passwords of routes by `•••`.
+/// Replaces the passwords of routes by `•••`, also in the labels from which they are translated.
 #[must_use]
 pub fn mask_passwords(document: &DeploymentDefinition) -> DeploymentDefinition {
     let mut document = document.clone();
     for route in &mut document.routes {
         hide(route.options.basic_auth.values_mut().map(|password| &mut password.0));
+    }
+    for (schedule, spec) in document.services.values_mut() {
+        let labels = spec.labels.iter_mut().chain(&mut schedule.labels);
+        hide(labels.filter(|(key, _)| is_password_label(key)).map(|(_, value)| value));
     }
     document
 }
@@ -253,7 +257,13 @@ fn changes(old: &Fields, new: &Fields, show_secrets: bool) -> Changes {
 
 /// Returns true if a field is the password of a route, which is never shown.
 fn password(field: &str) -> bool {
-    field.starts_with("basic_auth.")
+    field.starts_with("basic_auth.") || is_password_label(field)
+}
+
+/// Returns true if a label lists users with their password hashes for Traefik.
+fn is_password_label(key: &str) -> bool {
+    let key = key.to_ascii_lowercase();
+    key.ends_with(".basicauth.users") || key.ends_with(".digestauth.users")
 }
 
 /// Returns true if the value of a field may be secret.
@@ -282,6 +292,11 @@ fn fields<V: Serialize>(value: Option<&V>) -> Fields {
     }
     if out.get("placement").is_some_and(|p| p == "global") {
         out.remove("replicas");
+    }
+    if let Some(timeout) = out.get_mut("timeout")
+        && *timeout == NO_ROUTE_TIMEOUT.to_string()
+    {
+        "off".clone_into(timeout);
     }
     // These fields are derived from others.
     out.retain(|k, _| {
