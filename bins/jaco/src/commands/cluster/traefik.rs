@@ -13,6 +13,10 @@ pub(super) const SETTING: &str = "traefik_config";
 /// Replaces the setting by the content of files. An empty name clears it, as for other settings.
 pub(super) async fn set(files: &[String], client: &Client, out: &mut Output) -> Result<(), Error> {
     let config = if files == [""] { TraefikConfig::default() } else { TraefikConfig::read(files)? };
+    if config.as_str().is_empty() && files != [""] {
+        let hint = format!("to clear the setting, run `jaco cluster set {SETTING} \"\"`");
+        return Err(Error::usage(format!("{} is empty", files[0]), hint));
+    }
     let changed = client.set_traefik_config(&config).await?;
 
     out.result(&changed, |out| match config.as_str().len() {

@@ -50,6 +50,10 @@ async fn every_command_that_checks_a_manifest_uses_the_setting_of_the_cluster() 
     laptop.check("jaco up -d", 1, "the entry point `public`").await;
     laptop.check("jaco cluster set traefik_config static.yml dynamic.yml", 0, "Set").await;
 
+    // A script that has failed to write the file must not clear the setting.
+    laptop.write("empty.yml", "\n");
+    laptop.check("jaco cluster set traefik_config empty.yml", 2, "empty.yml is empty").await;
+
     laptop.check("jaco apply --build", 0, "Applied revision").await;
     laptop.check("jaco diff --build", 0, "Building shop/web").await;
 
