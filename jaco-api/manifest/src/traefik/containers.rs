@@ -12,7 +12,7 @@ use super::{
     proxy::{LabelProvider, ProxySettings},
     vocabulary,
 };
-use crate::{compose::ServiceDraft, report::cut};
+use crate::{compose::ServiceDraft, report::cut, suggest};
 
 const ROOT: &str = "traefik.";
 
@@ -174,6 +174,9 @@ impl<'a> LabelledContainer<'a> {
         let mut values = BTreeMap::new();
         let mut unread = Vec::new();
         for (reader, written) in places {
+            if let Some(key) = written.keys().find(|key| is_misspelt(key)) {
+                return Err(format!("`{}` must begin with `{ROOT}`", cut(key)));
+            }
             for (key, value) in written.iter().filter(|(key, _)| is_own(key)) {
                 let Some(rest) = key.strip_prefix(ROOT) else {
                     return Err(format!("`{}` must begin with `{ROOT}` in lower case", cut(key)));
@@ -239,6 +242,14 @@ pub(super) fn has_labels(draft: &ServiceDraft) -> bool {
 
 fn is_own(key: &str) -> bool {
     key.get(..ROOT.len()).is_some_and(|root| root.eq_ignore_ascii_case(ROOT))
+}
+
+/// Returns whether a label would be Traefik's, but for a typo in its first word.
+fn is_misspelt(key: &str) -> bool {
+    let Some((root, rest)) = key.split_once('.') else { return false };
+    let section = rest.split('.').next().unwrap_or(rest).to_ascii_lowercase();
+    let is_traefiks = matches!(section.as_str(), "http" | "tcp" | "enable");
+    is_traefiks && !is_own(key) && suggest::nearest(root, ["traefik"]).is_some()
 }
 
 /// Checks that a label is understood or harmless. Traefik ignores some unknown ones, but their

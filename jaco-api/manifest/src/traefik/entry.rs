@@ -31,7 +31,7 @@ impl RouteEntry {
     /// Sets a key. A route has one value for it, so two middlewares must agree.
     pub(super) fn set_once(&mut self, key: &str, value: Json) -> Result<(), &'static str> {
         if self.has(key) && self.keys[key] != value {
-            return Err("is the second of its kind");
+            return Err("is the second of its kind, counting the entry point's");
         }
         self.keys[key] = value;
         Ok(())

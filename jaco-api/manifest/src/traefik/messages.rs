@@ -141,6 +141,17 @@ impl<'r, 's> LabelReport<'r, 's> {
         self.at_labels(service, |mark, report| report.warn(mark, message, Some(hint.to_owned())));
     }
 
+    pub(super) fn warn_about_replaced_guard(&mut self, service: &ServiceName, middleware: &str) {
+        let message = format!(
+            "the routes of `{service}` in jaco.yaml have no guard, \
+             and replace a router with the middleware `{}`",
+            cut(middleware)
+        );
+        let hint = "if that protects it, add `basic_auth`, `auth` or `allow` to a route; \
+                    otherwise remove the label";
+        self.at_labels(service, |mark, report| report.warn(mark, message, Some(hint.to_owned())));
+    }
+
     pub(super) fn warn_about_unlabelled(&mut self, service: &ServiceName) {
         let message = "Traefik's `defaultRule` gives no route to a service without labels";
         let hint = "add the label `traefik.enable`, with `true` for a route or `false` for none";

@@ -20,6 +20,7 @@ mod objects;
 mod options;
 mod priority;
 mod proxy;
+mod replaced;
 mod router;
 mod routes;
 mod rule;
@@ -67,6 +68,7 @@ pub(super) fn add_routes(
     };
 
     let mut messages = LabelReport::new(compose, report);
+    replaced::warn_about_replaced_guards(jaco, compose, &mut messages);
     let routes = translate_labels(jaco, compose, context, mark, &mut messages);
     if let Some(proxy) = proxies.iter().find(|proxy| named.contains(proxy.as_str())) {
         messages.refuse_named_proxy(proxy);

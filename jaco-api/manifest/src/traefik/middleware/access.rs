@@ -18,8 +18,11 @@ impl MiddlewareChain<'_, '_> {
         for user in options.take_complete("basicauth.users")? {
             let valid =
                 user.split_once(':').filter(|(_, hash)| PasswordScheme::from_hash(hash).is_some());
-            let (name, hash) = valid
-                .ok_or("has a user without a valid hash; a compose file needs `$$` for each `$`")?;
+            let (name, hash) = valid.ok_or(if user.contains("{{") {
+                "has a template, which JACO does not evaluate; write the users themselves"
+            } else {
+                "has a user without a valid hash; a compose file needs `$$` for each `$`"
+            })?;
             users.insert(name.to_owned(), hash.into());
         }
         self.entry.set_once("basic_auth", users.into())?;

@@ -164,7 +164,11 @@ impl MiddlewareChain<'_, '_> {
         let service = translator.objects.find(kind, reference, options.provider).ok();
         let Some(service @ TraefikObject { origin: ObjectOrigin::Labels(owner), .. }) = service
         else {
-            return Err(format!("needs `{}` as a service of this file", cut(reference)));
+            return Err(format!(
+                "needs `{}` as a service of this file; for a login page of another deployment, \
+                 set `authSigninURL` in `forwardAuth` instead",
+                cut(reference)
+            ));
         };
         let target = translator.translate_service(service, owner)?;
 

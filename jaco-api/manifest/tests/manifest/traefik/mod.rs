@@ -274,6 +274,32 @@ fn nothing_becomes_public_by_accident() {
 }
 
 #[test]
+fn a_typo_in_the_first_word_of_a_label_does_not_drop_its_guard() {
+    let text = labelled(&format!("{HOST}; {}; routers.r.middlewares=lan", lan()), "");
+    let label = "traefik.http.routers.r.middlewares";
+    for root in ["treafik", "traefk", "trafik", " traefik", "Traefic"] {
+        let misspelt = text.replace(label, &label.replace("traefik", root));
+        assert_error(ON, &misspelt, "must begin with `traefik.`");
+    }
+
+    let unrelated = text.replace("labels: [", "labels: [traffic.sidecar.istio.io/ports=80, ");
+    assert_eq!(list_routes(&unrelated), ["https://a.test web allow"]);
+}
+
+#[test]
+fn an_open_route_that_replaces_a_guarded_router_gets_a_warning() {
+    let with_route = |keys: &str| format!("{ON}routes: [{{service: web, port: 80, {keys}}}]");
+    let guarded = labelled(&with_middleware("ipallowlist.sourcerange=10.0.0.0/8"), "");
+    let foreign = labelled(&format!("{HOST}; routers.r.middlewares=authelia@file"), "");
+    let open = labelled(&with_middleware("compress=true"), "");
+
+    assert_warning(&with_route(""), &guarded, "a router with the middleware `m@docker`");
+    assert_warning(&with_route(""), &foreign, "a router with the middleware `authelia@file`");
+    assert_eq!(resolved(&with_route(""), &open, &()).warnings, []);
+    assert_eq!(resolved(&with_route("allow: [10.0.0.0/8]"), &guarded, &()).warnings, []);
+}
+
+#[test]
 fn traefik_itself_is_left_out_and_its_options_count() {
     let with = |flags: &str, port: &str| {
         let proxy = format!(
