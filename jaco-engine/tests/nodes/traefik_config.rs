@@ -187,6 +187,41 @@ async fn routes_with_old_guards_are_a_problem_until_they_are_applied_again() {
 }
 
 #[tokio::test]
+async fn no_change_removes_a_guard_without_a_warning_or_shows_its_hash() {
+    let labels = format!(
+        "['traefik.http.routers.site.rule=Host(`shop.test`)', \
+         'traefik.http.routers.admin.rule=Host(`shop.test`) && PathPrefix(`/admin`)', \
+         'traefik.http.routers.admin.middlewares=staff', \
+         'traefik.http.middlewares.staff.basicAuth.users=ann:{{SHA}}{SECRET}', \
+         'traefik.http.services.web.loadbalancer.server.port=80']"
+    );
+    let compose = format!("services: {{web: {{image: 'web:1', labels: {labels}}}}}");
+    let jaco = "deployment: shop\nroutes_from_labels: traefik\n";
+    let locked = Manifest::from_text(jaco, &compose);
+    let route = "routes: [{domain: shop.test, service: web, port: 80}]";
+    let open = Manifest::from_text(format!("{jaco}{route}"), &compose);
+    let lost = "shop.test/admin (guards: HTTPS; basic_auth ann → HTTPS only)";
+
+    let remote = RemoteTestNode::start().await;
+    let client = remote.node.client();
+    let shown = format!("{:?}", client.diff(&locked).await.unwrap().differences);
+    assert!(shown.contains("basicAuth.users") && !shown.contains(SECRET), "{shown}");
+
+    client.deploy(&open).await.unwrap();
+    assert_eq!(client.deploy(&locked).await.unwrap().warnings, []);
+    let document = client.deployment(&shop(), None, true).await.unwrap().document;
+    assert!(!serde_json::to_string(&document).unwrap().contains(SECRET));
+
+    let warnings = client.diff(&open).await.unwrap().warnings;
+    let [replaced, removed] = &warnings[..] else { panic!("{warnings:?}") };
+    assert!(replaced.message.contains("middleware `staff`"), "{replaced:?}");
+    assert!(removed.message.ends_with(lost), "{removed:?}");
+
+    let (_, warnings) = client.rollback_with_warnings(&shop(), Some(1), &[]).await.unwrap();
+    assert!(warnings.iter().any(|own| own.message.ends_with(lost)), "{warnings:?}");
+}
+
+#[tokio::test]
 async fn a_restored_cluster_has_the_setting_and_knows_which_routes_are_outdated() {
     let dir = tempfile::tempdir().unwrap();
     let runtime = Arc::new(FakeRuntime::new());

@@ -19,7 +19,7 @@ use prost::Message as _;
 use super::{
     ImagePorts, StorageFacts, dumps, file,
     gate::{self, Effect, Proposal},
-    open_definition, permit_change, proxy_options, reach, sealing, shared,
+    guards, open_definition, permit_change, proxy_options, reach, sealing, shared,
     traefik::open_traefik_config,
     volumes::{StorageChoice, without_kept_paths},
 };
@@ -293,6 +293,7 @@ impl<'a> RequestedManifest<'a> {
             privileged: grant.privileged,
         };
         sealing::seal_options(state, keyring, &mut command);
+        warnings.extend(guards::warn_about_removed_guards(state, &command));
         let found = state
             .supports(Feature::VolumeIdentity)
             .then(|| (choice.records, command.storage_basis(state)));

@@ -9,7 +9,7 @@ use jaco_api::{
 };
 
 use super::shared::require_feature;
-use crate::state::State;
+use crate::state::{State, has_guards_of};
 
 const APPLY_AGAIN_HINT: &str = "finish the upgrade, and apply the deployment again";
 
@@ -118,29 +118,25 @@ fn find_unguarded_path(
     });
     match PathDifference::of(&route.path, literal, options) {
         PathDifference::Gains(path) => {
-            let escapes = own.any(|outer| !has_guards_of(options, &outer.options))
+            let escapes = own.any(|outer| !is_as_strict(options, &outer.options))
                 || foreign.any(|(_, outer)| is_guarded(&outer.options));
             escapes.then_some(path)
         }
         PathDifference::Loses(path) => {
-            let escapes = own.any(|outer| !has_guards_of(&outer.options, options))
+            let escapes = own.any(|outer| !is_as_strict(&outer.options, options))
                 || (is_guarded(options) && foreign.next().is_some());
             escapes.then_some(path)
         }
     }
 }
 
-fn is_guarded<P>(options: &RouteSettings<P>) -> bool {
-    let has_login = !options.basic_auth.is_empty() || options.auth.is_some();
-    has_login || !options.allow.is_empty() || !options.deny.is_empty()
+/// Returns whether a route refuses every client that another one of its manifest refuses.
+fn is_as_strict(own: &RouteSettings<Password>, other: &RouteSettings<Password>) -> bool {
+    has_guards_of(own, other) && (other.basic_auth.is_empty() || own.basic_auth == other.basic_auth)
 }
 
-/// Returns whether a route has every password, login and address list that another one has.
-fn has_guards_of(own: &RouteSettings<Password>, other: &RouteSettings<Password>) -> bool {
-    (other.basic_auth.is_empty() || own.basic_auth == other.basic_auth)
-        && (other.auth.is_none() || own.auth == other.auth)
-        && (other.allow.is_empty() || own.allow == other.allow)
-        && (other.deny.is_empty() || own.deny == other.deny)
+fn is_guarded<P>(options: &RouteSettings<P>) -> bool {
+    !has_guards_of(&RouteSettings::<Password>::default(), options)
 }
 
 #[cfg(test)]
@@ -246,7 +242,7 @@ mod tests {
         for (rule, is_locked, is_site_locked, unguarded) in [
             ("PathPrefix(`/admin`)", true, false, Some("/admin.php")),
             ("PathPrefix(`/public/`)", false, true, Some("/public ")),
-            ("Path(`/health`)", false, true, Some("/health/")),
+            ("Path(`/healthz`)", false, true, Some("/healthz/")),
             ("PathPrefix(`/admin`)", true, true, None),
             ("PathPrefix(`/admin/`)", true, false, None),
             ("PathPrefix(`/public`)", false, true, None),

@@ -13,6 +13,7 @@ mod entrances;
 mod failed_replicas;
 mod fence;
 mod gaps;
+mod guards;
 mod history;
 mod incarnation;
 mod index;
@@ -54,6 +55,7 @@ pub use certificates::{Issuance, Published};
 
 pub use entrances::ServedEntrance;
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
+pub use guards::{WeakenedAddress, has_guards_of, list_weakened_addresses};
 pub use history::has_same_content;
 pub(crate) use incarnation::first_position;
 pub use listeners::{ClosedListeners, port_name};

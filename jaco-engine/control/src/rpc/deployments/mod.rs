@@ -56,6 +56,8 @@ impl deploy_server::Deploy for DeployService {
         AllowedHazards::parse(&message.allow)?.check(&hazards)?;
         let mut warnings = data_warnings(&state, &command);
         warnings.extend(hazards.into_iter().map(Into::into));
+        let lost_guards = admission::warn_about_restored_routes(&state, &command);
+        warnings.extend(lost_guards.into_iter().map(Into::into));
         warnings.extend(admission::warn_about_outdated_routes(&state, &command).map(Into::into));
         match membership.submit(&who, &message.request_id, command).await? {
             Outcome::RolledBack { restored, number } => {

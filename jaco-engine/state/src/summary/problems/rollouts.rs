@@ -11,7 +11,7 @@ use jaco_model::{
 };
 
 use super::{Symptom, services::DeploymentCheck};
-use crate::state::{StoredService, UndoneUpdate, was_rolled_back};
+use crate::state::{StoredService, UndoneUpdate, list_weakened_addresses, was_rolled_back};
 
 /// The time for which a rollout that was rolled back stays a problem.
 const ROLLBACK_NOTICE: Duration = Duration::from_hours(24);
@@ -55,13 +55,33 @@ impl DeploymentCheck<'_> {
     fn check_undone_update(&self) -> Option<Symptom> {
         let UndoneUpdate { revision, reason } = self.state.find_undone_update(self.row)?;
         let began = self.state.revision_before_scaling(&self.row.name, self.row.revision)?.at;
-        if self.now.since(began).max(began.since(self.now)) >= ROLLBACK_NOTICE {
-            return None;
-        }
+        let is_old = self.now.since(began).max(began.since(self.now)) >= ROLLBACK_NOTICE;
 
-        let symptom = self.describe_failure(revision, "was rolled back", &reason, began);
+        let symptom = match self.describe_lost_guards(revision) {
+            // The operator may rely on them, so time does not end this.
+            Some(lost) => {
+                let verdict = "was rolled back, and so were its guards";
+                self.describe_failure(revision, verdict, &format!("{reason}; {lost}"), began)
+            }
+            None if is_old => return None,
+            None => self.describe_failure(revision, "was rolled back", &reason, began),
+        };
         let effect = "ends this, once your files are corrected or reverted";
         Some(symptom.with_remedies(self.suggest_apply(effect)))
+    }
+
+    /// Says which addresses admit more clients than in a revision that was rolled back.
+    fn describe_lost_guards(&self, undone: u64) -> Option<String> {
+        let undone = self.state.stored_revision(&self.row.name, undone)?;
+        let active = self.state.active_revision(&self.row.name)?;
+        let weakened = list_weakened_addresses(&undone.routes, &active.routes);
+
+        let (first, others) = weakened.split_first()?;
+        let mut text = format!("more clients are now admitted to {first}");
+        if !others.is_empty() {
+            text.push_str(&format!(" and {} more", others.len()));
+        }
+        Some(text)
     }
 
     fn check_failed_update(&self) -> Option<Symptom> {

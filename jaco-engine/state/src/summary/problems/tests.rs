@@ -3,7 +3,7 @@ use std::time::Duration;
 use jaco_model::model::{
     Availability, ClusterProblem, DependencyCondition, Health, NodeCondition, NodeId,
     NotificationFilter, NotificationKind, Observation, OperatorAction, QueuedMessage, ReplicaState,
-    RouteDefinition, Span, Timestamp,
+    RouteDefinition, Span, Timestamp, TlsMode,
 };
 
 use super::{
@@ -253,6 +253,36 @@ fn an_automatic_rollback_blames_the_failed_revision_and_advises_no_other() {
 
     // The good files change nothing else.
     watch.deploy("shop", "v2");
+    assert_eq!(watch.list(), []);
+}
+
+fn plain_route(domain: &str) -> RouteDefinition {
+    RouteDefinition::new(domain, "/", name("web"), 80).with_tls(TlsMode::Off)
+}
+
+#[test]
+fn an_automatic_rollback_that_removes_a_password_says_so_until_the_next_apply() {
+    let mut watch = Watch::new();
+    let mut route = plain_route("shop.example");
+    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route.clone()]);
+    watch.settle();
+
+    route.options.basic_auth.insert("ann".to_owned(), sealed(b"secret"));
+    watch.world.deploy_with("shop", &[("web", service(1), "bad")], vec![route.clone()]);
+    watch.world.settle(&["bad"]);
+    let replica =
+        watch.world.state().replicas().find(|own| own.revision == 3).unwrap().id.to_string();
+    watch.world.enter(&replica, ReplicaState::Failed, "exited with code 1");
+    watch.settle();
+    watch.world.pass_time(Span::secs(2 * 86_400));
+
+    let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
+    assert_eq!(problem.title, "Revision 3 of shop was rolled back, and so were its guards");
+    let lost = "shop.example/ (guards: no HTTPS; basic_auth ann → none)";
+    assert!(problem.cause.ends_with(lost), "{}", problem.cause);
+
+    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
+    watch.settle();
     assert_eq!(watch.list(), []);
 }
 
