@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use jaco_model::model::{
-    DeploymentName, DeploymentPhase, Mode, ProblemSubject, RolloutPhase, RouteCheck,
+    DeploymentName, DeploymentPhase, ForwardAuth, Mode, ProblemSubject, RolloutPhase, RouteCheck,
     RouteDefinition, ServiceName,
 };
 
@@ -18,6 +18,8 @@ pub struct ServedEntrance<'a> {
     pub service: &'a ServiceName,
     /// The check of a route.
     pub check: Option<&'a RouteCheck>,
+    /// The service that authenticates the clients of a route.
+    pub auth: Option<&'a ForwardAuth>,
 }
 
 impl State {
@@ -29,22 +31,23 @@ impl State {
         for row in self.deployments().filter(|row| row.phase == DeploymentPhase::Running) {
             let deployment = &row.name;
             let Some(revision) = self.active_revision(deployment) else { continue };
-            let mut add = |subject, service, check| {
+            let mut add = |subject, service, check, auth| {
                 if is_meant_to_run(revision, service) {
-                    entrances.insert(subject, ServedEntrance { deployment, service, check });
+                    entrances.insert(subject, ServedEntrance { deployment, service, check, auth });
                 }
             };
 
             for route in revision.routes.iter().filter(|own| own.options.redirect_to.is_none()) {
                 let subject = ProblemSubject::from_route(&route.domain, &route.path);
-                add(subject, &route.service, route.options.check.as_ref());
+                let options = &route.options;
+                add(subject, &route.service, options.check.as_ref(), options.auth.as_ref());
             }
             for (service, planned) in &revision.services {
                 let published = planned.schedule.ports.iter();
                 let published = published.filter_map(|port| Some((port.published?, port.protocol)));
                 let bound = planned.schedule.bound_ports.iter().map(ToString::to_string);
                 for name in published.map(port_name).chain(bound) {
-                    add(ProblemSubject::Port { name }, service, None);
+                    add(ProblemSubject::Port { name }, service, None, None);
                 }
             }
         }

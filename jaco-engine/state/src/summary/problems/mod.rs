@@ -4,6 +4,7 @@
 //! open problems know, and [`fold_symptoms`] groups effects under their causes. The
 //! [`ProblemTracker`] keeps the records. Planned work may explain a symptom, but does not hide it.
 
+mod authentication;
 mod clocks;
 mod cluster;
 mod entrances;

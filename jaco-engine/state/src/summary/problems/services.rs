@@ -3,12 +3,14 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jaco_model::model::{
-    Deployment, DeploymentPhase, DeploymentStatus, Feature, Intent, Mode, Node, OperatorAction,
-    ProblemKind, ProblemSubject, Remedy, Replica, ServiceName, ServiceStatus, Timestamp,
+    Deployment, DeploymentName, DeploymentPhase, DeploymentStatus, Feature, Intent, Mode, Node,
+    OperatorAction, ProblemKind, ProblemSubject, Remedy, Replica, ServiceName, ServiceStatus,
+    Timestamp,
 };
 
 use super::{
     Symptom,
+    authentication::check_authentication,
     nodes::identify_outage,
     replicas::{ReplicaCheck, START_GRACE, ServiceDiagnosis, ServiceFault},
 };
@@ -57,14 +59,34 @@ pub(super) fn check_deployments(state: &State, now: Timestamp) -> Vec<Symptom> {
         found.extend(status.services.iter().filter_map(|service| check.check_schedule(service)));
         found.extend(services.into_values());
     }
+
+    for (subject, entrance) in entrances.iter().filter(|(_, own)| own.auth.is_some()) {
+        let since = first_sight(state, entrance.deployment, now);
+        let Some(symptom) = check_authentication(state, subject, entrance, &found, since) else {
+            continue;
+        };
+
+        // It explains the failed requests of the route, but not an outage of its own service.
+        found.retain(|own| own.subject != *subject || own.problem.kind == ProblemKind::RouteDown);
+        if found.iter().all(|own| own.subject != *subject) {
+            found.push(symptom);
+        }
+    }
     found
 }
 
+/// Returns the beginning of a problem that the state does not date. Its record keeps the time at
+/// which it was first seen. Without records, the last apply has to stand in.
+fn first_sight(state: &State, deployment: &DeploymentName, now: Timestamp) -> Timestamp {
+    match state.active_revision(deployment) {
+        Some(revision) if !state.supports(Feature::ProblemRecords) => revision.at,
+        _ => now,
+    }
+}
+
 impl DeploymentCheck<'_> {
-    /// Returns the beginning of a problem that the state does not date. Its record keeps the time at
-    /// which it was first seen. Without records, the last apply has to stand in.
     pub(super) fn first_sight(&self) -> Timestamp {
-        if self.state.supports(Feature::ProblemRecords) { self.now } else { self.applied_at }
+        first_sight(self.state, &self.row.name, self.now)
     }
 
     /// Returns a symptom for each service that fails, with the origin of its failure.

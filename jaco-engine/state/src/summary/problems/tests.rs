@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Availability, ClusterProblem, DependencyCondition, Health, NodeCondition, NodeId,
+    Availability, ClusterProblem, DependencyCondition, ForwardAuth, Health, NodeCondition, NodeId,
     NotificationFilter, NotificationKind, Observation, OperatorAction, QueuedMessage, ReplicaState,
     RouteDefinition, Span, Timestamp, TlsMode,
 };
@@ -10,7 +10,10 @@ use super::{
     ClockHistory, ProblemTracker, consult_records, find_symptoms, fold_symptoms, list_ended,
 };
 use crate::{
-    command::{Command, RestartDeployment, ScaleDeployment, UpdateMode, UpdateMonitoring},
+    command::{
+        Command, DeleteDeployment, RestartDeployment, ScaleDeployment, SetStopped, UpdateMode,
+        UpdateMonitoring,
+    },
     state::StoredTarget,
     summary::explain,
     testing::{
@@ -284,6 +287,57 @@ fn an_automatic_rollback_that_removes_a_password_says_so_until_the_next_apply() 
     watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
     watch.settle();
     assert_eq!(watch.list(), []);
+}
+
+/// Returns a cluster in which `shop` authenticates the clients of `wiki`.
+fn with_authenticated_wiki() -> Watch {
+    let mut watch = Watch::new();
+    let mut route = plain_route("wiki.example");
+    route.options.auth = Some(ForwardAuth {
+        deployment: Some(name("shop")),
+        service: name("web"),
+        port: 80,
+        path: "/".to_owned(),
+        copy_headers: Vec::new(),
+        except: Vec::new(),
+    });
+    watch.world.deploy_with("wiki", &[("web", service(1), "v1")], vec![route]);
+    watch.settle();
+    assert_eq!(watch.list(), []);
+    watch
+}
+
+#[test]
+fn a_route_is_down_while_its_authentication_service_is_not_meant_to_run() {
+    let shop = || name("shop");
+    let scale = ScaleDeployment { deployment: shop(), replicas: [(name("web"), 0)].into() };
+    let stop = SetStopped { deployment: shop(), stopped: true };
+    let delete = DeleteDeployment { deployment: shop(), volumes: false };
+    for (command, cause) in [
+        (Command::HoldDeployment(stop), "shop/web is stopped"),
+        (Command::ScaleDeployment(scale), "shop/web is scaled to zero"),
+        (Command::DeleteDeployment(delete), "shop/web does not exist"),
+    ] {
+        let mut watch = with_authenticated_wiki();
+        watch.world.command(command);
+        watch.settle();
+        watch.pass(70);
+
+        let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
+        assert!(problem.is_critical && problem.cause.contains(cause), "{problem:?}");
+        assert_eq!(watch.list_messages("ops"), ["+ wiki.example cannot authenticate its clients"]);
+    }
+}
+
+#[test]
+fn a_route_is_an_effect_of_the_outage_of_its_authentication_service() {
+    let mut watch = with_authenticated_wiki();
+    watch.fail_check(WEB);
+    watch.pass(70);
+
+    let [problem] = &watch.list()[..] else { panic!("{:?}", watch.list()) };
+    assert_eq!(problem.title, "shop/web is unhealthy");
+    assert_eq!(problem.effects, ["wiki.example cannot authenticate its clients"]);
 }
 
 #[test]
