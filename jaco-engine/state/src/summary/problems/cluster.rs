@@ -12,6 +12,8 @@ use crate::{state::State, summary};
 
 /// A certificate is about to expire within this time, or within a sixth of a shorter life.
 const EXPIRY_WARNING: Duration = Duration::from_hours(14 * 24);
+/// The time within which a leader that may contact a CA begins an order.
+const ORDER_GRACE: Duration = Duration::from_mins(10);
 
 pub(super) fn check_certificates(state: &State, now: Timestamp) -> Vec<Symptom> {
     let certificates = summary::certificates(state);
@@ -42,6 +44,14 @@ fn check_certificate(
         }
         None if row.failures > 0 || row.phase == CertificatePhase::Missing => {
             describe(format!("{domain} has no certificate"), applied_at).critical_if(true)
+        }
+        None if row.attempts == 0 && now.since(applied_at) >= ORDER_GRACE => {
+            let title = format!("{domain} has no certificate, and is served over plain HTTP");
+            let cause = "the leader has not ordered one; if its jacod.yaml has \
+                         `acme_enabled: false`, import one or set `tls: 'off'`";
+            let import = OperatorAction::ImportCertificate { domain: domain.to_owned() };
+            let symptom = describe(title, applied_at).with_advice(cause, import);
+            return Some(symptom.affecting(&row.deployments));
         }
         // It is valid, or its first order is still running.
         _ => return None,

@@ -341,6 +341,19 @@ fn a_route_is_an_effect_of_the_outage_of_its_authentication_service() {
 }
 
 #[test]
+fn a_certificate_that_is_never_ordered_is_a_problem() {
+    let mut watch = Watch::new();
+    let route = plain_route("shop.example").with_tls(TlsMode::Auto);
+    watch.world.deploy_with("shop", &[("web", service(1), "v1")], vec![route]);
+    watch.settle();
+    assert_eq!(watch.list(), []);
+
+    watch.world.pass_time(Span::secs(600));
+    let title = "shop.example has no certificate, and is served over plain HTTP";
+    assert_eq!(watch.list_failing(), [title]);
+}
+
+#[test]
 fn a_restart_does_not_take_the_advice_to_roll_back_away() {
     let mut watch = Watch::new();
     watch.deploy("shop", "v2");
