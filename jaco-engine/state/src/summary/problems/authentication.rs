@@ -39,7 +39,7 @@ pub(super) fn check_authentication(
         ProblemSubject::Service { deployment: owner.clone(), service: auth.service.clone() };
     let outage = known.iter().find(|other| other.subject == service && other.is_outage())?;
 
-    // Its team may not see the other deployment, so it gets neither details nor remedies.
+    // Its team may not see the other deployment, so the cause only names the service.
     let cause = format!("its authentication service {owner}/{} is down", auth.service);
     let mut symptom = describe(outage.problem.since)
         .with_advice(cause, OperatorAction::Explain { name: format!("{owner}/{}", auth.service) })
