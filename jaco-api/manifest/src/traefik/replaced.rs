@@ -42,7 +42,12 @@ pub(super) fn warn_about_replaced_guards(
         let mut routes = jaco.routes.iter().filter(|route| {
             route.service.as_ref().is_some_and(|(service, _)| service == name.as_str())
         });
-        if routes.any(|route| !route.options.list_guards().is_empty()) {
+        // Limits and `deny` still admit strangers.
+        let is_guarded = routes.any(|route| {
+            let options = &route.options;
+            !options.basic_auth.is_empty() || options.auth.is_some() || !options.allow.is_empty()
+        });
+        if is_guarded {
             continue;
         }
 

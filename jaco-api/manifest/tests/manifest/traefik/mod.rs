@@ -295,6 +295,9 @@ fn an_open_route_that_replaces_a_guarded_router_gets_a_warning() {
 
     assert_warning(&with_route(""), &guarded, "a router with the middleware `m@docker`");
     assert_warning(&with_route(""), &foreign, "a router with the middleware `authelia@file`");
+    for limit in ["max_body: 1m", "rate_limit: 10/s", "deny: [192.0.2.0/24]"] {
+        assert_warning(&with_route(limit), &guarded, "a router with the middleware `m@docker`");
+    }
     assert_eq!(resolved(&with_route(""), &open, &()).warnings, []);
     assert_eq!(resolved(&with_route("allow: [10.0.0.0/8]"), &guarded, &()).warnings, []);
 }
