@@ -90,6 +90,8 @@ features! {
     (0, 1, 3) => {
         /// The schedule of a volume's backups can have a time zone.
         BackupTimeZones,
+        /// A completed replica counts towards the minimum that a rollout must keep.
+        CompletedReplicas,
         /// Nodes report the ports on which their daemons listen.
         DaemonPorts,
         /// Data has a lineage, is deleted only on a tombstone, and keeps its protection in a row of its own.

@@ -22,6 +22,8 @@ pub(super) struct VersionWatch {
     /// The time at which the replica that has run the longest proves the version; absent while none
     /// runs.
     ends_at: Option<Timestamp>,
+    /// True if the previous version still runs, so that the service is meant to keep running.
+    replaces_running: bool,
 }
 
 impl VersionWatch {
@@ -42,7 +44,9 @@ impl VersionWatch {
         };
         let running = service.current.iter().filter(|replica| replica.is_running());
         let first = running.filter_map(|replica| replica.running_since).min();
-        Some(Self { ends_at: first.map(|since| since.after(time.to_std())) })
+        let replaces_running =
+            service.outgoing.iter().any(|old| old.outdated && old.replica.is_running());
+        Some(Self { ends_at: first.map(|since| since.after(time.to_std())), replaces_running })
     }
 
     /// Corrects the progress of a replica. A container that exits before it has ever counted as
@@ -61,6 +65,10 @@ impl VersionWatch {
 
         match (&found, seen.state, crash) {
             (ReplicaProgress::Lost | ReplicaProgress::Failed(_), ..) => found,
+            _ if replica.is_completed() && self.replaces_running && self.ends_at.is_none() => {
+                let why = "it exited with code 0, while the previous version keeps running";
+                ReplicaProgress::Failed(format!("{}: {why}", replica.id))
+            }
             _ if seen.health != Health::None => found,
             (_, ReplicaState::Running, _) if is_proven => ReplicaProgress::Settled,
             (_, ReplicaState::Running, _) => ReplicaProgress::UnderWay(self.ends_at),

@@ -59,6 +59,17 @@ fn depends_on(revision: &StoredRevision, client: &ServiceName, server: &ServiceN
 }
 
 impl State {
+    /// Returns whether a replica counts towards the minimum of its rollout: it runs, or has done
+    /// its work.
+    pub(crate) fn upholds_floor(&self, replica: &Replica) -> bool {
+        let may_complete = || {
+            let planned = self.active_service(&replica.id.deployment, &replica.id.service);
+            planned.is_some_and(|planned| planned.schedule.may_complete())
+                && self.supports(Feature::CompletedReplicas)
+        };
+        replica.is_running() || (replica.is_completed() && may_complete())
+    }
+
     /// Returns the TCP ports on which a replica is known to listen.
     #[must_use]
     pub fn known_ports(&self, replica: &Replica) -> BTreeSet<u16> {
@@ -243,7 +254,7 @@ pub fn rollout_floor(
         let on_node = matches!(replica.id.slot, Slot::Node(_));
         let there = state.node(replica.node).is_some_and(|n| n.condition.holds_replicas());
         covered += u32::from(on_node && there && replica.intent == Intent::Run);
-        running += u32::from(replica.is_running() && state.node(replica.node).is_some());
+        running += u32::from(state.upholds_floor(replica) && state.node(replica.node).is_some());
     }
     let main = schedule.beside.as_ref().and_then(|main| state.active_service(deployment, main));
     let counted = main.map_or(schedule, |main| &main.schedule);

@@ -113,7 +113,11 @@ impl<'a> Steps<'_, 'a> {
         let desired = self.desired.saturating_sub(count(service.present().filter(lost).count()));
         let floor = service.floor(desired.max(covered));
         let stays = |r: &&Replica| !self.is_removed(r) && !self.follows(r);
-        let running = service.present().filter(|r| r.is_running() && stays(r));
+        // An old replica that has completed is replaced regardless of the floor.
+        let upholds = |r: &Replica| {
+            r.is_running() || (pass.state.upholds_floor(r) && pass.state.is_current(r))
+        };
+        let running = service.present().filter(|r| upholds(r) && stays(r));
         let mut spare = count(running.count()).saturating_sub(floor);
         let is_recreated = |r: &&Replica| self.follows(r) && !self.is_removed(r);
         let recreated = count(service.present().filter(is_recreated).count());

@@ -176,6 +176,7 @@ impl<'a> Steps<'_, 'a> {
         candidates.sort_by_key(|o| {
             (
                 service.serves(o.replica),
+                o.replica.is_running(),
                 service.for_old_clients.iter().any(|kept| kept.id == o.replica.id),
                 !o.forced,
                 !o.moves,

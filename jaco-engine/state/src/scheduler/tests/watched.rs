@@ -3,8 +3,8 @@
 use jaco_model::{
     error::ErrorCode,
     model::{
-        Health, Intent, Mode, Observation, Placement, Reason, ReplicaState, RolloutPhase,
-        ServiceDefinition, Span,
+        Health, Intent, Mode, Observation, Placement, Reason, ReplicaState, RestartCondition,
+        RolloutPhase, ServiceDefinition, Span, UpdateOrder,
     },
 };
 
@@ -162,4 +162,64 @@ fn the_reason_of_a_rollback_promises_no_next_try() {
     assert_eq!(phase_after(&mut world, 0), Some(RolloutPhase::Failed));
     let rollout = world.state().deployment(&name("shop")).unwrap().rollout.clone().unwrap();
     assert!(rollout.reason.unwrap().ends_with("exited"));
+}
+
+/// Returns a service that is not restarted after a successful exit.
+fn build_finite_service(replicas: u32, order: UpdateOrder) -> ServiceDefinition {
+    let mut schedule = service(replicas);
+    schedule.restart.condition = RestartCondition::OnFailure;
+    schedule.update.order = order;
+    schedule
+}
+
+fn complete_new_replica(world: &mut World) {
+    let state = world.state().clone();
+    let new = state.replicas().find(|replica| state.is_current(replica)).unwrap();
+    world.enter(&new.id.to_string(), ReplicaState::Completed, "");
+}
+
+#[test]
+fn a_completed_replica_is_removed_before_one_that_still_serves() {
+    let web = |image| [("web", build_finite_service(1, UpdateOrder::StartFirst), image)];
+    let mut world = updating(&web("app:1"), &web("app:2"));
+    world.enter("shop.web.1", ReplicaState::Completed, "");
+    world.deploy("shop", &web("app:3"));
+
+    assert_eq!(phase_after(&mut world, 0), Some(RolloutPhase::Rolling));
+    assert_eq!(list_wanted(&world), ["shop.web.2", "shop.web.3"]);
+    assert_eq!(phase_after(&mut world, 10), Some(RolloutPhase::Completed));
+}
+
+#[test]
+fn a_version_that_exits_successfully_does_not_replace_one_that_runs() {
+    for order in [UpdateOrder::StartFirst, UpdateOrder::StopFirst] {
+        let web = |image| [("web", build_finite_service(2, order), image)];
+        let mut world = updating(&web("app:1"), &web("app:2"));
+        complete_new_replica(&mut world);
+
+        world.settle(&[]);
+        assert_eq!(phase_after(&mut world, 60), Some(RolloutPhase::Failed), "{order:?}");
+        assert_eq!(world.state().replicas().filter(|replica| replica.is_running()).count(), 2);
+    }
+}
+
+#[test]
+fn a_replica_of_a_proven_version_may_complete_during_its_rollout() {
+    for order in [UpdateOrder::StartFirst, UpdateOrder::StopFirst] {
+        let web = |image| [("web", build_finite_service(5, order), image)];
+        let mut world = updating(&web("app:1"), &web("app:2"));
+        world.pass_time(Span::secs(10));
+        let count_new = |world: &World| {
+            let state = world.state();
+            state.replicas().filter(|own| own.is_running() && state.is_current(own)).count()
+        };
+        while count_new(&world) < 2 {
+            world.step();
+            world.agents(&[]);
+        }
+
+        complete_new_replica(&mut world);
+        world.settle(&[]);
+        assert_eq!(phase_after(&mut world, 60), Some(RolloutPhase::Completed), "{order:?}");
+    }
 }
