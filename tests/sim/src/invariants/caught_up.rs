@@ -1,10 +1,16 @@
 //! Checks that a node changes nothing on its engine until it has applied everything that was committed when it
-//! started. There are two exceptions: a node without a lease kills singletons, and a removed node cleans up.
+//! started. There are three exceptions: a node without a lease kills singletons, a removed node cleans up, and a node
+//! that has waited in vain for a quorum restarts the containers of its services.
+
+use std::time::Duration;
 
 use jaco_engine::testing::engine::Act;
 
 use super::{Broken, Invariant};
 use crate::world::{World, observer::ObservedAct};
+
+/// A node waits ten seconds for a quorum. The observer learns of its start up to a step later.
+const MIN_QUORUM_WAIT: Duration = Duration::from_secs(9);
 
 pub(super) struct CaughtUp;
 
@@ -19,8 +25,9 @@ impl Invariant for CaughtUp {
             let removed = seen.member.is_some_and(|id| world.replay.newest().node(id).is_none());
             removed && matches!(seen.act, Act::Stop(_) | Act::RemoveNetwork(_))
         };
+        let resumes = seen.restarts_service && seen.uptime >= MIN_QUORUM_WAIT;
         match seen.caught_up {
-            Some(false) if !seen.done && !kills && !clears_up() => {
+            Some(false) if !seen.done && !kills && !resumes && !clears_up() => {
                 Err(format!("{} did {:?} before it had caught up", seen.host, seen.act))
             }
             _ => Ok(()),

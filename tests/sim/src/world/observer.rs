@@ -68,6 +68,10 @@ pub struct ObservedAct {
     pub member: Option<NodeId>,
     /// True if the node had caught up; `None` if unknown.
     pub caught_up: Option<bool>,
+    /// The time since the node has started as a member.
+    pub uptime: Duration,
+    /// True if the action is a step in the restart of an existing container of a service.
+    pub restarts_service: bool,
     /// After a start, all running containers of the same service, including the new one.
     pub copies: Vec<RunningCopy>,
     /// After the start of a container with data, its tokens and those of its neighbours.
@@ -88,6 +92,7 @@ struct ObserverState {
     observed_acts: Vec<ObservedAct>,
     engines: BTreeMap<String, FakeRuntime>,
     members: BTreeMap<String, Weak<Membership>>,
+    started_at: BTreeMap<String, Instant>,
     sabotage: Option<Sabotage>,
     tokens: DataTokens,
     /// The tokens of the volumes that faults have deleted.
@@ -109,7 +114,11 @@ impl EngineObserver {
     /// Sets the membership of a host's node, which is `None` outside of the cluster.
     pub fn update_memberships(&self, host: &str, membership: Option<&Arc<Membership>>) {
         let weak = membership.map(Arc::downgrade).unwrap_or_default();
-        self.lock().members.insert(host.to_owned(), weak);
+        let mut seen = self.lock();
+        if !seen.members.get(host).is_some_and(|known| known.ptr_eq(&weak)) {
+            seen.started_at.insert(host.to_owned(), Instant::now());
+        }
+        seen.members.insert(host.to_owned(), weak);
     }
     /// Returns the actions since the last call.
     pub fn take(&self) -> Vec<ObservedAct> {
@@ -134,6 +143,9 @@ impl EngineObserver {
         let seen = &mut *self.lock();
         let member = seen.members.get(host).and_then(Weak::upgrade);
         let caught_up = member.as_ref().map(|m| m.raft.status().borrow().caught_up);
+        let uptime = seen.started_at.get(host).map(Instant::elapsed).unwrap_or_default();
+        let restarts_service =
+            member.as_ref().is_some_and(|own| seen.restarts_service(host, own, act));
         let member = member.map(|m| m.id);
         let copies = match act {
             Act::Start(id) if done => seen.copies_of(host, id),
@@ -158,6 +170,8 @@ impl EngineObserver {
             done,
             member,
             caught_up,
+            uptime,
+            restarts_service,
             copies,
             data,
             deleted,
@@ -166,6 +180,26 @@ impl EngineObserver {
 }
 
 impl ObserverState {
+    /// Judges by the node's own state. Jobs and singletons must wait for a quorum.
+    fn restarts_service(&self, host: &str, membership: &Membership, act: &Act) -> bool {
+        let (Act::Start(id) | Act::Stop(id)) = act else { return false };
+        let containers = self.engines.get(host).map(FakeRuntime::containers).unwrap_or_default();
+        let container = containers.iter().find(|own| own.id == *id);
+        let Some(name) = container.and_then(|own| own.labels.get(label::REPLICA)) else {
+            return false;
+        };
+
+        let state = membership.state.newest();
+        let mut own = state.replicas_on(membership.id);
+        own.find(|replica| replica.id.to_string() == *name).is_some_and(|replica| {
+            let service = state.service_of_replica(replica);
+            // A sidecar restarts after its main container.
+            (matches!(act, Act::Start(_)) || replica.beside.is_some())
+                && replica.tick.is_none()
+                && service.is_some_and(|own| !own.schedule.never_runs_twice())
+        })
+    }
+
     fn copies_of(&self, host: &str, id: &str) -> Vec<RunningCopy> {
         let Some(engine) = self.engines.get(host) else { return Vec::new() };
         let present = engine.containers();

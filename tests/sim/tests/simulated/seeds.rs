@@ -12,16 +12,17 @@ use jaco_sim::{
 const FIRST_SEEDS: RangeInclusive<u64> = 1..=8;
 
 /// These seeds have found bugs: a member that was removed before the leader had reached it, and two data
-/// keys with the same number.
-const FOUND_SOMETHING: [u64; 3] = [100, 362, 835];
+/// keys with the same number. In seed 115, a node resumes a service without a quorum.
+const FOUND_SOMETHING: [u64; 4] = [100, 115, 362, 835];
 
 /// These seeds have found bugs about data.
-const FOUND_DATA_BUGS: [u64; 16] = [
+const FOUND_DATA_BUGS: [u64; 17] = [
     9,             // a host directory on the wrong node
     36,            // a deleted volume that a deployment with a spare still needed
     51,            // an anonymous volume left behind
     75,            // two replicas on one anonymous volume
     228,           // a rollback to a volume that another deployment had taken
+    237,           // a completed replica that blocked every plan for its deployment
     327,           // a completed replica that stayed behind its volume
     465,           // a waiting writer that started after a rollback
     633,           // containers that were newer than the restored state
