@@ -304,7 +304,8 @@ impl<'a> Batch<'a> {
                 .count();
             let given_up =
                 |r: &&&Replica| self.state.node(r.node).is_none_or(|n| n.gives_up_replicas());
-            let held = stopped.iter().filter(|r| !given_up(r)).count();
+            // Replacing a replica that has completed stops nothing.
+            let held = stopped.iter().filter(|r| r.is_running() && !given_up(r)).count();
             let left = serving - stopped.len().min(serving);
             let floor = planned.schedule.floor(planned.schedule.replicas, revision.origin);
             if left < floor as usize && held > 0 {
