@@ -6,6 +6,7 @@
 mod compat;
 mod tcp;
 mod udp;
+mod udp_listener;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -19,7 +19,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::PortState;
+use super::{
+    PortState,
+    udp_listener::{UdpClient, UdpListener},
+};
 use crate::proxy::{InFlight, UpstreamEndpoint};
 
 /// The size of the largest UDP datagram, in bytes.
@@ -81,10 +84,10 @@ impl LastActivity {
 }
 
 pub(super) async fn serve(shared: Arc<PortState>, socket: UdpSocket, stop: CancellationToken) {
-    let socket = Arc::new(socket);
-    let mut flows: HashMap<SocketAddr, UdpFlow> = HashMap::new();
+    let socket = Arc::new(UdpListener::new(socket));
+    let mut flows: HashMap<UdpClient, UdpFlow> = HashMap::new();
     // The tasks that return datagrams to clients. Each returns the address of its client when it ends.
-    let mut return_tasks: JoinSet<SocketAddr> = JoinSet::new();
+    let mut return_tasks: JoinSet<UdpClient> = JoinSet::new();
     let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
     let shared_buffer = Arc::new(Mutex::new(vec![0; MAX_DATAGRAM_BYTES]));
     loop {
@@ -97,7 +100,7 @@ pub(super) async fn serve(shared: Arc<PortState>, socket: UdpSocket, stop: Cance
                 }
                 continue;
             }
-            received = socket.recv_from(&mut buffer) => received,
+            received = socket.receive(&mut buffer) => received,
         };
         // The error belongs to an earlier datagram to a client that is gone.
         let Ok((length, client)) = received else { continue };
@@ -121,7 +124,7 @@ pub(super) async fn serve(shared: Arc<PortState>, socket: UdpSocket, stop: Cance
                 Err(error) => {
                     shared.counters.refused.fetch_add(1, Relaxed);
                     shared.counters.outcomes.count_connection(false);
-                    tracing::debug!(%client, %error, "no replica for a UDP flow");
+                    tracing::debug!(client = %client.address, %error, "no replica for a UDP flow");
                     continue;
                 }
             }
@@ -136,7 +139,7 @@ pub(super) async fn serve(shared: Arc<PortState>, socket: UdpSocket, stop: Cance
 }
 
 /// Removes the flow of a client, unless a new one has started meanwhile.
-fn remove_flow(flows: &mut HashMap<SocketAddr, UdpFlow>, client: SocketAddr) {
+fn remove_flow(flows: &mut HashMap<UdpClient, UdpFlow>, client: UdpClient) {
     // A running return task holds a second reference to the socket.
     if flows.get(&client).is_some_and(|flow| Arc::strong_count(&flow.socket) == 1) {
         flows.remove(&client);
@@ -172,19 +175,19 @@ async fn start_flow(shared: &PortState, flows: usize) -> io::Result<UdpFlow> {
 /// Returns the datagrams of a replica to the client of a flow.
 struct ReturnPath {
     shared: Arc<PortState>,
-    listener_socket: Arc<UdpSocket>,
+    listener_socket: Arc<UdpListener>,
     /// One buffer for all flows. It is locked only between two calls that do not block.
     shared_buffer: Arc<Mutex<Vec<u8>>>,
     socket: Arc<UdpSocket>,
     last_activity: Arc<LastActivity>,
     endpoint: Arc<UpstreamEndpoint>,
-    client: SocketAddr,
+    client: UdpClient,
 }
 
 impl ReturnPath {
     /// Forwards datagrams of the replica until both directions are silent or the replica refuses datagrams. Returns the
     /// address of the client.
-    async fn run(self) -> SocketAddr {
+    async fn run(self) -> UdpClient {
         let mut has_answered = false;
         loop {
             let idle = self.shared.live.load().target.idle;
@@ -200,7 +203,7 @@ impl ReturnPath {
                     Err(error) => {
                         self.shared.counters.upstream_errors.fetch_add(1, Relaxed);
                         tracing::debug!(
-                            client = %self.client,
+                            client = %self.client.address,
                             %error,
                             "the replica refused a datagram"
                         );
@@ -220,7 +223,7 @@ impl ReturnPath {
         let length = self.socket.try_recv(&mut buffer)?;
         self.last_activity.touch();
         // A full queue drops datagrams here too.
-        if self.listener_socket.try_send_to(&buffer[..length], self.client).is_ok() {
+        if self.listener_socket.try_send(&buffer[..length], self.client).is_ok() {
             self.shared.counters.bytes_out.fetch_add(length as u64, Relaxed);
         }
         Ok(())

@@ -330,3 +330,21 @@ async fn a_replica_that_refuses_datagrams_is_left() {
     }
     assert!(buffer.starts_with(b"two "));
 }
+
+#[tokio::test]
+async fn an_answer_comes_from_the_address_that_the_client_has_used() {
+    for any in ["0.0.0.0:0", "[::]:0"] {
+        let socket = UdpSocket::bind(any).await.expect("a free port");
+        let number = socket.local_addr().expect("bound").port();
+        let port = Port::new(target(&[udp_echo("one ").await]), Bounds::default());
+        tokio::spawn(async move { port.serve_udp(socket, CancellationToken::new()).await });
+        tokio::task::yield_now().await;
+
+        // A connected socket drops the datagrams from all other addresses.
+        let client = UdpSocket::bind(reserve_address()).await.expect("a free port");
+        for address in ["127.0.0.50", "127.0.0.51"] {
+            client.connect((address, number)).await.expect("connected");
+            assert!(exchange(&client, address).await.ends_with(address));
+        }
+    }
+}
