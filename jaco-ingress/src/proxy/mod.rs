@@ -12,6 +12,7 @@
 mod compat;
 mod deadline_timer;
 mod downstream;
+mod health;
 mod limits;
 mod live;
 mod outcomes;
@@ -37,6 +38,8 @@ use jaco_model::{model::NodeName, sync::LockExt as _};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+#[doc(hidden)]
+pub use health::HealthEndpoint;
 pub use limits::Limits;
 #[doc(hidden)]
 pub use outcomes::IngressOutcomes;
@@ -101,6 +104,7 @@ struct IngressState {
     /// The port of the newest listener with TLS.
     https_port: AtomicU16,
     retirement: Retirement,
+    health: HealthEndpoint,
     hashes: request::hashes::HashVerifier,
 }
 
@@ -132,6 +136,7 @@ impl Ingress {
                 connections: Arc::default(),
                 https_port: AtomicU16::new(HTTPS_PORT),
                 retirement: Retirement::default(),
+                health: HealthEndpoint::default(),
                 hashes: request::hashes::HashVerifier::default(),
             }),
         }
@@ -207,6 +212,20 @@ impl Ingress {
     #[must_use]
     pub fn requests(&self, address: IpAddr) -> usize {
         self.shared.endpoints.requests(address)
+    }
+
+    /// Returns the endpoint for the health checks of load balancers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn health(&self) -> &HealthEndpoint {
+        &self.shared.health
+    }
+
+    /// Sets whether HTTP/1.1 responses ask clients to close their connections, because their
+    /// address is about to move to another node.
+    #[doc(hidden)]
+    pub fn set_handing_over(&self, is_handing_over: bool) {
+        self.shared.retirement.set_handing_over(is_handing_over);
     }
 
     /// Prepares the end of all listeners, which accept connections all the same. Clients are led to new connections:

@@ -25,6 +25,8 @@ pub(super) struct Retirement {
     /// True while responses ask clients to close their connections. Read with every response, and the token below would
     /// take a lock.
     asks_to_close: AtomicBool,
+    /// Has the same effect, while the node hands its floating address over.
+    is_handing_over: AtomicBool,
     begun: CancellationToken,
     /// The listeners whose former connections are still open.
     listeners: TaskTracker,
@@ -50,7 +52,11 @@ impl Retirement {
 
     /// Returns true if clients must close their connections after the next response.
     pub(super) fn asks_to_close(&self) -> bool {
-        self.asks_to_close.load(Relaxed)
+        self.asks_to_close.load(Relaxed) || self.is_handing_over.load(Relaxed)
+    }
+
+    pub(super) fn set_handing_over(&self, is_handing_over: bool) {
+        self.is_handing_over.store(is_handing_over, Relaxed);
     }
 
     /// Waits until the retirement begins.

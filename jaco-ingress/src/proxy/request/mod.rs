@@ -42,6 +42,7 @@ use super::{
         connection::{ConnectedPeer, HttpServer},
         stream_counts::StreamGuard,
     },
+    health::HEALTH_PATH,
     live::LiveRoute,
     upstream::{self, Outbound},
 };
@@ -63,7 +64,7 @@ pub(super) async fn handle_request(
     // Boxed because it is moved often.
     let head = Box::new(head);
     let mut response = match match_request(&server, &peer, &head) {
-        Ok(MatchedRequest::Challenge(response)) => *response,
+        Ok(MatchedRequest::Local(response)) => *response,
         Err(refusal) => {
             tracing::debug!(peer = %peer.address, uri = %head.uri, ?refusal, "request refused");
             refusal.response()
@@ -117,8 +118,8 @@ pub(super) async fn handle_request(
 enum MatchedRequest {
     /// The route, with the authority of the request.
     Route(Arc<LiveRoute>, Arc<RequestAuthority>),
-    /// The response to an HTTP-01 challenge. Such a request is never forwarded.
-    Challenge(Box<Response<ResponseBody>>),
+    /// The response to an HTTP-01 challenge or a health check. Such a request is never forwarded.
+    Local(Box<Response<ResponseBody>>),
 }
 
 fn match_request(
@@ -126,6 +127,11 @@ fn match_request(
     peer: &ConnectedPeer,
     request: &Parts,
 ) -> Result<MatchedRequest, ProxyRefusal> {
+    // Load balancers send any host, or none.
+    if request.uri.path() == HEALTH_PATH {
+        return Ok(MatchedRequest::Local(Box::new(server.shared.health.respond())));
+    }
+
     let authority = peer.authority.resolve(request, peer.local_address)?;
     if matches!(request.method, Method::CONNECT | Method::TRACE) {
         return Err(ProxyRefusal::Method);
@@ -139,7 +145,7 @@ fn match_request(
     let route = live.find_route(&authority.host, &path);
     match path.strip_prefix(CHALLENGE_PREFIX).map(|token| live.config.challenges.get(token)) {
         Some(Some(answer)) => {
-            return Ok(MatchedRequest::Challenge(Box::new(challenge_response(answer))));
+            return Ok(MatchedRequest::Local(Box::new(challenge_response(answer))));
         }
         // A service that terminates TLS obtains its own certificates.
         Some(None) if !route.is_some_and(|route| route.passes_tls()) => {
