@@ -5,6 +5,8 @@ pub mod acme;
 #[cfg(feature = "proxy")]
 mod compat;
 pub mod dns;
+#[doc(hidden)]
+pub mod hook;
 #[cfg(feature = "proxy")]
 pub mod l4;
 #[cfg(feature = "proxy")]

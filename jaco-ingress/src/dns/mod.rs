@@ -1,8 +1,10 @@
-//! Publishes the TXT records by which a CA validates a domain.
+//! Publishes the TXT records by which a CA validates a domain, and the addresses of a name.
 //!
 //! A provider must change only the given record and keep other records with the same name: a wildcard and its parent
 //! domain are validated by two values under one name.
 
+#[cfg(feature = "cloudflare")]
+mod cloudflare;
 mod exec;
 #[cfg(feature = "rfc2136")]
 mod propagation;
@@ -11,20 +13,32 @@ mod query;
 #[cfg(feature = "rfc2136")]
 mod rfc2136;
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    collections::BTreeSet,
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 
-pub use exec::{ExecDns, HookError};
+#[cfg(feature = "cloudflare")]
+pub use cloudflare::{CloudflareDns, CloudflareError};
+pub use exec::ExecDns;
 pub use jaco_model::model::TxtRecord;
 #[cfg(feature = "rfc2136")]
 pub use propagation::PropagatedDns;
 #[cfg(feature = "rfc2136")]
 pub use rfc2136::{Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey};
 
+#[doc(inline)]
+pub use crate::hook::HookError;
 use crate::store::Domain;
 
-/// Publishes TXT records in the zone of a domain.
+/// The TTL of A and AAAA records. Many providers allow no lower one.
+#[doc(hidden)]
+pub const ADDRESS_TTL_SECONDS: u32 = 60;
+
+/// Publishes records in the zone of a domain.
 #[async_trait]
 pub trait DnsProvider: Send + Sync {
     /// Adds a record and keeps others with the same name. Succeeds if the record exists already. When this returns, all
@@ -70,6 +84,28 @@ pub trait DnsProvider: Send + Sync {
     fn propagation_timeout(&self) -> Duration {
         Duration::ZERO
     }
+
+    /// Returns the A and AAAA records of exactly this name, without those of a wildcard.
+    ///
+    /// # Errors
+    /// The provider is not responsible for the zone, refuses the credentials, or has a CNAME with
+    /// this name. By default, it fails with [`DnsError::AddressesUnsupported`].
+    async fn list_addresses(&self, _name: &Domain) -> Result<BTreeSet<IpAddr>, DnsError> {
+        Err(DnsError::AddressesUnsupported)
+    }
+
+    /// Replaces the A and AAAA records of a name, and changes no other record. The set is not
+    /// empty, and the name must have an address at every moment of the change.
+    ///
+    /// # Errors
+    /// See [`Self::list_addresses`].
+    async fn set_addresses(
+        &self,
+        _name: &Domain,
+        _addresses: &BTreeSet<IpAddr>,
+    ) -> Result<(), DnsError> {
+        Err(DnsError::AddressesUnsupported)
+    }
 }
 
 /// What is known about a published record when the CA is asked.
@@ -114,7 +150,7 @@ pub enum DnsError {
         domain: Domain,
     },
     /// The server or program refused the change or could not be reached.
-    #[error("the DNS provider refused to change {name}")]
+    #[error("the DNS provider refused a request for {name}")]
     Refused {
         /// The full name of the record.
         name: String,
@@ -137,4 +173,23 @@ pub enum DnsError {
         /// The time limit.
         waited: Duration,
     },
+    /// The name is an alias, so it cannot have addresses.
+    #[error("{name} is a CNAME; delete that record, or choose another name")]
+    #[non_exhaustive]
+    Alias {
+        /// The name.
+        name: Domain,
+    },
+    /// The provider publishes only challenges.
+    #[error("the DNS provider cannot change A and AAAA records")]
+    AddressesUnsupported,
+}
+
+impl DnsError {
+    pub(crate) fn from_cause(
+        name: impl ToString,
+        cause: impl Into<Box<dyn std::error::Error + Send + Sync>>,
+    ) -> Self {
+        Self::Refused { name: name.to_string(), source: cause.into() }
+    }
 }

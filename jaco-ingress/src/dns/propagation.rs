@@ -1,6 +1,12 @@
 //! Follows the CNAME of a challenge, and waits until the name servers of its zone have the record.
 
-use std::{fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use hickory_proto::{
@@ -13,6 +19,7 @@ use super::{
     DnsError, DnsProvider, RecordVisibility, TxtRecord,
     query::{ask, has_text},
 };
+use crate::store::Domain;
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_mins(10);
 /// The time that a record gets by default if no name server can be asked.
@@ -217,6 +224,18 @@ impl DnsProvider for PropagatedDns {
 
     fn propagation_timeout(&self) -> Duration {
         self.timeout.unwrap_or(DEFAULT_TIMEOUT)
+    }
+
+    async fn list_addresses(&self, name: &Domain) -> Result<BTreeSet<IpAddr>, DnsError> {
+        self.provider.list_addresses(name).await
+    }
+
+    async fn set_addresses(
+        &self,
+        name: &Domain,
+        addresses: &BTreeSet<IpAddr>,
+    ) -> Result<(), DnsError> {
+        self.provider.set_addresses(name, addresses).await
     }
 }
 

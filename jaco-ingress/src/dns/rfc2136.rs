@@ -1,8 +1,11 @@
 //! Publishes DNS records by dynamic updates (RFC 2136), signed with a shared key (TSIG).
 
+mod addresses;
+
 use std::{
+    collections::BTreeSet,
     fmt,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     time::{Duration, SystemTime},
 };
 
@@ -17,10 +20,12 @@ use hickory_proto::{
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
+use self::addresses::AddressRecords;
 use super::{
     DnsError, DnsProvider, TxtRecord,
     query::{ask, has_text, send_tcp},
 };
+use crate::store::Domain;
 
 /// The TTL of a record. A challenge is only needed for minutes.
 const RECORD_TTL_SECONDS: u32 = 60;
@@ -90,7 +95,7 @@ pub enum Rfc2136Error {
         server: SocketAddr,
     },
     /// The server refused the update.
-    #[error("{server} refused the update: {code}")]
+    #[error("{server} refused the update: {code}{}", explain_code(*.code))]
     Code {
         /// The address of the server.
         server: SocketAddr,
@@ -105,6 +110,17 @@ pub enum Rfc2136Error {
         /// The reason.
         reason: String,
     },
+}
+
+/// Returns the usual causes of a response code.
+fn explain_code(code: ResponseCode) -> &'static str {
+    match code {
+        ResponseCode::NotAuth => " (the key is wrong, or the server does not have the zone)",
+        ResponseCode::Refused => {
+            " (its update policy does not allow this key to change the record)"
+        }
+        _ => "",
+    }
 }
 
 /// A DNS provider that sends dynamic updates.
@@ -163,23 +179,27 @@ impl Rfc2136Dns {
         })
     }
 
+    /// Parses the name of a record that belongs to `domain`. Returns it with its zone.
+    fn find_zone(&self, text: &str, domain: &Domain) -> Result<(Name, Name), DnsError> {
+        let mut name = Name::from_ascii(text).map_err(|_| {
+            let cause = Rfc2136Error::Settings { what: "the name", value: text.to_owned() };
+            DnsError::from_cause(text, cause)
+        })?;
+        name.set_fqdn(true);
+
+        let zone = self.zones.iter().find(|zone| zone.zone_of(&name));
+        let zone = zone.ok_or_else(|| DnsError::NoZone { domain: domain.clone() })?;
+        Ok((name, zone.clone()))
+    }
+
     async fn change(
         &self,
         change: RecordChange,
         text: &str,
         record: &TxtRecord,
     ) -> Result<(), DnsError> {
-        let refused = |source: Rfc2136Error| DnsError::Refused {
-            name: text.to_owned(),
-            source: source.into(),
-        };
-
-        let mut name = Name::from_ascii(text).map_err(|_| {
-            refused(Rfc2136Error::Settings { what: "the name", value: text.to_owned() })
-        })?;
-        name.set_fqdn(true);
-        let zone = self.zones.iter().find(|zone| zone.zone_of(&name));
-        let zone = zone.ok_or_else(|| DnsError::NoZone { domain: record.domain.clone() })?.clone();
+        let refused = |cause: Rfc2136Error| DnsError::from_cause(text, cause);
+        let (name, zone) = self.find_zone(text, &record.domain)?;
 
         let data = RData::TXT(TXT::new(vec![record.value.clone()]));
         let set = RecordSet::from(Record::from_rdata(name.clone(), RECORD_TTL_SECONDS, data));
@@ -275,5 +295,17 @@ impl DnsProvider for Rfc2136Dns {
 
     async fn withdraw_at(&self, name: &str, record: &TxtRecord) -> Result<(), DnsError> {
         self.change(RecordChange::Remove, name, record).await
+    }
+
+    async fn list_addresses(&self, name: &Domain) -> Result<BTreeSet<IpAddr>, DnsError> {
+        AddressRecords::new(self, name)?.list().await
+    }
+
+    async fn set_addresses(
+        &self,
+        name: &Domain,
+        addresses: &BTreeSet<IpAddr>,
+    ) -> Result<(), DnsError> {
+        AddressRecords::new(self, name)?.replace(addresses).await
     }
 }

@@ -4,9 +4,10 @@
 #![cfg(feature = "rfc2136")]
 
 use std::{
+    collections::BTreeSet,
     error::Error as _,
     fs,
-    net::{SocketAddr, TcpListener, UdpSocket},
+    net::{IpAddr, SocketAddr, TcpListener, UdpSocket},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
@@ -19,7 +20,7 @@ use hickory_proto::{
 use jaco_ingress::{
     DnsError, DnsProvider,
     dns::{ExecDns, HookError, Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey},
-    testing::dns_provider_suite,
+    testing::{FakeDns, dns_provider_suite},
 };
 use jaco_model::model::TxtRecord;
 use jaco_test_machine::{Stopwatch, reserve_address, reserve_port, write_program};
@@ -57,7 +58,8 @@ fn start_server(directory: PathBuf, port: u16, zone: &str) -> Child {
     fs::write(directory.join("named.conf"), config).unwrap();
     fs::write(
         directory.join("zone"),
-        "$TTL 60\n@ SOA ns.example. ops.example. 1 60 60 600 60\n@ NS ns.example.\nns A 127.0.0.1\n",
+        "$TTL 60\n@ SOA ns.example. ops.example. 1 60 60 600 60\n@ NS ns.example.\nns A 127.0.0.1\n\
+         alias CNAME ns\n*.wild A 192.0.2.99\nedge TXT kept\n",
     )
     .unwrap();
     let log = fs::File::create(directory.join("log")).unwrap();
@@ -260,7 +262,7 @@ async fn a_program_that_fails_hangs_or_is_not_there_is_told_with_its_last_words(
         let error = ExecDns::new(&path, timeout).publish(&record()).await.unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the DNS provider refused to change _acme-challenge.www.example"
+            "the DNS provider refused a request for _acme-challenge.www.example"
         );
         let output = error.source().unwrap().to_string();
         let DnsError::Refused { source, .. } = error else { panic!("{error:?}") };
@@ -291,4 +293,82 @@ async fn a_program_that_fails_hangs_or_is_not_there_is_told_with_its_last_words(
 
     let gone = ExecDns::new(files.path().join("gone"), long).publish(&record()).await.unwrap_err();
     assert!(gone.source().unwrap().to_string().ends_with("cannot be run"), "{gone:?}");
+}
+
+pub(crate) fn parse_addresses(list: &str) -> BTreeSet<IpAddr> {
+    list.split_whitespace().map(|word| word.parse().unwrap()).collect()
+}
+
+/// Checks what every provider must do with addresses.
+pub(crate) async fn check_addresses(dns: &dyn DnsProvider, zone: &str) {
+    let name = format!("edge.{zone}").parse().unwrap();
+    assert_eq!(dns.list_addresses(&name).await.unwrap(), BTreeSet::new());
+
+    let neighbours = [zone.parse().unwrap(), format!("www.edge.{zone}").parse().unwrap()];
+    for neighbour in &neighbours {
+        dns.set_addresses(neighbour, &parse_addresses("192.0.2.1")).await.unwrap();
+    }
+    for list in ["192.0.2.1 192.0.2.2 2001:db8::1", "192.0.2.2", "2001:db8::2", "2001:db8::2"] {
+        dns.set_addresses(&name, &parse_addresses(list)).await.unwrap();
+        assert_eq!(dns.list_addresses(&name).await.unwrap(), parse_addresses(list));
+    }
+    for neighbour in &neighbours {
+        assert_eq!(dns.list_addresses(neighbour).await.unwrap(), parse_addresses("192.0.2.1"));
+    }
+
+    dns.list_addresses(&"edge.elsewhere.test".parse().unwrap()).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn the_fake_replaces_addresses() {
+    check_addresses(&FakeDns::new("example"), "example").await;
+}
+
+#[tokio::test]
+async fn a_real_server_replaces_addresses_and_nothing_else() {
+    let Some(bind) = Bind::start() else { return };
+    let dns = Rfc2136Dns::new(bind.settings()).unwrap();
+    check_addresses(&dns, "example").await;
+    assert_eq!(lookup(bind.servers[0].1, "edge.example", RecordType::AAAA), ["2001:db8::2"]);
+    assert_eq!(lookup(bind.servers[0].1, "edge.example", RecordType::TXT), ["kept"]);
+
+    let under_wildcard = "edge.wild.example".parse().unwrap();
+    assert_eq!(dns.list_addresses(&under_wildcard).await.unwrap(), BTreeSet::new());
+
+    let alias = "alias.example".parse().unwrap();
+    assert!(matches!(dns.list_addresses(&alias).await, Err(DnsError::Alias { .. })));
+    let changed = dns.set_addresses(&alias, &parse_addresses("192.0.2.1")).await;
+    assert!(matches!(changed, Err(DnsError::Alias { .. })), "{changed:?}");
+}
+
+#[tokio::test]
+async fn reading_addresses_reveals_a_wrong_key_and_a_missing_zone() {
+    let Some(bind) = Bind::start() else { return };
+    let mut wrong_key = bind.settings();
+    wrong_key.key.as_mut().unwrap().secret = b"another key".to_vec().into();
+    let wrong_zone = Rfc2136Settings { zones: vec!["test".to_owned()], ..bind.settings() };
+
+    for (settings, name) in [(wrong_key, "ns.example"), (wrong_zone, "edge.test")] {
+        let dns = Rfc2136Dns::new(settings).unwrap();
+        let error = dns.list_addresses(&name.parse().unwrap()).await.unwrap_err();
+        let cause = error.source().unwrap().to_string();
+        assert!(cause.contains("the key is wrong, or the server does not have"), "{cause}");
+    }
+}
+
+#[tokio::test]
+async fn a_script_replaces_addresses() {
+    let files = tempfile::tempdir().unwrap();
+    let script = r#"#!/bin/sh
+        case "$2" in *example) file="$0.$2" ;; *) exit 1 ;; esac
+        case "$1:$3" in
+            get-addresses:) touch "$file"; cat "$file" ;;
+            set-addresses:60) shift 3; printf '%s\r\n' "$@" > "$file" ;;
+        esac"#;
+    let dns = ExecDns::new(write_hook(files.path(), script), Duration::from_secs(10));
+    check_addresses(&dns, "example").await;
+
+    write_hook(files.path(), "#!/bin/sh\necho v3.1.0");
+    let error = dns.list_addresses(&"edge.example".parse().unwrap()).await.unwrap_err();
+    assert!(error.source().unwrap().to_string().contains("only IP addresses"), "{error:?}");
 }

@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 mod acme;
+#[cfg(all(feature = "cloudflare", feature = "rfc2136"))]
+mod cloudflare;
 mod conformance;
 mod dns;
 #[cfg(feature = "proxy")]
