@@ -90,7 +90,7 @@ if has nft; then
     for family in inet bridge; do
         nft delete table "$family" jaco 2>/dev/null
     done
-    for table in jaco_ports jaco_timeouts; do
+    for table in jaco_handover jaco_ports jaco_timeouts; do
         nft delete table inet "$table" 2>/dev/null
     done
 fi

@@ -8,6 +8,8 @@ mod compat;
 pub mod dns;
 #[cfg(feature = "doctor")]
 pub mod doctor;
+#[doc(hidden)]
+pub mod edge;
 mod error;
 pub mod firewall;
 pub mod mesh;

@@ -34,7 +34,7 @@ mod notification;
 mod pins;
 mod policy;
 #[cfg(feature = "kernel")]
-mod program;
+pub(crate) mod program;
 #[cfg(feature = "kernel")]
 mod render;
 #[cfg(feature = "kernel")]

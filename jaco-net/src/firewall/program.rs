@@ -19,7 +19,7 @@ const MAX_OUTPUT_BYTES: u64 = 256 << 20;
 
 /// The reason why a program failed.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ProgramError {
+pub(crate) enum ProgramError {
     #[error("{} was not found", .0.display())]
     Missing(PathBuf),
     #[error("{} cannot be run", .0.display())]
@@ -31,7 +31,7 @@ pub(super) enum ProgramError {
 }
 
 /// Runs a program with `input` as its standard input, and returns its standard output.
-pub(super) async fn run(
+pub(crate) async fn run(
     program: &Path,
     arguments: &[&str],
     input: &str,

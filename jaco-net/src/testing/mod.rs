@@ -4,6 +4,7 @@
 
 mod conformance;
 mod firewall;
+mod lan;
 mod mesh;
 #[cfg(feature = "dns")]
 mod upstream;
@@ -14,6 +15,8 @@ pub mod fuzzing;
 
 pub use conformance::{MeshTampering, firewall as firewall_suite, mesh as mesh_suite};
 pub use firewall::FakeFirewall;
+#[doc(hidden)]
+pub use lan::FakeLan;
 pub use mesh::FakeMesh;
 #[cfg(feature = "dns")]
 pub use upstream::{Asked, FakeUpstream, Manners, Says};

@@ -5,6 +5,8 @@
 mod bridges;
 mod conformance;
 mod doctor;
+#[cfg(feature = "kernel")]
+mod edge;
 mod firewall;
 mod mesh;
 #[cfg(feature = "dns")]

@@ -36,7 +36,7 @@ const ROUTE_PROTOCOL: RouteProtocol = RouteProtocol::Other(74);
 const ESRCH: i32 = 3;
 pub(crate) const ENODEV: i32 = 19;
 pub(crate) const EEXIST: i32 = 17;
-const EADDRNOTAVAIL: i32 = 99;
+pub(crate) const EADDRNOTAVAIL: i32 = 99;
 /// Errors that mean that there are no routes to list: `ENOENT`, `ESRCH`, `ENODEV`, `EOPNOTSUPP`, `EAFNOSUPPORT`.
 const EMPTY_LIST_ERRNOS: [i32; 5] = [2, ESRCH, ENODEV, 95, 97];
 
