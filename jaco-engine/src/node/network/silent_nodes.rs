@@ -1,7 +1,6 @@
 //! Keeps traffic away from nodes that have gone silent, long before the cluster declares them down.
 //!
-//! Each node decides this for its own traffic. Nothing is written to the state, and no replica
-//! moves because of it.
+//! Each node decides this for its own traffic. No replica moves because of it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,7 +32,7 @@ pub(super) async fn detect_silent_nodes(
     configs.mark_changed();
     while let Ok(has_changed) = configs.has_changed() {
         if has_changed || peers.is_empty() {
-            peers = configs.borrow_and_update().as_deref().map(list_avoidable).unwrap_or_default();
+            peers = configs.borrow_and_update().as_deref().map(list_hosts).unwrap_or_default();
             detectors.retain(|path, _| peers.contains_key(path));
         }
 
@@ -65,26 +64,18 @@ pub(super) async fn detect_silent_nodes(
     }
 }
 
-/// Lists the other nodes that run a service which also runs elsewhere.
-fn list_avoidable(config: &NodeNetworkConfig) -> BTreeMap<MeshPath, NodeName> {
-    let mut avoidable = BTreeMap::new();
-    let Some(own) = config.mesh_address else { return avoidable };
+/// Lists the other nodes that have containers.
+fn list_hosts(config: &NodeNetworkConfig) -> BTreeMap<MeshPath, NodeName> {
+    let mut hosts = BTreeMap::new();
+    let Some(own) = config.mesh_address else { return hosts };
 
-    for service in config.networks.values().flat_map(|network| network.services.values()) {
-        let nodes: BTreeSet<_> = service.replicas.values().map(|replica| &replica.node).collect();
-        if nodes.len() < 2 {
-            continue;
-        }
-        for node in nodes {
-            if *node != config.node
-                && let Some(member) = config.members.get(node)
-                && let Some(peer) = member.mesh_address
-            {
-                avoidable.insert(MeshPath { own, peer }, node.clone());
-            }
+    // The ingress also needs the replicas of networks that have no container on this node.
+    for (node, member) in config.members.iter().filter(|(_, member)| !member.blocks.is_empty()) {
+        if let Some(peer) = member.mesh_address {
+            hosts.insert(MeshPath { own, peer }, node.clone());
         }
     }
-    avoidable
+    hosts
 }
 
 /// Treats the replicas on silent nodes as unhealthy, in services that have a healthy replica
