@@ -100,6 +100,8 @@ features! {
         DomainOwners,
         /// The cluster has a setting for the downloads from buckets.
         DownloadBudget,
+        /// The cluster can have a floating address, DNS records that follow its nodes, and witnesses.
+        Edge,
         /// The state records where backups are and which data they cover, and nodes test new targets.
         Exposure,
         /// Restores load dumps and combine several backups, and the leader runs drills.

@@ -21,6 +21,7 @@ mod cron;
 mod deployment;
 mod doctor;
 mod domain;
+mod edge;
 mod exec;
 mod feature;
 mod file;
@@ -98,6 +99,9 @@ pub use deployment::{
 };
 pub use doctor::{Check, DoctorReport, Finding, FindingOutcome, UnknownCheck, after_repair};
 pub use domain::{Domain, InvalidDomain};
+#[doc(hidden)]
+pub use edge::settings::EdgeSettings;
+pub use edge::{DnsRecordsStatus, EdgeStatus, FloatingAddressStatus, TrafficExclusion};
 pub use exec::{ExecCommand, PathInfo, PathKind, Signal, TerminalSize};
 pub use feature::Feature;
 pub use file::{

@@ -4,6 +4,12 @@ use std::time::Duration;
 
 use super::Timestamp;
 
+/// Joins values with commas.
+#[doc(hidden)]
+pub fn join(values: impl IntoIterator<Item = impl ToString>) -> String {
+    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
+}
+
 /// Formats the time since `then` in one or two units: `12s`, `5m`, `3h 10m`, `2d 4h`.
 #[must_use]
 pub fn age(now: Timestamp, then: Timestamp) -> String {
