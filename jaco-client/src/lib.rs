@@ -17,6 +17,7 @@ mod copy;
 mod deploy;
 mod deployment;
 mod doctor;
+mod edge;
 mod endpoint;
 mod error;
 mod exec;

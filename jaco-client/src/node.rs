@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::TryStreamExt as _;
 use jaco_api::{
+    error::{ApiError, ErrorCode},
     model::{
         Availability, Listener, MeshKeyRotation, MeshStatus, Node, NodeName, RaftRole, Span,
         Timestamp,
@@ -43,6 +44,13 @@ pub struct NodeSummary {
     /// Load of the node. Absent when the leader did not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<NodeLoad>,
+}
+
+/// Everything for which a drain waits.
+pub(crate) struct NodeRemains {
+    pub(crate) detail: NodeDetail,
+    /// The reason why clients may still come to the node.
+    pub(crate) traffic: Option<String>,
 }
 
 impl TryFrom<pb::NodeSummary> for NodeSummary {
@@ -161,11 +169,11 @@ impl Client {
     ///
     /// # Errors
     /// As [`Self::node`].
-    pub(crate) async fn node_without_ended(&self, name: &NodeName) -> Result<NodeDetail, Error> {
+    pub(crate) async fn inspect_remains(&self, name: &NodeName) -> Result<NodeRemains, Error> {
         let mut answer = self.inspect_node(name).await?;
         let ended = std::mem::take(&mut answer.ended);
         answer.replicas.retain(|id| !ended.contains(id));
-        detail(answer)
+        Ok(NodeRemains { traffic: answer.remaining_traffic.take(), detail: detail(answer)? })
     }
 
     async fn inspect_node(&self, name: &NodeName) -> Result<pb::NodeDetail, Error> {
@@ -179,12 +187,35 @@ impl Client {
     /// # Errors
     /// `permission_denied` unless the caller is an administrator.
     pub async fn issue_join_token(&self, ttl: Option<Duration>) -> Result<JoinToken, Error> {
-        let request = pb::IssueJoinTokenRequest { ttl: ttl.map_or(0, |ttl| Span::from(ttl).0) };
+        self.request_join_token(ttl, false).await
+    }
+
+    /// Issues a token that admits one witness: a node that votes, but runs no replicas and takes no
+    /// traffic.
+    ///
+    /// # Errors
+    /// As [`Self::issue_join_token`], or `version_mismatch` while a node is older than 0.1.3.
+    pub async fn issue_witness_token(&self, ttl: Option<Duration>) -> Result<JoinToken, Error> {
+        self.request_join_token(ttl, true).await
+    }
+
+    async fn request_join_token(
+        &self,
+        ttl: Option<Duration>,
+        witness: bool,
+    ) -> Result<JoinToken, Error> {
+        let ttl = ttl.map_or(0, |ttl| Span::from(ttl).0);
+        let request = pb::IssueJoinTokenRequest { ttl, witness };
         let answer =
             self.call(Idempotent::No, &request, |c, r| async move {
                 service(c).issue_join_token(r).await
             })
             .await?;
+        // Earlier releases ignore the field, and their token would admit a server.
+        if answer.witness != witness {
+            let message = "the node runs a version that does not support witnesses";
+            return Err(Error::Api(ApiError::new(ErrorCode::VersionMismatch, message)));
+        }
         Ok(JoinToken {
             token: answer.token,
             expires_at: Timestamp(answer.expires_at),

@@ -164,10 +164,11 @@ impl nodes_server::Nodes for FakeCluster {
         &self,
         r: Request<IssueJoinTokenRequest>,
     ) -> Answer<IssueJoinTokenResponse> {
-        let ttl = r.get_ref().ttl;
+        let IssueJoinTokenRequest { ttl, witness } = *r.get_ref();
         self.answer(&r, format!("issue join token {ttl}"), |_| {
             Ok(IssueJoinTokenResponse {
                 token: "JOIN-TOKEN".into(),
+                witness,
                 expires_at: 172_800_000,
                 peer: "10.0.0.1:7000".into(),
                 ca_fingerprint: format!("sha256:{}", "cd".repeat(32)),

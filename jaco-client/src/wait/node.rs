@@ -5,7 +5,7 @@ use std::{fmt, time::Duration};
 use jaco_api::model::{NodeName, NodeStatus};
 
 use super::{Verdict, WaitResult};
-use crate::{Client, Error, ErrorCode, NodeDetail};
+use crate::{Client, Error, ErrorCode, NodeDetail, node::NodeRemains};
 
 /// Time between two requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -15,7 +15,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub enum NodeGoal {
     /// The node is ready.
     Ready,
-    /// The node has no replicas that have not ended, and none is moving away from it.
+    /// The node has no replicas that have not ended, and none is moving away from it. [`Client::wait_for_node`] also waits
+    /// until the floating address, the DNS records and a load balancer send no more clients to it.
     Empty,
     /// The node no longer belongs to the cluster.
     Gone,
@@ -57,6 +58,17 @@ impl NodeGoal {
     }
 }
 
+fn judge_remains(goal: NodeGoal, remains: Option<NodeRemains>) -> Verdict {
+    match remains {
+        Some(NodeRemains { detail, traffic: Some(reason) })
+            if goal != NodeGoal::Ready && detail.replica_ids.is_empty() =>
+        {
+            Verdict::Waiting(vec![format!("{}: {reason}", detail.summary.node.name)])
+        }
+        other => goal.judge(other.as_ref().map(|own| &own.detail)),
+    }
+}
+
 fn describe_status(detail: &NodeDetail) -> String {
     let node = &detail.summary.node;
     let reason = node.reason.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
@@ -89,7 +101,7 @@ impl Client {
         let mut last = Vec::new();
         let watching = async {
             loop {
-                let verdict = goal.judge(self.member(node, goal).await?.as_ref());
+                let verdict = judge_remains(goal, self.member(node, goal).await?);
                 progress(&verdict);
                 match verdict {
                     Verdict::Reached => return Ok(WaitResult::Reached),
@@ -104,8 +116,8 @@ impl Client {
     }
 
     /// Returns the node, or `None` when it is not a member. A node that removed itself answers that it has no cluster.
-    async fn member(&self, node: &NodeName, goal: NodeGoal) -> Result<Option<NodeDetail>, Error> {
-        match self.node_without_ended(node).await {
+    async fn member(&self, node: &NodeName, goal: NodeGoal) -> Result<Option<NodeRemains>, Error> {
+        match self.inspect_remains(node).await {
             Ok(detail) => Ok(Some(detail)),
             Err(Error::Api(e)) if e.code == ErrorCode::UnknownNode => Ok(None),
             Err(Error::Api(e))

@@ -3,6 +3,7 @@
 
 pub mod assignment;
 pub mod command;
+pub mod edge;
 pub mod registry_login;
 pub mod restore;
 pub mod scheduler;

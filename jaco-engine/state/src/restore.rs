@@ -67,6 +67,9 @@ pub fn begin_incarnation(
     }
     tx.forget_copies(|copy| copy.role == CopyRole::Temporary);
     tx.forget_tombstones(|_| true);
+    tx.edit_edge().suspend();
+    // The only member must be able to run the applications.
+    tx.edit_edge().witnesses.remove(&host.name);
     add_member(&mut tx, id, &host.name, &host.facts);
     tx.audit(
         AuditKind::RestoreCompleted,

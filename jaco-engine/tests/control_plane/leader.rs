@@ -173,6 +173,7 @@ async fn a_leader_announces_itself_plans_and_then_is_silent() {
             "rebalance",
             "subnets",
             "previews",
+            "floating address",
             "rekey"
         ]
     );

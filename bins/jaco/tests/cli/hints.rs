@@ -87,6 +87,7 @@ fn every_remedy_is_a_command_line() {
             name: "shop.example".to_owned(),
             revision: 2,
             replicas: 1,
+            value: "a value".to_owned(),
             builds,
         };
         let action = OperatorAction::try_from(message).unwrap();

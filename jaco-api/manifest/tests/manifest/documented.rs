@@ -3,7 +3,9 @@
 use std::{collections::BTreeSet, fmt::Write as _, fs, path::PathBuf};
 
 use jaco_manifest::{Supported, Treatment, supported};
-use jaco_model::model::{AccessSettings, BackupSettings, MonitoringSettings, Settings};
+use jaco_model::model::{
+    AccessSettings, BackupSettings, EdgeSettings, MonitoringSettings, Settings,
+};
 use serde_json::Value;
 
 /// The JSON schema of the Compose Specification.
@@ -163,6 +165,7 @@ fn every_setting_is_documented_with_its_default() {
     entries.extend(BackupSettings::default().entries());
     entries.extend(AccessSettings::default().entries());
     entries.extend(MonitoringSettings::default().entries());
+    entries.extend(EdgeSettings::default().entries());
     let expected: Vec<(&str, String)> = entries
         .iter()
         .map(|(key, value)| {

@@ -66,6 +66,9 @@ impl From<OperatorAction> for pb::OperatorAction {
             Action::Forget { volume } => of_name("forget", volume.as_str()),
             Action::RemoveCopy { copy } => of_name("remove_copy", copy.as_str()),
             Action::Drill { deployment } => of_deployment("drill", &deployment),
+            Action::ChangeSetting { key, value } => {
+                Self { value, ..of_name("change_setting", key.as_str()) }
+            }
             Action::RenewCertificate { domain } => of_name("renew_certificate", domain.as_str()),
             Action::ImportCertificate { domain } => of_name("import_certificate", domain.as_str()),
         }
@@ -123,6 +126,7 @@ impl TryFrom<pb::OperatorAction> for OperatorAction {
             "forget" => Self::Forget { volume: name.into() },
             "remove_copy" => Self::RemoveCopy { copy: name.into() },
             "drill" => Self::Drill { deployment: deployment()? },
+            "change_setting" => Self::ChangeSetting { key: name, value: message.value },
             "renew_certificate" => Self::RenewCertificate { domain: name },
             "import_certificate" => Self::ImportCertificate { domain: name },
             _ => {

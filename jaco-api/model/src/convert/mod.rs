@@ -9,6 +9,7 @@ mod cron;
 mod deployment;
 mod diagnostic;
 mod doctor;
+mod edge;
 mod enums;
 #[cfg(feature = "grpc")]
 mod error;
@@ -81,6 +82,18 @@ pub fn parse<T: std::str::FromStr<Err: fmt::Display>>(
     text: &str,
 ) -> Result<T, InvalidMessage> {
     text.parse().map_err(|e| InvalidMessage::new(field, e))
+}
+
+/// Parses a repeated text field.
+///
+/// # Errors
+/// [`InvalidMessage`] with the name of the field.
+#[doc(hidden)]
+pub fn parse_all<T: std::str::FromStr<Err: fmt::Display> + Ord>(
+    field: &'static str,
+    texts: &[String],
+) -> Result<std::collections::BTreeSet<T>, InvalidMessage> {
+    texts.iter().map(|text| parse(field, text)).collect()
 }
 
 fn required<T>(field: &'static str, value: Option<T>) -> Result<T, InvalidMessage> {

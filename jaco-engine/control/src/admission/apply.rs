@@ -132,7 +132,7 @@ impl<'a> RequestedManifest<'a> {
             None
         };
 
-        let members = state.nodes().map(|n| n.name.clone()).collect();
+        let members = state.servers().map(|n| n.name.clone()).collect();
         let unknown = manifest::unknown_hosts(jaco, &members);
         let (proposed, storage) =
             match typed::read_storage(jaco, compose, traefik_config.as_deref()) {

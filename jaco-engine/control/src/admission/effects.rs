@@ -138,7 +138,7 @@ fn running(state: &State, deployment: &DeploymentName, service: &ServiceName) ->
 
 fn desired_count(state: &State, schedule: &ServiceDefinition) -> u32 {
     match schedule.placement {
-        Some(Placement::Global) => u32::try_from(state.nodes().count()).unwrap_or(u32::MAX),
+        Some(Placement::Global) => u32::try_from(state.servers().count()).unwrap_or(u32::MAX),
         _ => schedule.replicas,
     }
 }

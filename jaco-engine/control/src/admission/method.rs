@@ -51,7 +51,7 @@ pub fn rule(path: &str) -> Option<Rule> {
         // The role depends on the action: the handler checks the request.
         | ("jaco.v1.Troubleshooting", "DryRun")
         | ("jaco.v1.Routes", "Inspect")
-        | ("jaco.v1.BackupSchedule", "Status")
+        | ("jaco.v1.BackupSchedule" | "jaco.v1.Edge", "Status")
         | ("jaco.v1.Token", "List") => of(Need::Operator(Role::Viewer)),
         // Viewers may not do a dry run either: it may decrypt documents.
         (

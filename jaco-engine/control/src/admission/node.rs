@@ -75,6 +75,15 @@ pub fn make_available(
         let hint = "`jaco node uncordon` cancels the removal";
         return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
     }
+    let is_unchanged = availability == Availability::Active && !node.is_being_emptied();
+    if is_unchanged && state.is_witness(node.id) {
+        let message = format!("{} is a witness, which runs nothing", node.name);
+        let hint = "to make it a server, remove it and add it again without `--witness`";
+        return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", hint));
+    }
+    if availability == Availability::Leaving {
+        refuse_last_server(state, node)?;
+    }
     let empties = matches!(availability, Availability::Draining | Availability::Leaving);
     if empties && !forced {
         refuse_obstacles(state, node)?;
@@ -84,6 +93,16 @@ pub fn make_available(
     }
     let forced = forced && empties;
     Ok(Command::SetAvailability(SetAvailability { node: node.id, availability, forced }))
+}
+
+/// Refuses to leave only witnesses, unless the last server is lost anyway.
+fn refuse_last_server(state: &State, node: &Node) -> Result<(), ApiError> {
+    let is_last = state.servers().map(|server| server.id).eq([node.id]);
+    if !is_last || state.nodes().count() == 1 || state.is_down(&node.name) {
+        return Ok(());
+    }
+    let message = format!("{} is the last server, and a witness runs nothing", node.name);
+    Err(ApiError::new(ErrorCode::Conflict, message).with("hint", "add another server first"))
 }
 
 fn refuse_obstacles(state: &State, node: &Node) -> Result<(), ApiError> {

@@ -109,7 +109,7 @@ fn search(
         let default = &state.settings().default_placement;
         let placement = schedule.placement.as_ref().unwrap_or(default);
         let requirements = PlacementRequirements { schedule: &schedule, placement, pins: &[] };
-        let nodes = state.nodes().filter(|node| find_expulsion(&requirements, node).is_none());
+        let nodes = state.servers().filter(|node| find_expulsion(&requirements, node).is_none());
         let asked: BTreeSet<&NodeName> =
             nodes.map(|node| &node.name).filter(|node| found.contains_key(*node)).collect();
         for (path, is_created) in mounted(service) {

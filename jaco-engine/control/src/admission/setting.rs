@@ -3,8 +3,8 @@
 use jaco_api::{
     error::{ApiError, ErrorCode},
     model::{
-        AccessSettings, BackupSettings, BackupTarget, Feature, FileId, FileKind, InvalidSetting,
-        MonitoringSettings, Principal, Role, check_expression,
+        AccessSettings, BackupSettings, BackupTarget, EdgeSettings, Feature, FileId, FileKind,
+        InvalidSetting, MonitoringSettings, Principal, Role, check_expression,
     },
 };
 
@@ -84,6 +84,9 @@ pub fn set(
     } else if MonitoringSettings::KEYS.contains(&key.as_str()) {
         require(Feature::ProblemRecords)?;
         state.monitoring().settings.with(&key, &value).map_err(invalid)?;
+    } else if EdgeSettings::KEYS.contains(&key.as_str()) {
+        require(Feature::Edge)?;
+        state.edge().settings.with(&key, &value).map_err(invalid)?;
     } else {
         state.settings().with(&key, &value).map_err(invalid)?;
     }

@@ -22,6 +22,10 @@ pub trait Group: Send + Sync + 'static {
     fn status(&self) -> RaftStatus;
     /// Returns the member that last called this node as the leader, and the time of that call.
     fn former_leader(&self) -> Option<(NodeId, Instant)>;
+    /// Returns the time since a member last responded to this node. By default, that is unknown.
+    fn last_contact(&self, _node: NodeId) -> Option<Duration> {
+        None
+    }
     /// Makes one change. Ignores [`Change::Remove`], which does not concern the group.
     ///
     /// # Errors
@@ -49,6 +53,10 @@ impl Group for Raft {
 
     fn former_leader(&self) -> Option<(NodeId, Instant)> {
         Raft::former_leader(self)
+    }
+
+    fn last_contact(&self, node: NodeId) -> Option<Duration> {
+        Raft::last_contact(self, node)
     }
 
     async fn change(&self, change: Change) -> Result<(), ApiError> {

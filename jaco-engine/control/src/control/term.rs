@@ -11,8 +11,8 @@ use super::{
     driver::{Task, TaskStatus, drive},
     former_hosts::FormerHosts,
     tasks::{
-        Announce, CronTask, Drills, FormerMembers, KeyRotation, Liveness, MembersTask,
-        PreviewExpiry, Rebalance, Schedule, ScheduledBackups, Subnets,
+        AddressAssigner, Announce, CronTask, Drills, FormerMembers, KeyRotation, Liveness,
+        MembersTask, PreviewExpiry, Rebalance, Schedule, ScheduledBackups, Subnets,
     },
 };
 
@@ -129,6 +129,7 @@ fn start_tasks(
     tasks.start(Rebalance::new(propose.clone(), clock.clone(), sampler));
     tasks.start(Subnets::new(sessions.clone(), propose.clone(), clock.clone()));
     tasks.start(PreviewExpiry { propose: propose.clone(), clock: clock.clone() });
+    tasks.start(AddressAssigner::new(options));
     tasks.start(KeyRotation::new(options.keys.clone()));
     if let Some(backups) = backups.cloned() {
         let propose = propose.clone();

@@ -12,6 +12,7 @@ mod certificates;
 mod cluster;
 mod compat;
 mod deployments;
+mod edge;
 mod exec;
 mod files;
 mod images;
@@ -32,6 +33,8 @@ pub use api::{Api, ClusterInit, CreatedCluster, Joined, Membership};
 pub use backups::prepare as prepare_backup;
 pub use cluster::rekey::ClusterKeys;
 pub use compat::*;
+#[doc(hidden)]
+pub use edge::OwnEdge;
 pub use exec::containers::{
     Archive, CommandInput, CommandOutput, Containers, Duplex, IncomingArchive, Measurement,
     RunningCommand,

@@ -104,6 +104,14 @@ impl AdmitNode {
         let Some(id) = tx.next_node() else {
             return Err(Rejection::new(ErrorCode::ClusterUninitialized, "there is no cluster"));
         };
+        if tx.edit_edge().witness_tokens.remove(&self.token) {
+            // It would inherit the replicas and volumes of a server from before a restore.
+            if present.is_some_and(|former| !tx.view().is_witness(former)) {
+                let message = format!("{} is a server of this cluster, not a witness", self.name);
+                return Err(Rejection::conflict(message).hint("remove the node first"));
+            }
+            tx.edit_edge().witnesses.insert(self.name.clone());
+        }
         add_member(tx, id, &self.name, &self.facts);
         if tx.view().node(id).is_none_or(|node| node.mesh_address.is_none()) {
             return Err(no_mesh_address(tx));

@@ -13,6 +13,7 @@ mod content;
 mod cron;
 mod delete;
 mod deployment;
+mod edge;
 mod file;
 mod generation;
 mod join;
@@ -56,6 +57,7 @@ pub use cron::StartScheduledRun;
 pub use delete::DeleteDeployment;
 pub use delete::{can_remove_left_volumes, has_left_volumes, has_other_user, keep_volumes};
 pub use deployment::ApplyDefinition;
+pub use edge::UpdateEdge;
 pub use file::{DeleteFile, SetFile};
 pub(crate) use generation::binds_added_volumes;
 pub(crate) use join::add_member;
@@ -244,6 +246,8 @@ commands! {
     ReportStandby(ReportStandby),
     /// Replaces the setting `traefik_config`.
     SetTraefikConfig(SetTraefikConfig),
+    /// Changes the floating address, the DNS records or the witnesses.
+    UpdateEdge(Box<UpdateEdge>),
 }
 
 /// The result of applying a command.

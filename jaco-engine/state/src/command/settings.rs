@@ -6,7 +6,8 @@ use jaco_model::{
     convert::InvalidMessage,
     error::ErrorCode,
     model::{
-        AccessSettings, AuditKind, BackupSettings, InvalidSetting, MonitoringSettings, Settings,
+        AccessSettings, AuditKind, BackupSettings, EdgeSettings, InvalidSetting,
+        MonitoringSettings, Settings,
     },
     pb,
 };
@@ -41,9 +42,14 @@ impl SetSetting {
         } else if MonitoringSettings::KEYS.contains(&key) {
             let new = before.monitoring().settings.with(key, value).map_err(invalid)?;
             tx.edit_monitoring().settings = new;
+        } else if EdgeSettings::KEYS.contains(&key) {
+            let new = before.edge().settings.with(key, value).map_err(invalid)?;
+            refuse_pooled_address(before.settings(), &new)?;
+            super::edge::change_settings(tx, key, new);
         } else {
             let new = before.settings().with(key, value).map_err(invalid)?;
             if new != **before.settings() {
+                refuse_pooled_address(&new, &before.edge().settings)?;
                 refuse_stranded(tx, &new)?;
                 tx.put_settings(new);
             }
@@ -55,6 +61,20 @@ impl SetSetting {
         }
         Ok(Outcome::Done)
     }
+}
+
+/// Refuses a floating address in a pool of the cluster, because the firewall would drop its clients.
+fn refuse_pooled_address(pools: &Settings, edge: &EdgeSettings) -> Result<(), Rejection> {
+    let Some(address) = edge.floating_address else { return Ok(()) };
+    let is_pooled = pools.mesh_pool.contains(address)
+        || pools.service_pool.contains(address)
+        || pools.address_pools.position_of(address.into()).is_some();
+    if !is_pooled {
+        return Ok(());
+    }
+    let message = format!("the floating address {address} must not be in a pool of the cluster");
+    Err(Rejection::new(ErrorCode::ValidationFailed, message)
+        .hint("`jaco cluster get` shows `address_pools`, `mesh_pool` and `service_pool`"))
 }
 
 /// Refuses a pool that excludes addresses in use: assigned addresses do not change.

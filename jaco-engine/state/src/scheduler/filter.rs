@@ -149,7 +149,7 @@ pub fn explain(refusals: &BTreeMap<Refusal, u32>) -> String {
     reasons.sort();
     let list: Vec<_> = reasons.iter().map(|(text, n)| format!("{n} {text}")).collect();
     match total {
-        0 => "the cluster has no nodes".into(),
+        0 => "no server is left".into(),
         2.. if refusals.keys().eq([&Refusal::NotAHost]) => {
             format!("its placement lists none of the {total} nodes that could take it")
         }

@@ -128,7 +128,7 @@ impl<'a> CandidateNodes<'a> {
             let is_excluded = of_group.as_ref().is_some_and(|nodes| !nodes.contains(&node.id));
             is_excluded.then(|| Refusal::Constraint(GROUP_PLACEMENT.to_owned()))
         };
-        for node in pass.state.nodes().filter(|n| pass.ignored_node != Some(n.id)) {
+        for node in pass.state.servers().filter(|n| pass.ignored_node != Some(n.id)) {
             match find_refusal(&requirements, node).or_else(|| refuse_for_group(node)) {
                 Some(refusal) => *nodes.refusals.entry(refusal).or_default() += 1,
                 None => {
@@ -260,7 +260,7 @@ impl<'a> CandidateNodes<'a> {
             },
             None => elsewhere(),
         };
-        let nodes = u32::try_from(pass.state.nodes().count()).unwrap_or(u32::MAX);
+        let nodes = u32::try_from(pass.state.servers().count()).unwrap_or(u32::MAX);
         Err(explain(&BTreeMap::from([(refusal, nodes)])))
     }
 

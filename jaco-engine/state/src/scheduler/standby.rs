@@ -24,7 +24,7 @@ const IDLE_RETRY_DELAY: Duration = Duration::from_secs(30);
 const SETTLE_TIME: Duration = Duration::from_secs(8);
 
 /// The way in which a daemon ends in good order.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Departure {
     /// The next daemon starts immediately.
     Restart,

@@ -24,6 +24,9 @@ pub(super) const MAX_RETRY_DELAY: Duration = Duration::from_mins(15);
 
 /// Returns the reason why a group cannot move to a node.
 pub fn refuse_target(state: &State, group: &DataGroup<'_>, node: &Node) -> Option<String> {
+    if state.is_witness(node.id) {
+        return Some(format!("{} is a witness, which stores no volumes", node.name));
+    }
     if node.status != NodeStatus::Ready {
         return Some(format!("{} is {}", node.name, node.status));
     }
@@ -90,7 +93,7 @@ pub fn refuse_new_target(state: &State, group: &DataGroup<'_>, node: &Node) -> O
 /// data and the fewest replicas. Nodes that are running out of disk space come last.
 pub fn rank_targets<'a>(state: &'a State, volumes: &[VolumeRef], from: NodeId) -> Vec<&'a Node> {
     let mut nodes: Vec<_> =
-        state.nodes().map(|node| &**node).filter(|node| node.id != from).collect();
+        state.servers().map(|node| &**node).filter(|node| node.id != from).collect();
     nodes.sort_by_cached_key(|node| {
         let lacks_copy = state.standing_copies(volumes).all(|copy| copy.node != node.name);
         let copy_count = state.copies().filter(|copy| copy.node == node.name).count();

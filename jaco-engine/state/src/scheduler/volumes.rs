@@ -79,7 +79,7 @@ impl<'a> VolumeGroup<'a> {
     /// member follows its own placement, and those that come later report what they lack.
     pub(super) fn common_nodes(&self, pass: &Pass<'_>) -> Option<BTreeSet<NodeId>> {
         let default = &pass.state.settings().default_placement;
-        let allowed = pass.state.nodes().filter(|node| {
+        let allowed = pass.state.servers().filter(|node| {
             self.members.iter().all(|(.., service)| {
                 let schedule = &service.schedule;
                 let placement = schedule.placement.as_ref().unwrap_or(default);

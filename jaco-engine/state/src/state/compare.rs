@@ -43,6 +43,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         tombstones,
         protections,
         monitoring,
+        edge,
         modes,
         data_losses,
         inventoried_nodes,
@@ -92,6 +93,7 @@ fn has_same_rows(one: &State, other: &State) -> bool {
         && is_same(volumes_left_at, &other.volumes_left_at)
         && is_same(transfers, &other.transfers)
         && *monitoring == other.monitoring
+        && *edge == other.edge
         && is_same(modes, &other.modes)
         && is_same(copies, &other.copies)
         && is_same(volume_backups, &other.volume_backups)

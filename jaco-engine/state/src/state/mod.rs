@@ -9,6 +9,7 @@ mod certificates;
 mod compare;
 mod compat;
 
+mod edge;
 mod entrances;
 mod failed_replicas;
 mod fence;
@@ -53,6 +54,7 @@ use jaco_model::model::{
 pub use addresses::AddressCount;
 pub use certificates::{Issuance, Published};
 
+pub use edge::{AddressAssignment, AddressTenure, EdgeReport, EdgeState, FloatingReport};
 pub use entrances::ServedEntrance;
 pub use fence::{JOB_FENCE_DELAY, is_cut_off};
 pub use guards::{WeakenedAddress, has_guards_of, list_weakened_addresses};
@@ -179,6 +181,8 @@ pub struct State {
     pub(crate) protections: Table<(DeploymentName, String), VolumeProtection>,
     /// Notifications and filling disks.
     pub(crate) monitoring: Arc<MonitoringState>,
+    /// The floating address, the DNS records and the witnesses.
+    pub(crate) edge: Arc<EdgeState>,
     /// The deployments that are in maintenance or are previews.
     pub(crate) modes: Table<DeploymentName, DeploymentMode>,
     /// Data that operators have given up, by service.

@@ -128,6 +128,7 @@ fn full() -> State {
     s.state.owners.put("network:proxy".to_owned(), Arc::new(name("shop")));
     let access = s.state.access_settings.with("shared_resources", "network:proxy").unwrap();
     s.state.access_settings = Arc::new(access);
+    Arc::make_mut(&mut s.state.edge).records.insert([192, 0, 2, 1].into());
     s.state.traefik_config = Some(Arc::new(crate::testing::builders::traefik_config("http: {}")));
     s.state
 }

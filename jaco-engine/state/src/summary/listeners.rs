@@ -27,7 +27,7 @@ pub(super) fn why_unbound(state: &State, row: &Deployment) -> Option<String> {
 
 fn describe_closed(state: &State, needed: &BTreeSet<String>) -> Option<String> {
     let mut closed = Vec::new();
-    for node in state.nodes().filter(|node| node.condition != NodeCondition::Down) {
+    for node in state.servers().filter(|node| node.condition != NodeCondition::Down) {
         let listeners = state.closed_listeners_of(node.id).into_iter().flatten();
         for (name, why) in listeners.filter(|(name, _)| needed.contains(*name)) {
             let port = if name.contains('/') { format!("port {name}") } else { name.clone() };

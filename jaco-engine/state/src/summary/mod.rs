@@ -6,6 +6,7 @@
 mod certificates;
 mod cron;
 mod deployment;
+pub mod edge;
 mod explain;
 mod former;
 mod listeners;
@@ -29,7 +30,7 @@ pub use cron::last_run_failures;
 pub use explain::explain;
 pub use former::missing_replica;
 pub use network::networks;
-pub use node::{ended_replicas, member, outdated_node, role};
+pub use node::{describe_node, ended_replicas, member, outdated_node, role};
 pub use protection::protection_gaps;
 pub use resource::volume_details;
 pub use resource::{ports, volumes};

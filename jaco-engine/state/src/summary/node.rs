@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use jaco_model::model::{
-    Intent, MemberStatus, Node, NodeCondition, NodeId, NodeStatus, RaftRole, ReplicaId, Span,
-    Timestamp,
+    Availability, Intent, MemberStatus, Node, NodeCondition, NodeId, NodeStatus, RaftRole,
+    ReplicaId, Span, Timestamp,
 };
 
 use crate::state::State;
@@ -34,6 +34,16 @@ pub fn outdated_node(node: &Node, silent_for: Duration, now: Timestamp) -> Node 
         reason: Some(reason),
         ..node.clone()
     }
+}
+
+/// Returns a node as it is shown. A witness is cordoned for good, which is its normal state.
+#[must_use]
+pub fn describe_node(state: &State, node: &Node) -> Node {
+    let mut shown = node.clone();
+    if state.is_witness(node.id) && node.availability == Availability::Cordoned {
+        shown.availability = Availability::Active;
+    }
+    shown.settled()
 }
 
 /// Returns the role of a member as it is shown. Without contact to a leader, no member leads.

@@ -60,6 +60,8 @@ const STORED_FORMS: &[StoredForm] = {
         form(Type::MaintenanceOn, Kind::SettingsChanged, &[MAINTENANCE, Is("value", "on")]),
         form(Type::MaintenanceOff, Kind::SettingsChanged, &[MAINTENANCE, Is("value", "off")]),
         form(Type::ProblemSilence, Kind::SettingsChanged, &[Is("key", "silence")]),
+        form(Type::FloatingAddressMove, Kind::SettingsChanged, &[Is("key", "floating_holder")]),
+        form(Type::DnsRecordsChange, Kind::SettingsChanged, &[Is("key", "dns_records")]),
         form(Type::TaskStart, Kind::Exec, &[Is("action", "task")]),
         form(Type::TaskStop, Kind::Exec, &[Is("action", "stop_task")]),
         form(Type::FileUpload, Kind::Exec, &[Is("action", "copy_in")]),

@@ -181,6 +181,10 @@ audit_types! {
         MaintenanceOff = "maintenance_off",
         /// The messages of a problem were turned off for a time, or on again.
         ProblemSilence = "problem_silence",
+        /// The floating address was assigned to a node.
+        FloatingAddressMove = "floating_address_move",
+        /// The DNS records that follow the nodes were changed.
+        DnsRecordsChange = "dns_records_change",
         /// A one-off task was started.
         TaskStart = "task_start",
         /// A one-off task was stopped.

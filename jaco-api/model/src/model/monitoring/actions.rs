@@ -75,6 +75,8 @@ pub enum OperatorAction {
     RenewCertificate { domain: String },
     /// Imports a certificate from files that the operator names.
     ImportCertificate { domain: String },
+    /// Changes a setting of the cluster.
+    ChangeSetting { key: String, value: String },
 }
 
 impl OperatorAction {
@@ -146,6 +148,9 @@ impl fmt::Display for OperatorAction {
             Self::Forget { volume } => write!(f, "volume forget {}", quote(volume)),
             Self::RemoveCopy { copy } => write!(f, "volume remove {}", quote(copy)),
             Self::Drill { deployment } => write!(f, "protect --drill {deployment}"),
+            Self::ChangeSetting { key, value } => {
+                write!(f, "cluster set {} {}", quote(key), quote(value))
+            }
             Self::RenewCertificate { domain } => write!(f, "cert renew {}", quote(domain)),
             Self::ImportCertificate { domain } => {
                 write!(f, "cert import {} --cert FILE --key FILE", quote(domain))

@@ -49,6 +49,10 @@ named_enum! {
         Drain = "drain",
         /// Routes from Traefik labels were translated with a `traefik_config` that has changed.
         RoutesOutdated = "routes_outdated",
+        /// No node holds the floating address, another machine uses it, or it could not move.
+        FloatingAddress = "floating_address",
+        /// The DNS records do not follow the nodes, or would not after a failure.
+        DnsRecords = "dns_records",
     }
 }
 

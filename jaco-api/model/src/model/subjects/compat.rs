@@ -29,6 +29,8 @@ impl ProblemSubject {
         Some(match (scope, name) {
             ("cluster", "leader") => ProblemSubject::Leader,
             ("cluster", "backup") => ProblemSubject::ClusterBackup,
+            ("cluster", "floating-address") => ProblemSubject::FloatingAddress,
+            ("cluster", "dns-records") => ProblemSubject::DnsRecords,
             ("node", _) => ProblemSubject::Node(name.parse().ok()?),
             ("disk", _) => ProblemSubject::Disk(name.parse().ok()?),
             ("rollout", _) => ProblemSubject::Rollout(name.parse().ok()?),

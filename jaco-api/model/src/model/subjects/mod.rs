@@ -79,6 +79,10 @@ pub enum ProblemSubject {
     Maintenance(DeploymentName),
     /// The routes that were translated from the Traefik labels of a deployment.
     LabelRoutes(DeploymentName),
+    /// The floating address.
+    FloatingAddress,
+    /// The DNS records that follow the nodes.
+    DnsRecords,
 }
 
 impl ProblemSubject {
@@ -95,6 +99,8 @@ impl fmt::Display for ProblemSubject {
         match self {
             Self::Leader => write!(f, "cluster/leader"),
             Self::ClusterBackup => write!(f, "cluster/backup"),
+            Self::FloatingAddress => write!(f, "cluster/floating-address"),
+            Self::DnsRecords => write!(f, "cluster/dns-records"),
             Self::Node(node) => write!(f, "node/{node}"),
             Self::Disk(node) => write!(f, "disk/{node}"),
             Self::Rollout(deployment) => write!(f, "rollout/{deployment}"),

@@ -358,6 +358,30 @@ pub struct RelayServing {
     pub domain: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelaySurveyAddress {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddressSurvey {
+    /// The reason why the node could not hold the address.
+    #[prost(string, optional, tag = "1")]
+    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
+    /// The MAC address of another machine that answers for it.
+    #[prost(string, optional, tag = "2")]
+    pub rival: ::core::option::Option<::prost::alloc::string::String>,
+    /// True if the node still has it as a floating address.
+    #[prost(bool, tag = "3")]
+    pub is_held: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayRecords {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayLedAway {
     /// Addresses of the replica that will be removed.
     #[prost(string, repeated, tag = "1")]
@@ -2711,6 +2735,50 @@ pub mod relay_client {
             req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "LedAway"));
             self.inner.unary(req, path, codec).await
         }
+        /// Finds out whether the receiver could hold a floating address, and whether it is free. Since 0.1.3.
+        pub async fn survey_address(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelaySurveyAddress>,
+        ) -> std::result::Result<tonic::Response<super::AddressSurvey>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/SurveyAddress",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("jaco.v1.Relay", "SurveyAddress"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the records of a name from the receiver's DNS provider. First replaces them, if the request has addresses.
+        /// Since 0.1.3.
+        pub async fn sync_records(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayRecords>,
+        ) -> std::result::Result<tonic::Response<super::RelayRecords>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/jaco.v1.Relay/SyncRecords",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("jaco.v1.Relay", "SyncRecords"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the status of scheduled backups. Only the leader knows the reason of a failure.
         pub async fn backup_schedule(
             &mut self,
@@ -3409,6 +3477,17 @@ pub mod relay_server {
             tonic::Response<super::RelayLedAwayAnswer>,
             tonic::Status,
         >;
+        /// Finds out whether the receiver could hold a floating address, and whether it is free. Since 0.1.3.
+        async fn survey_address(
+            &self,
+            request: tonic::Request<super::RelaySurveyAddress>,
+        ) -> std::result::Result<tonic::Response<super::AddressSurvey>, tonic::Status>;
+        /// Returns the records of a name from the receiver's DNS provider. First replaces them, if the request has addresses.
+        /// Since 0.1.3.
+        async fn sync_records(
+            &self,
+            request: tonic::Request<super::RelayRecords>,
+        ) -> std::result::Result<tonic::Response<super::RelayRecords>, tonic::Status>;
         /// Returns the status of scheduled backups. Only the leader knows the reason of a failure.
         async fn backup_schedule(
             &self,
@@ -4505,6 +4584,92 @@ pub mod relay_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LedAwaySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/SurveyAddress" => {
+                    #[allow(non_camel_case_types)]
+                    struct SurveyAddressSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelaySurveyAddress>
+                    for SurveyAddressSvc<T> {
+                        type Response = super::AddressSurvey;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelaySurveyAddress>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::survey_address(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SurveyAddressSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/jaco.v1.Relay/SyncRecords" => {
+                    #[allow(non_camel_case_types)]
+                    struct SyncRecordsSvc<T: Relay>(pub Arc<T>);
+                    impl<T: Relay> tonic::server::UnaryService<super::RelayRecords>
+                    for SyncRecordsSvc<T> {
+                        type Response = super::RelayRecords;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayRecords>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Relay>::sync_records(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SyncRecordsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5705,6 +5870,9 @@ pub struct Snapshot {
     pub protections: ::prost::alloc::vec::Vec<ProtectionRow>,
     #[prost(message, optional, tag = "85")]
     pub traefik_config: ::core::option::Option<TraefikConfigRow>,
+    /// The floating address, the DNS records and the witnesses as JSON; empty if nothing is recorded.
+    #[prost(bytes = "vec", tag = "86")]
+    pub edge: ::prost::alloc::vec::Vec<u8>,
 }
 /// The setting `traefik_config`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6532,7 +6700,7 @@ pub struct LogEntry {
     /// Numbers below 16 are reserved for the fields above.
     #[prost(
         oneof = "log_entry::Command",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 60, 61, 62, 63, 64, 65, 66, 67, 68"
     )]
     pub command: ::core::option::Option<log_entry::Command>,
 }
@@ -6646,6 +6814,8 @@ pub mod log_entry {
         ReportStandby(super::ReportStandby),
         #[prost(message, tag = "67")]
         SetTraefikConfig(super::SetTraefikConfig),
+        #[prost(message, tag = "68")]
+        UpdateEdge(super::UpdateEdge),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7415,6 +7585,13 @@ pub mod report_standby {
         #[prost(bool, tag = "8")]
         Suspended(bool),
     }
+}
+/// Changes the floating address, the DNS records or the witnesses.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateEdge {
+    /// As JSON.
+    #[prost(bytes = "vec", tag = "1")]
+    pub change: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -78,6 +78,7 @@ pub(crate) fn permit_command(
         | Command::ReserveKey(_)
         | Command::SetSetting(_)
         | Command::SetTraefikConfig(_)
+        | Command::UpdateEdge(_)
         | Command::DeleteFile(_)
         | Command::DeleteDeployment(_)
         | Command::Reconcile(_)

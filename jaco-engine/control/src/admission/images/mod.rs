@@ -66,7 +66,7 @@ pub(crate) fn check_platform(
         return Ok(());
     }
     let invalid = |message: String| ApiError::new(ErrorCode::ValidationFailed, message);
-    if let Some(other) = state.nodes().find(|node| runs(node)) {
+    if let Some(other) = state.servers().find(|node| runs(node)) {
         let message = format!(
             "node {} does not run images for {platform}, and {} does",
             receiver.name, other.name
@@ -75,7 +75,7 @@ pub(crate) fn check_platform(
         return Err(invalid(message).with("hint", hint));
     }
     let platforms: BTreeSet<&str> =
-        state.nodes().map(|node| node.facts.platform.as_str()).collect();
+        state.servers().map(|node| node.facts.platform.as_str()).collect();
     let platforms: Vec<&str> = platforms.into_iter().collect();
     let message =
         format!("no node runs images for {platform}: the nodes are {}", platforms.join(" and "));

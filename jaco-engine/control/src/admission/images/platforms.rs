@@ -48,7 +48,7 @@ impl AdmittedManifest {
             if !is_stuck && old.is_some_and(|old| spec.is_stored_as(old.container)) {
                 // What has become known since the last apply is no change by itself.
                 schedule.image_platforms = known;
-            } else if !state.nodes().any(|node| fits(node)) {
+            } else if !state.servers().any(|node| fits(node)) {
                 let image = &schedule.image;
                 let listed = Vec::from_iter(schedule.image_platforms.iter().map(String::as_str));
                 let listed = listed.join(" and ");

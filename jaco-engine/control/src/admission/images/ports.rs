@@ -213,7 +213,7 @@ impl AdmittedManifest {
 
             let replicas = state.replicas_of_service(&self.document.deployment, name);
             let running = replicas.filter(|replica| replica.is_running());
-            let runnable = state.nodes().filter(|node| {
+            let runnable = state.servers().filter(|node| {
                 let platform = &node.facts.platform;
                 schedule.has_image_for(platform)
                     && container.platform.as_ref().is_none_or(|own| runs_on(own, platform))

@@ -156,7 +156,7 @@ impl StorageChoice<'_> {
         let requirements = PlacementRequirements { schedule: &schedule, placement, pins: &[] };
 
         let mut allowed =
-            self.state.nodes().filter(|node| find_expulsion(&requirements, node).is_none());
+            self.state.servers().filter(|node| find_expulsion(&requirements, node).is_none());
         if let (Some(only), None) = (allowed.next(), allowed.next()) {
             let message =
                 format!("{service} does not fail over, because it may run only on {}", only.name);

@@ -167,7 +167,7 @@ impl<'a> Writers<'a> {
             return 0;
         }
 
-        let nodes = u32::try_from(self.state.nodes().count()).unwrap_or(u32::MAX).max(1);
+        let nodes = u32::try_from(self.state.servers().count()).unwrap_or(u32::MAX).max(1);
         let lasting = match (&access.root, schedule.is_global()) {
             (DataRoot::Network, true) => nodes,
             (_, true) => 1,

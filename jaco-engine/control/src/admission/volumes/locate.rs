@@ -194,7 +194,7 @@ impl StorageChoice<'_> {
                     found.iter().map(|(node, _)| *node).filter(is_allowed).collect();
                 let is_everywhere = self
                     .state
-                    .nodes()
+                    .servers()
                     .map(|node| node.id)
                     .filter(is_allowed)
                     .all(|node| having.contains(&node));
@@ -441,7 +441,7 @@ impl StorageChoice<'_> {
             return;
         }
 
-        let target = self.state.nodes().find(|other| self.may_run_on(users, other.id));
+        let target = self.state.servers().find(|other| self.may_run_on(users, other.id));
         let there = self.state.node_name(node);
         let target = target.map_or("<node>", |target| target.name.as_str());
         let message = format!(

@@ -14,6 +14,7 @@ use jaco_api::{
     error::ApiError,
     model::{Availability, Node, NodeCondition, NodeId, Timestamp},
 };
+use jaco_state::edge::explain_remaining_traffic;
 use tokio::time::Instant;
 
 use super::{
@@ -41,6 +42,8 @@ const MAX_SILENCE: Duration = Duration::from_millis(2_500);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for which the removal of a node waits for the last updates of its standing copies.
 const FINAL_UPDATE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time for which it waits until clients go elsewhere.
+const TRAFFIC_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Changes the members of the raft group.
 pub(in crate::control) struct MembersTask {
@@ -87,7 +90,12 @@ impl MembersTask {
         let mut done = BTreeSet::new();
         for node in emptied {
             let since = self.emptied_since.entry(node.id).or_insert_with(Instant::now);
-            if !owes_final_update(state, node) || since.elapsed() >= FINAL_UPDATE_TIMEOUT {
+            let awaits_update =
+                owes_final_update(state, node) && since.elapsed() < FINAL_UPDATE_TIMEOUT;
+            let awaits_clients = explain_remaining_traffic(state, node).is_some()
+                && !node.forced
+                && since.elapsed() < TRAFFIC_TIMEOUT;
+            if !awaits_update && !awaits_clients {
                 done.insert(node.id);
             }
         }
@@ -127,6 +135,7 @@ impl MembersTask {
         let joined: Vec<&Arc<Node>> = joined.collect();
         let stay = joined.iter().filter(|n| !leaving(n)).count();
         group.members.len() != joined.len()
+            || state.is_witness(self.me)
             || group.voters().count() != voters::voters_of(stay)
             || state.nodes().any(|n| leaving(n) || n.condition == NodeCondition::Down)
     }

@@ -30,6 +30,10 @@ pub(crate) async fn transfer(membership: &Membership, to: &str) -> Result<NodeNa
         }
     };
     let successor = match wanted {
+        Some(id) if state.is_witness(id) => {
+            let message = format!("{to} is a witness, which leads only while no server can");
+            return Err(ApiError::new(ErrorCode::Conflict, message).with("hint", "name a server"));
+        }
         Some(id) if status.leader == Some(id) => return name_of(membership, id),
         Some(id) if status.members.get(&id).is_some_and(|m| m.role == RaftRole::Voter) => id,
         Some(id) => {
@@ -40,7 +44,7 @@ pub(crate) async fn transfer(membership: &Membership, to: &str) -> Result<NodeNa
         None => status
             .members
             .iter()
-            .filter(|(_, m)| m.role == RaftRole::Voter)
+            .filter(|(id, m)| m.role == RaftRole::Voter && !state.is_witness(**id))
             .min_by_key(|(id, m)| (state.is_down(&m.member.name), m.lag.unwrap_or(u64::MAX), **id))
             .map(|(id, _)| *id)
             .ok_or_else(|| ApiError::new(ErrorCode::Conflict, "no other node votes"))?,

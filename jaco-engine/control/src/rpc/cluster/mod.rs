@@ -9,13 +9,17 @@ use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
     model::{
-        BackupTarget, ClusterStatus, MemberStatus, Node, PoolStatus, Principal, RaftRole, Timestamp,
+        BackupTarget, ClusterStatus, EdgeSettings, MemberStatus, Node, PoolStatus, Principal,
+        RaftRole, Timestamp,
     },
     pb::{self, cluster_server},
 };
 use tonic::{Request, Response, Status};
 
-use super::{Api, Membership, nodes::overview, status::outdated, transport::gate::caller};
+use super::{
+    Api, Membership, edge::prove_setting, nodes::overview, status::outdated,
+    transport::gate::caller,
+};
 use crate::{
     admission,
     mount_table::{MountTable, PathRestriction},
@@ -132,6 +136,12 @@ impl cluster_server::Cluster for ClusterService {
         if message.key.ends_with("backup_target") {
             check_backup_target(&message.key, &message.value).await?;
         }
+        if EdgeSettings::KEYS.contains(&message.key.as_str()) {
+            // Nothing outside may be touched for a command that the cluster would refuse.
+            let state = membership.raft.present().await?;
+            membership.rehearse(&who, command.clone(), self.0.clock.now())?;
+            Box::pin(prove_setting(&self.0, &state, &message.key, &message.value)).await?;
+        }
         membership.submit(&who, "", command).await?;
         Ok(Response::new(settings(&membership.state.newest())))
     }
@@ -223,6 +233,7 @@ fn describe(
         .map(|node| {
             let seen = raft.members.get(&node.id);
             let view = known.get(&node.id);
+            let node = &summary::describe_node(state, node);
             let member = match outdated {
                 Some((silent_for, now)) => {
                     summary::member(&summary::outdated_node(node, silent_for, now))

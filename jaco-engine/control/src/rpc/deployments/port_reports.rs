@@ -32,7 +32,7 @@ pub(in crate::rpc) async fn wait_for_port_reports(
     if !needs_ports {
         return;
     }
-    let nodes = state.nodes().filter(|node| node.condition != NodeCondition::Down);
+    let nodes = state.servers().filter(|node| node.condition != NodeCondition::Down);
     let reports = nodes.map(|node| wait_for_node(api, membership, node, state.index()));
     // A node that does not answer will soon count as down.
     let _ = tokio::time::timeout(REPORT_TIMEOUT, join_all(reports)).await;

@@ -77,7 +77,7 @@ pub(crate) async fn fetch_ports(
     }
 
     let may_run = |node: &&Arc<Node>| image.runnable_on.contains(&node.id);
-    let mut nodes: Vec<_> = state.nodes().filter(may_run).collect();
+    let mut nodes: Vec<_> = state.servers().filter(may_run).collect();
     nodes.retain(|node| node.status != NodeStatus::Down);
     nodes.sort_by_key(|node| {
         let is_ready = node.status == NodeStatus::Ready && !node.is_ready_without_space();

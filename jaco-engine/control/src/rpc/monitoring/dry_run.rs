@@ -151,6 +151,9 @@ impl<'a> DryRun<'a> {
             Action::AbandonNode { node } => {
                 self.set_availability(node, Availability::Leaving, true)?
             }
+            Action::ChangeSetting { key, value } => {
+                admission::set(state, who, key.clone(), value.clone())?
+            }
             Action::RenewCertificate { domain } => {
                 admission::renew_certificate(who, parse("domain", domain)?)?
             }

@@ -14,6 +14,7 @@ use tonic::Response;
 use crate::admission::{VisibleDeployments, list_exceptions};
 use crate::rpc::{
     Api, Membership,
+    edge::doctor::{diagnose_cluster, diagnose_node},
     nodes::ask::with_time_limit,
     relay::relayed,
     transport::stream::{Answers, answers},
@@ -33,8 +34,9 @@ fn time_limit(repair: bool) -> Duration {
 
 /// Checks this node.
 pub(in crate::rpc) async fn of_this_node(api: &Api, repair: bool) -> DoctorReport {
-    let findings = api.doctor.diagnose(repair);
-    let mut findings = match tokio::time::timeout(time_limit(repair), findings).await {
+    let findings = tokio::time::timeout(time_limit(repair), api.doctor.diagnose(repair));
+    let (findings, of_edge) = tokio::join!(findings, diagnose_node(api));
+    let mut findings = match findings {
         Ok(findings) => findings,
         Err(_) => {
             let cause = format!("its checks took longer than {} s", time_limit(repair).as_secs());
@@ -47,6 +49,7 @@ pub(in crate::rpc) async fn of_this_node(api: &Api, repair: bool) -> DoctorRepor
     }
     // No repair can free a port, so these failures must not cause one.
     findings.extend(api.serving.listeners().into_iter().filter_map(closed_port));
+    findings.extend(of_edge);
     DoctorReport::new(api.node.clone(), api.clock.now(), findings)
 }
 
@@ -89,7 +92,7 @@ fn wrong_clock(here: &NodeName, now: Timestamp, there: Timestamp) -> Option<Find
 }
 
 /// Checks each of these nodes, and sends every report as soon as it is there. The report of the first node also lists the
-/// exceptions to the access rules, which belong to no node.
+/// exceptions to the access rules and the state of the edge, which belong to no node.
 pub(in crate::rpc) fn of_nodes(
     api: &Arc<Api>,
     membership: Arc<Membership>,
@@ -112,6 +115,8 @@ pub(in crate::rpc) fn of_nodes(
                     let exceptions =
                         list_exceptions(&state, &membership.keyring, visible, api.clock.now());
                     report.findings.extend(exceptions.into_iter().map(Into::into));
+                    let of_edge = diagnose_cluster(api, &state, visible).await;
+                    report.findings.extend(of_edge.into_iter().map(Into::into));
                 }
                 report
             });

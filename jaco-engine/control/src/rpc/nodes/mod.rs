@@ -9,9 +9,10 @@ use std::{sync::Arc, time::Duration};
 use jaco_api::{
     convert::parse,
     error::{ApiError, ErrorCode},
-    model::{Availability, JoinToken, Node, NodeName, RaftRole, ReplicaId, Timestamp},
+    model::{Availability, Feature, JoinToken, Node, NodeName, RaftRole, ReplicaId, Timestamp},
     pb::{self, nodes_server},
 };
+use jaco_state::edge::explain_remaining_traffic;
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -27,7 +28,7 @@ use super::{
 };
 use crate::{
     admission::{self, VisibleDeployments},
-    command::{Command, IssueJoinToken},
+    command::{Command, IssueJoinToken, UpdateEdge},
     pki::{self, CaPin, JoinSecret},
     raft::RaftStatus,
     state::State,
@@ -99,6 +100,7 @@ impl nodes_server::Nodes for NodeService {
             listeners,
             listeners_unknown,
             ended,
+            remaining_traffic: explain_remaining_traffic(&state, &node).map(str::to_owned),
         }))
     }
 
@@ -110,7 +112,11 @@ impl nodes_server::Nodes for NodeService {
         // A member gets the keys to all secrets.
         admission::permit_unlimited(&who)?;
         let (membership, state) = self.0.state()?;
-        let ttl = match request.into_inner().ttl {
+        let pb::IssueJoinTokenRequest { ttl, witness } = request.into_inner();
+        if witness {
+            admission::require_feature(&state, Feature::Edge, "witnesses")?;
+        }
+        let ttl = match ttl {
             0 => JOIN_TOKEN_LIFE,
             ms => Duration::from_millis(ms),
         };
@@ -120,6 +126,9 @@ impl nodes_server::Nodes for NodeService {
             JoinToken { hash, issued_at: now, expires_at: now.after(ttl), consumed_by: None };
         let expires_at = token.expires_at.0;
         membership.submit(&who, "", Command::IssueJoinToken(IssueJoinToken { token })).await?;
+        if witness {
+            membership.submit(&who, "", UpdateEdge::InviteWitness(hash).into()).await?;
+        }
         let unusable = |e: pki::PkiError| ApiError::new(ErrorCode::Internal, e.to_string());
         let ca_pem = state.cluster().map(|c| c.ca_pem.clone()).unwrap_or_default();
         let pin = CaPin::of(&ca_pem).map_err(unusable)?;
@@ -130,6 +139,7 @@ impl nodes_server::Nodes for NodeService {
             peer: peer.unwrap_or_default(),
             ca_fingerprint: pki::fingerprint(&ca_pem).map_err(unusable)?,
             ca_pem,
+            witness,
         }))
     }
 
@@ -287,6 +297,7 @@ impl NodeViews {
 
     fn summarize(&self, state: &State, node: &Node) -> pb::NodeSummary {
         let view = self.known.get(&node.id);
+        let node = &summary::describe_node(state, node);
         let shown = match self.outdated {
             Some((silent_for, now)) => summary::outdated_node(node, silent_for, now),
             None => node.clone(),

@@ -20,6 +20,7 @@ use crate::{
     rpc::{
         Api, Membership,
         backups::schedule,
+        edge,
         exec::{Piece, archive, connect, forward, inputs, pieces, port, run},
         files::contents,
         images, logs,
@@ -398,6 +399,22 @@ impl relay_server::Relay for RelayService {
         request: Request<pb::TryTargetRequest>,
     ) -> Result<Response<pb::TryTargetResponse>, Status> {
         Ok(self.admit_to_volumes(&request)?.try_target(request.into_inner()).await?)
+    }
+
+    async fn survey_address(
+        &self,
+        request: Request<pb::RelaySurveyAddress>,
+    ) -> Result<Response<pb::AddressSurvey>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(edge::survey_address(&self.0, request.get_ref()).await?))
+    }
+
+    async fn sync_records(
+        &self,
+        request: Request<pb::RelayRecords>,
+    ) -> Result<Response<pb::RelayRecords>, Status> {
+        self.member(&request)?;
+        Ok(Response::new(edge::sync_records(&self.0, request.into_inner()).await?))
     }
 
     async fn led_away(

@@ -2,7 +2,7 @@
 //!
 //! [`OwnServing`] is a trait for the part of the node that has the proxy and the listeners.
 
-use std::{net::IpAddr, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use jaco_api::{
     error::ApiError,
@@ -10,7 +10,7 @@ use jaco_api::{
     pb::{self, relay_client::RelayClient},
 };
 
-use crate::rpc::{Api, Membership, Peers, nodes::ask::with_time_limit, relay::relayed};
+use crate::rpc::{Api, Membership, OwnEdge, Peers, nodes::ask::with_time_limit, relay::relayed};
 
 /// Time limit for a node to report what it serves.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,6 +29,11 @@ pub trait OwnServing: Send + Sync {
     /// clients to them, by a route, a port or a name, and none of their requests is in progress there. Tunnels and layer 4 connections are not waited
     /// for: they end when one of their ends closes them.
     fn led_away(&self, addresses: &[IpAddr], index: u64) -> bool;
+    /// Returns the node's access to floating addresses and DNS records. By default, it has none.
+    #[doc(hidden)]
+    fn edge(&self) -> Option<Arc<dyn OwnEdge>> {
+        None
+    }
 }
 
 /// Waits for a limited time until these addresses are drained on this node. Returns true if they are.

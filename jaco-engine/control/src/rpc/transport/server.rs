@@ -8,14 +8,14 @@ use jaco_api::pb::{
     self, audit_server::AuditServer, backup_schedule_server::BackupScheduleServer,
     backups_server::BackupsServer, certs_server::CertsServer, cluster_server::ClusterServer,
     contents_server::ContentsServer, deploy_server::DeployServer,
-    deployment_modes_server::DeploymentModesServer, exec_server::ExecServer,
-    files_server::FilesServer, images_server::ImagesServer, join_server::JoinServer,
-    logs_server::LogsServer, monitoring_server::MonitoringServer, networks_server::NetworksServer,
-    nodes_server::NodesServer, notifications_server::NotificationsServer,
-    protection_server::ProtectionServer, registries_server::RegistriesServer,
-    relay_server::RelayServer, resources_server::ResourcesServer, routes_server::RoutesServer,
-    tasks_server::TasksServer, token_server::TokenServer,
-    transfer_progress_server::TransferProgressServer,
+    deployment_modes_server::DeploymentModesServer, edge_server::EdgeServer,
+    exec_server::ExecServer, files_server::FilesServer, images_server::ImagesServer,
+    join_server::JoinServer, logs_server::LogsServer, monitoring_server::MonitoringServer,
+    networks_server::NetworksServer, nodes_server::NodesServer,
+    notifications_server::NotificationsServer, protection_server::ProtectionServer,
+    registries_server::RegistriesServer, relay_server::RelayServer,
+    resources_server::ResourcesServer, routes_server::RoutesServer, tasks_server::TasksServer,
+    token_server::TokenServer, transfer_progress_server::TransferProgressServer,
     troubleshooting_server::TroubleshootingServer, upgrades_server::UpgradesServer,
     volume_recovery_server::VolumeRecoveryServer, volume_transfers_server::VolumeTransfersServer,
     watch_server::WatchServer,
@@ -37,7 +37,7 @@ use crate::{
         Api,
         access::{audit, token},
         backups::{self, schedule},
-        certificates, cluster, deployments, exec,
+        certificates, cluster, deployments, edge, exec,
         files::{self, contents},
         images::{self, registries},
         logs, monitoring, networks,
@@ -82,6 +82,7 @@ impl Server {
             .max_decoding_message_size(images::MAX_MESSAGE_BYTES);
         let services = Routes::new(ClusterServer::new(cluster::ClusterService(Arc::clone(&api))))
             .add_service(NodesServer::new(nodes::NodeService(Arc::clone(&api))))
+            .add_service(EdgeServer::new(edge::EdgeService(Arc::clone(&api))))
             .add_service(deploy)
             .add_service(images)
             .add_service(ContentsServer::new(contents::ContentService(Arc::clone(&api))))

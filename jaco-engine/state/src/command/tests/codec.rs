@@ -255,6 +255,7 @@ fn commands() -> Vec<Command> {
         Command::SetTraefikConfig(crate::command::SetTraefikConfig {
             config: Some(crate::testing::builders::traefik_config("http: {}")),
         }),
+        crate::command::UpdateEdge::Report(NodeId(3), Default::default()).into(),
         Command::StopTask(crate::command::StopTask { replica: name("shop.web.run.1") }),
         Command::RecordVolumes(RecordVolumes {
             node: NodeId(3),
@@ -433,10 +434,11 @@ fn commands() -> Vec<Command> {
             Command::RecordBackupChange(_) => 65,
             Command::ReportStandby(_) => 66,
             Command::SetTraefikConfig(_) => 67,
+            Command::UpdateEdge(_) => 68,
             Command::Tick(_) => 60,
         })
         .collect();
-    assert_eq!(kinds.len(), 51, "one of each command");
+    assert_eq!(kinds.len(), 52, "one of each command");
     all
 }
 

@@ -73,7 +73,7 @@ impl<'a> Steps<'_, 'a> {
         if nodes.is_empty() {
             let requirements = service.requirements(&[]);
             let mut refusals = BTreeMap::new();
-            for refusal in pass.state.nodes().filter_map(|n| find_refusal(&requirements, n)) {
+            for refusal in pass.state.servers().filter_map(|n| find_refusal(&requirements, n)) {
                 *refusals.entry(refusal).or_default() += 1;
             }
             self.unplaced = Some(explain(&refusals));

@@ -79,7 +79,7 @@ fn every_refusal_explains_itself() {
         (Refusal::Volume { volume: "shop_data".into(), on: Some(name("b")) }, 2),
     ];
     insta::assert_snapshot!(explain(&refusals.into_iter().collect()), @"11 nodes: 1 at max_replicas_per_node 1, 1 cordoned, 2 lack label disk=ssd, 2 lack volume shop_data, which is on b, 1 not among the hosts of the placement, 1 not of platform linux/arm64, 3 short of unreserved memory");
-    assert_eq!(explain(&Default::default()), "the cluster has no nodes");
+    assert_eq!(explain(&Default::default()), "no server is left");
 }
 
 #[test]

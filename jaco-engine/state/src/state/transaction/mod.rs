@@ -23,8 +23,9 @@ use std::{
 };
 
 use jaco_model::model::{
-    AccessSettings, Actor, BackupSettings, BlockCount, Deployment, DeploymentName, Digest, FileId,
-    JoinToken, NamedFile, Node, NodeId, OperatorToken, ResourceName, Sealed, Settings, Timestamp,
+    AccessSettings, Actor, Availability, BackupSettings, BlockCount, Deployment, DeploymentName,
+    Digest, FileId, JoinToken, NamedFile, Node, NodeId, OperatorToken, ResourceName, Sealed,
+    Settings, Timestamp,
 };
 
 use super::{ClosedListeners, Cluster, RetiredToken, State, Table};
@@ -137,6 +138,11 @@ impl<'a> Transaction<'a> {
         self.state.access_settings = Arc::new(settings);
     }
 
+    /// Returns the floating address, the DNS records and the witnesses for a change.
+    pub(crate) fn edit_edge(&mut self) -> &mut super::EdgeState {
+        Arc::make_mut(&mut self.state.edge)
+    }
+
     /// Replaces the setting `traefik_config`.
     pub(crate) fn put_traefik_config(&mut self, config: Option<super::StoredTraefikConfig>) {
         self.state.traefik_config = config.map(Arc::new);
@@ -200,12 +206,21 @@ impl<'a> Transaction<'a> {
         self.state.closed_listeners.remove(&id);
         self.state.inventoried_nodes.remove(&id);
         if let Some(old) = self.state.nodes.remove(&id) {
+            let edge = self.edit_edge();
+            edge.witnesses.remove(&old.name);
+            edge.reports.remove(&id);
             self.state.node_names.remove(&old.name);
         }
     }
 
     /// Adds or replaces a node. Derives its status from its condition and availability.
-    pub(crate) fn put_node(&mut self, node: Node) {
+    pub(crate) fn put_node(&mut self, mut node: Node) {
+        // A witness stays cordoned, which keeps replicas, copies and images away from it.
+        if node.availability == Availability::Active
+            && self.state.edge.witnesses.contains(&node.name)
+        {
+            node.availability = Availability::Cordoned;
+        }
         let node = node.settled();
         let id = node.id;
         let name = node.name.clone();

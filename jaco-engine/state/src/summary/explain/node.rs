@@ -12,7 +12,8 @@ pub(super) fn explain_node(
     is_visible: impl Fn(&DeploymentName) -> bool,
 ) -> Explanation {
     let subject = ExplanationSubject::Node(node.name.clone());
-    let condition = append_reason(node.status.to_string(), node.reason.as_ref());
+    let status = crate::summary::describe_node(state, node).status;
+    let condition = append_reason(status.to_string(), node.reason.as_ref());
     let mut explanation = begin_explanation(&subject, condition);
 
     let replicas = state.replicas_on(node.id).filter(|own| own.takes_room());
@@ -24,6 +25,9 @@ pub(super) fn explain_node(
         units::count(volumes.count(), "volume")
     ));
 
+    if state.is_witness(node.id) {
+        explanation.placement.push("it is a witness, which only votes".to_owned());
+    }
     if node.is_being_emptied() {
         let obstacles = drain::obstacles(state, node.id).into_iter();
         let visible = obstacles.filter(|(replica, _)| is_visible(&replica.deployment));

@@ -7,6 +7,7 @@
 mod authentication;
 mod clocks;
 mod cluster;
+mod edge;
 mod entrances;
 mod nodes;
 mod records;
@@ -192,6 +193,7 @@ pub fn find_symptoms(state: &State, now: Timestamp) -> Vec<Symptom> {
     all.extend(clocks::check_clocks(state, now));
     all.extend(cluster::check_certificates(state, now));
     all.extend(cluster::check_targets(state));
+    all.extend(edge::check_edge(state, now));
     all.extend(volumes::check_volumes(state, now));
     all.extend(volumes::check_drills(state));
 

@@ -74,6 +74,10 @@ pub(super) fn assess_subject(state: &State, subject: &ProblemSubject) -> Subject
             Some(row) => SubjectHealth::unless_pending(row.certificate.is_none()),
             None => SubjectHealth::Gone,
         },
+        Subject::FloatingAddress if state.edge().settings.floating_address.is_none() => {
+            SubjectHealth::Gone
+        }
+        Subject::DnsRecords if state.edge().settings.dns_name.is_none() => SubjectHealth::Gone,
         Subject::Volume(id) => {
             // An overdue backup has only begun.
             let mut backups =

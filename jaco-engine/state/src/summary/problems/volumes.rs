@@ -122,7 +122,7 @@ fn check_backup(state: &State, volume: &VolumeRef, now: Timestamp) -> Option<Sym
 fn check_place(state: &State, record: &VolumeRecord, now: Timestamp) -> Option<Symptom> {
     let status = state.backup_status(&record.volume.name)?;
     let own = state.node(record.volume.node)?;
-    if status.find_storing_node() != Some(&own.name) || state.nodes().count() == 1 {
+    if status.find_storing_node() != Some(&own.name) || state.servers().count() == 1 {
         return None;
     }
 
