@@ -34,7 +34,9 @@ impl Raft {
             return;
         }
         let answers = |voter| self.last_contact(voter).is_some_and(|time| time < MAX_SILENCE);
-        let Some(next) = find_best_voter(&seen, answers) else { return };
+        let state = self.state().newest();
+        let server = find_best_voter(&seen, |voter| answers(voter) && !state.is_witness(voter));
+        let Some(next) = server.or_else(|| find_best_voter(&seen, answers)) else { return };
         tracing::info!(%next, "this node stops, so another one must lead");
         let has_other_leader = |status: &RaftStatus| status.leader.is_some_and(|id| id != me);
         let takeover = async {

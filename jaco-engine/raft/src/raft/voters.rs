@@ -40,7 +40,7 @@ pub enum Change {
     Vote(BTreeSet<NodeId>),
     /// Removes a learner from the group.
     Drop(NodeId),
-    /// Transfers leadership to this voter, because this node leads and is leaving.
+    /// Transfers leadership to this voter, because this node leads and is leaving or a witness.
     HandOver(NodeId),
     /// Removes a node from the cluster after it has left the group.
     Remove(NodeId),
@@ -63,6 +63,7 @@ pub fn next(state: &State, group: &RaftStatus, me: NodeId, reach: &Reach) -> Opt
     let view = GroupView { state, group, me, reach };
     view.add_new_node()
         .or_else(|| view.update_moved_member())
+        .or_else(|| view.relieve_witness())
         .or_else(|| view.change_voters())
         .or_else(|| view.remove_leaving_node())
         .or_else(|| view.drop_non_member())
@@ -114,6 +115,26 @@ impl GroupView<'_> {
             && member.role == RaftRole::Learner
             && member.lag.is_some_and(|lag| lag <= MAX_LAG)
             && self.reach.steady.contains(&id)
+    }
+
+    /// Lets a server lead instead of this witness. A witness must be able to win an election,
+    /// because it may have entries that the remaining server lacks.
+    fn relieve_witness(&self) -> Option<Change> {
+        if !self.state.is_witness(self.me) {
+            return None;
+        }
+
+        let voters = self.voters();
+        let mut servers = self.state.servers().map(|node| node.id);
+        if voters.len() == 1 {
+            let successor = servers.find(|id| self.is_ready(*id))?;
+            return Some(Change::Vote(BTreeSet::from([self.me, successor])));
+        }
+
+        let is_current = |id| self.group.members.get(id).is_some_and(|own| own.lag == Some(0));
+        let can_lead = |id| !self.is_leaving(id) && self.reach.steady.contains(&id);
+        let current: BTreeSet<_> = voters.iter().filter(|id| is_current(id)).collect();
+        servers.find(|id| current.contains(id) && can_lead(*id)).map(Change::HandOver)
     }
 
     fn change_voters(&self) -> Option<Change> {
