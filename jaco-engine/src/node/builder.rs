@@ -18,7 +18,7 @@ use super::{
     config::{NodeConfig, host_name},
     containers::{api::EngineContainers, logs::EngineLogs, tasks::TaskEngine},
     data_dir::{DataDirectory, MemberFile},
-    dependencies::{IngressOptions, NodeDependencies},
+    dependencies::{EdgeOptions, IngressOptions, NodeDependencies},
     error::NodeError,
     images::EngineImages,
     ingress::served::NodeIngress,
@@ -86,6 +86,7 @@ pub struct Builder {
     mesh: Option<Mesh>,
     names: Option<Naming>,
     ingress: Option<IngressOptions>,
+    edge: EdgeOptions,
     acme: Option<AcmeOptions>,
     certs: Arc<dyn CertStore>,
     reports_load: bool,
@@ -117,6 +118,7 @@ impl Builder {
             mesh: None,
             names: None,
             ingress: None,
+            edge: EdgeOptions::default(),
             acme: None,
             certs: Arc::new(MemoryCertStore::default()),
             reports_load: true,
@@ -200,6 +202,12 @@ impl Builder {
         self.ingress = Some(options);
         self
     }
+    /// Lets the node hold the cluster's floating address.
+    #[doc(hidden)]
+    pub fn edge(mut self, options: EdgeOptions) -> Self {
+        self.edge = options;
+        self
+    }
     /// Turns automatic network repair off, so that an operator can examine what another program changed.
     /// `jaco doctor` still repairs on request.
     pub fn unrepaired(mut self) -> Self {
@@ -267,6 +275,7 @@ impl Builder {
             mesh,
             names,
             ingress,
+            edge,
             acme,
             certs,
             reports_load,
@@ -428,6 +437,7 @@ impl Builder {
                 mesh,
                 names,
                 ingress,
+                edge,
                 node_ingress,
                 acme,
                 certs,
@@ -454,6 +464,7 @@ impl Builder {
             consensus: None,
             listeners: TaskTracker::new(),
             restart: RestartAnnouncement::default(),
+            withdrawal: DepartureNotice::default(),
             departure: DepartureNotice::default(),
             watchdog: Watchdog::default(),
             stop,

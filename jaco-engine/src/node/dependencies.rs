@@ -1,12 +1,17 @@
 //! The dependencies of a node: everything that it needs from the host and from its environment.
 
 use std::{
-    net::SocketAddr,
+    collections::BTreeSet,
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
     sync::{Arc, Weak},
 };
 
 use jaco_ingress::{CertStore, Limits};
-use jaco_net::{Bridges, EngineChains, Firewall};
+use jaco_net::{
+    Bridges, EngineChains, Firewall,
+    edge::{HostInterfaces, KernelInterfaces},
+};
 use jaco_runtime::ContainerRuntime;
 use tokio::sync::watch;
 
@@ -38,6 +43,29 @@ pub struct IngressOptions {
     pub limits: Limits,
 }
 
+/// Configures how clients are led to a node.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct EdgeOptions {
+    /// The interfaces of the host. Without them, the node cannot hold a floating address.
+    pub interfaces: Option<Arc<dyn HostInterfaces>>,
+    /// The script that moves a provider's floating IP.
+    pub hook: Option<PathBuf>,
+    /// The addresses for DNS records. If there are none, they are detected.
+    pub public_addresses: BTreeSet<IpAddr>,
+    /// True if the doctor may ask the host's resolver.
+    pub resolves_domains: bool,
+}
+
+impl EdgeOptions {
+    /// Returns the options of a node that uses this host's network.
+    #[must_use]
+    pub fn from_host() -> Self {
+        let interfaces = Arc::new(KernelInterfaces::default());
+        Self { interfaces: Some(interfaces), resolves_domains: true, ..Self::default() }
+    }
+}
+
 /// The dependencies of a node. All of them can be replaced.
 pub(crate) struct NodeDependencies {
     pub(crate) runtime: Arc<dyn ContainerRuntime>,
@@ -61,6 +89,7 @@ pub(crate) struct NodeDependencies {
     pub(crate) mesh: Option<Mesh>,
     pub(crate) names: Option<Naming>,
     pub(crate) ingress: Option<IngressOptions>,
+    pub(crate) edge: EdgeOptions,
     /// Routes, certificates and listeners of the ingress.
     pub(crate) node_ingress: NodeIngress,
     /// Replaces the ingress as the source of the requests' outcomes.

@@ -9,7 +9,7 @@ use jaco_net::{
     mesh::{self, MeshMode},
 };
 
-use super::{Builder, IngressOptions, Mesh};
+use super::{Builder, EdgeOptions, IngressOptions, Mesh};
 use crate::control::AcmeOptions;
 
 /// File with the DNS servers of the host.
@@ -43,6 +43,7 @@ impl Builder {
             .bridges(Bridges::new())
             .names(Forwarders::ResolvConf(RESOLV_CONF.into()))
             .ingress(ingress)
+            .edge(EdgeOptions::from_host())
             .acme(AcmeOptions::default());
         Ok(match device {
             Some(device) => {

@@ -14,6 +14,7 @@ mod containers;
 mod data_check;
 mod data_dir;
 mod dependencies;
+mod edge;
 mod error;
 mod host_network;
 mod images;
@@ -56,6 +57,8 @@ pub use config::{NodeConfig, host_name};
 pub use containers::fence_record::fence_after_failure;
 pub use data_check::check_data;
 pub(crate) use data_dir::DataDirectory;
+#[doc(hidden)]
+pub use dependencies::EdgeOptions;
 pub use dependencies::IngressOptions;
 pub use error::NodeError;
 pub use metrics::NotReady;
@@ -97,6 +100,7 @@ pub struct Node {
     ingress: NodeIngress,
     sockets: NodeSockets,
     restart: RestartAnnouncement,
+    withdrawal: DepartureNotice,
     departure: DepartureNotice,
     watchdog: Watchdog,
     #[cfg(any(test, feature = "testing"))]
@@ -238,6 +242,8 @@ impl Node {
     /// keep running, and their volumes do not fail over meanwhile. Only if the cluster cannot be told that, the writers of
     /// such volumes stop. If this node leads the cluster, another one does so from then on.
     ///
+    /// Before all that, the node hands its floating address over, and waits for a load balancer that checks its health.
+    ///
     /// # Errors
     /// [`StopTimeout`] if a part does not stop in time. It is aborted then.
     pub async fn shutdown(self) -> Result<(), StopTimeout> {
@@ -263,6 +269,7 @@ impl Node {
     }
 
     async fn depart(self, departure: Departure) -> Result<(), StopTimeout> {
+        self.withdrawal.give(departure).await;
         self.ingress.shut_down(&self.sockets).await;
         self.departure.give(departure).await;
         hand_over(self.membership()).await;

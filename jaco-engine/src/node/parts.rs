@@ -71,6 +71,9 @@ pub(crate) struct NodeParts {
     pub(crate) consensus: Option<Consensus>,
     pub(crate) listeners: TaskTracker,
     pub(crate) restart: RestartAnnouncement,
+    /// Announces the departure while the node still serves clients.
+    pub(crate) withdrawal: DepartureNotice,
+    /// Announces it again when the listeners are closed.
     pub(crate) departure: DepartureNotice,
     pub(crate) watchdog: Watchdog,
     pub(crate) stop: CancellationToken,

@@ -88,6 +88,7 @@ impl AssembledNode {
         let ingress = dependencies.node_ingress.clone();
         let sockets = dependencies.sockets.clone();
         let restart = parts.restart.clone();
+        let withdrawal = parts.withdrawal.clone();
         let departure = parts.departure.clone();
         let watchdog = parts.watchdog.clone();
         let supervisor = tokio::spawn(supervisor.run(requests));
@@ -107,6 +108,7 @@ impl AssembledNode {
             ingress,
             sockets,
             restart,
+            withdrawal,
             departure,
             watchdog,
             #[cfg(any(test, feature = "testing"))]

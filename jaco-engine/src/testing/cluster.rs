@@ -25,7 +25,7 @@ use super::{
     engine::{EngineChangeObserver, EngineLink, NoObserver},
 };
 use crate::{
-    Node, NodeConfig, NodeError,
+    Builder, Node, NodeConfig, NodeError,
     mount_table::MountTable,
     raft::{RaftStatus, RaftStorage, RaftTiming},
     rpc::{Containers, Membership, Peers, VolumeData},
@@ -64,6 +64,7 @@ pub struct Host {
     peers: Arc<dyn Peers>,
     mounts: MountTable,
     traffic: Option<Arc<dyn TrafficSource>>,
+    configure: Box<dyn Fn(Builder) -> Builder + Send + Sync>,
     process: Option<NodeProcess>,
 }
 
@@ -174,6 +175,7 @@ impl Cluster {
             peers: Arc::new(NoStreams),
             mounts: MountTable::from_process(),
             traffic: None,
+            configure: Box::new(|builder| builder),
             process: None,
             name,
         });
@@ -197,6 +199,16 @@ impl Cluster {
     #[doc(hidden)]
     pub fn set_traffic(&mut self, at: usize, source: Arc<dyn TrafficSource>) {
         self.hosts[at].traffic = Some(source);
+    }
+
+    /// Gives the nodes which start later on a host further dependencies.
+    #[doc(hidden)]
+    pub fn configure(
+        &mut self,
+        at: usize,
+        add: impl Fn(Builder) -> Builder + Send + Sync + 'static,
+    ) {
+        self.hosts[at].configure = Box::new(add);
     }
 
     /// Returns the hosts, in the order in which they were added.
@@ -245,7 +257,7 @@ impl Cluster {
             observer: Arc::clone(&self.observer),
         });
         let disk = host.disk.clone();
-        let node = Node::builder(config)
+        let node = (host.configure)(Node::builder(config))
             .runtime(Arc::clone(&runtime))
             .open_storage(move |path| Ok(Arc::new(disk.open(path)?) as Arc<dyn RaftStorage>))
             .clock(Arc::new(host.clock.clone()))

@@ -155,6 +155,7 @@ async fn serve_ingress(membership: Arc<Membership>, mut task: IngressTask) {
     }
     loop {
         let newest = state.newest();
+        task.sockets.set_floating_address(newest.edge().settings.floating_address);
         if let Some(frontends) = served_frontends(&newest, membership.id) {
             task.apply_config(&membership, &mut applied, frontends, served_certificates(&newest));
         }

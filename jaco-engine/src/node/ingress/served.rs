@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -12,7 +12,7 @@ use jaco_ingress::{Ingress, Limits, l4::Port, tls::Resolver};
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::node::sockets::NodeSockets;
+use crate::{node::sockets::NodeSockets, rpc::OwnEdge};
 
 /// Time for the requests that are open when the node begins to stop. New ones are accepted meanwhile. It is short enough
 /// that a new version is ready within 30 seconds after the former one was told to stop.
@@ -39,6 +39,8 @@ pub(crate) struct NodeIngress {
     pub(crate) network_index: Arc<watch::Sender<Option<u64>>>,
     /// The nodes that have stopped responding to this one.
     pub(crate) silent_nodes: watch::Sender<BTreeSet<NodeName>>,
+    /// The floating address and the DNS provider, while the node is a member.
+    pub(crate) edge: watch::Sender<Option<Weak<dyn OwnEdge>>>,
     /// Closes the listeners because the process ends.
     pub(crate) stop: CancellationToken,
     /// The tasks that have open listeners.
@@ -55,6 +57,7 @@ impl NodeIngress {
             index: Arc::new(watch::Sender::new(None)),
             network_index: Arc::new(watch::Sender::new(None)),
             silent_nodes: watch::Sender::default(),
+            edge: watch::Sender::default(),
             stop: CancellationToken::new(),
             serving: TaskTracker::new(),
         }

@@ -1,15 +1,19 @@
 //! Reports to the API which routes, certificates and listeners this node serves. It reads them from the proxy,
 //! the certificate resolver and the listeners, never from the replicated state, and decides nothing.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc};
 
 use jaco_api::model::{Digest, Domain, Listener, ServedDomain, ServedRoute, ServedUpstream};
 use jaco_ingress::proxy::RouteKey;
 
 use super::served::NodeIngress;
-use crate::rpc::OwnServing;
+use crate::rpc::{OwnEdge, OwnServing};
 
 impl OwnServing for NodeIngress {
+    fn edge(&self) -> Option<Arc<dyn OwnEdge>> {
+        self.edge.borrow().as_ref()?.upgrade()
+    }
+
     fn listeners(&self) -> Vec<Listener> {
         let listeners = self.listeners.borrow();
         let all = listeners.iter();

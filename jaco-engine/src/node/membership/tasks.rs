@@ -38,6 +38,7 @@ use crate::{
             writer_fence::WriterFence,
         },
         dependencies::NodeDependencies,
+        edge,
         error::NodeError,
         images::{NodeImageCleaner, OtherNodes, registries::ClusterLogins},
         ingress,
@@ -150,6 +151,7 @@ impl MemberTasks {
             catching_up.clone(),
             &background,
         );
+        edge::start(node, &membership, &catching_up, &background);
         ingress::start(&node.dependencies, &membership, &background);
         let image_cleaner = Arc::new(NodeImageCleaner {
             cleaner: agent.image_cleaner(),

@@ -78,7 +78,8 @@ fn list_checked_routes(state: &State) -> BTreeMap<ProblemSubject, CheckedRoute> 
 
 /// Returns whether the turn with this number is a node's.
 fn is_own_turn(state: &State, node: NodeId, turn: u64) -> bool {
-    let ready: Vec<_> = state.nodes().filter(|own| own.condition == NodeCondition::Ready).collect();
+    let ready: Vec<_> =
+        state.servers().filter(|own| own.condition == NodeCondition::Ready).collect();
     let position = turn.checked_rem(ready.len() as u64);
     position.is_some_and(|position| ready[position as usize].id == node)
 }

@@ -11,7 +11,8 @@ use rustix::net::{
     AddressFamily, Shutdown, SocketFlags, SocketType, bind, getsockname, listen, shutdown,
     socket_with,
     sockopt::{
-        set_ipv6_v6only, set_socket_reuseaddr, set_socket_reuseport, socket_acceptconn, socket_type,
+        set_ip_freebind, set_ipv6_v6only, set_socket_reuseaddr, set_socket_reuseport,
+        socket_acceptconn, socket_type,
     },
 };
 
@@ -39,8 +40,23 @@ pub(super) fn open_socket(protocol: Protocol, at: SocketAddr) -> io::Result<Owne
     }
 }
 
+/// Works like [`open_socket`] for an address that this host need not have yet.
+pub(super) fn open_floating_socket(protocol: Protocol, at: SocketAddr) -> io::Result<OwnedFd> {
+    let socket = create_socket(protocol, at)?;
+    set_ip_freebind(&socket, true)?;
+    bind(&socket, &at)?;
+    start_listening(protocol, &socket)?;
+    Ok(socket)
+}
+
 /// Binds a socket to an address. It refuses connections.
 pub(in crate::node) fn bind_socket(protocol: Protocol, at: SocketAddr) -> io::Result<OwnedFd> {
+    let socket = create_socket(protocol, at)?;
+    bind(&socket, &at)?;
+    Ok(socket)
+}
+
+fn create_socket(protocol: Protocol, at: SocketAddr) -> io::Result<OwnedFd> {
     let family = if at.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
     let socket = socket_with(family, kind(protocol), flags, None)?;
@@ -53,7 +69,6 @@ pub(in crate::node) fn bind_socket(protocol: Protocol, at: SocketAddr) -> io::Re
         set_socket_reuseaddr(&socket, true)?;
     }
     share_dns_port(&socket, at)?;
-    bind(&socket, &at)?;
     Ok(socket)
 }
 

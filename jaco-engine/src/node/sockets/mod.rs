@@ -11,7 +11,7 @@ mod tests;
 use std::{
     collections::BTreeMap,
     fmt, io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     os::fd::{AsFd, BorrowedFd, OwnedFd},
     sync::{Arc, Mutex},
     time::Duration,
@@ -27,7 +27,9 @@ use tokio::{
     time::timeout,
 };
 
-use self::bind::{all_addresses, blocks, is_open_at, open_socket, share_dns_port};
+use self::bind::{
+    all_addresses, blocks, is_open_at, open_floating_socket, open_socket, share_dns_port,
+};
 pub(super) use self::bind::{bind_socket, local_address, start_listening, stop_listening};
 use super::status::readiness::Readiness;
 
@@ -116,6 +118,7 @@ struct KeptSockets {
     by_name: BTreeMap<String, KeptSocket>,
     /// True once new sockets are stored at once.
     is_ready: bool,
+    floating_address: Option<IpAddr>,
 }
 
 /// The sockets of a node. Clones share them.
@@ -132,8 +135,13 @@ impl NodeSockets {
             let _ = local_address(&socket).map(|at| share_dns_port(&socket, at));
             (name, KeptSocket { socket, is_used: false, is_stored: true })
         });
-        let kept = KeptSockets { store, by_name: left.collect(), is_ready: false };
+        let kept = KeptSockets { store, by_name: left.collect(), ..KeptSockets::default() };
         Self(Arc::new(Mutex::new(kept)))
+    }
+
+    /// Lets sockets bind to an address before this host has it, so that they serve its first client.
+    pub(crate) fn set_floating_address(&self, address: Option<IpAddr>) {
+        self.0.lock_anyway().floating_address = address;
     }
 
     /// Listens for TCP connections. Must be called within a tokio runtime.
@@ -150,7 +158,9 @@ impl NodeSockets {
         if let Some(socket) = self.reuse(key) {
             return Ok(socket);
         }
-        let socket = open_socket(key.protocol, key.address)?;
+        let is_floating = self.0.lock_anyway().floating_address == Some(key.address.ip());
+        let open = if is_floating { open_floating_socket } else { open_socket };
+        let socket = open(key.protocol, key.address)?;
         self.keep(key, &socket);
         Ok(socket)
     }
