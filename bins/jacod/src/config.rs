@@ -84,6 +84,10 @@ pub(crate) struct Config {
     pub(crate) acme: acme::Acme,
     /// Proxies whose forwarding headers are trusted.
     pub(crate) trusted_proxies: Vec<IpNet>,
+    /// Addresses for the DNS records that follow the nodes. An empty list means that they are detected.
+    pub(crate) public_addrs: Vec<IpAddr>,
+    /// Script that moves a provider's floating IP. `None` means that the node announces the address itself.
+    pub(crate) floating_address_hook: Option<PathBuf>,
     /// Automatic repair of the network after changes by other programs.
     pub(crate) repair: Repair,
     /// Address for metrics and health checks. `None` turns them off.
@@ -128,6 +132,8 @@ impl Default for Config {
             https_port: None,
             acme: acme::Acme::default(),
             trusted_proxies: Vec::new(),
+            public_addrs: Vec::new(),
+            floating_address_hook: None,
             repair: Repair::Auto,
             metrics_addr: None,
             dashboard_addr: None,
@@ -270,6 +276,8 @@ schema! {
     acme_eab: acme::EabText,
     acme_dns: Spanned<acme::DnsText>,
     trusted_proxies: Vec<Spanned<String>>,
+    public_addrs: Vec<Spanned<String>>,
+    floating_address_hook: Spanned<String>,
     repair: Spanned<String>,
     ipam_pool: Spanned<String>,
     metrics_addr: Spanned<String>,
@@ -359,6 +367,12 @@ pub(crate) fn parse(file: &str, text: &str) -> Result<Config, ConfigError> {
         trusted_proxies: (read.trusted_proxies.iter().flatten())
             .map(|v| proxies(&v.value).map_err(|p| value("trusted_proxies", v, p)))
             .collect::<Result<_, _>>()?,
+        public_addrs: (read.public_addrs.iter().flatten())
+            .map(|v| advertised(&v.value).map_err(|p| value("public_addrs", v, p)))
+            .collect::<Result<_, _>>()?,
+        floating_address_hook: (read.floating_address_hook)
+            .map(|v| acme::path("floating_address_hook", v, value))
+            .transpose()?,
         repair: keyword("repair", read.repair, value)?.map_or(defaults.repair, |word| word.value),
         address_pools: (read.ipam_pool.as_ref())
             .map(|v| {

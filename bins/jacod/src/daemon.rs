@@ -99,6 +99,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         .with_log_limit(config.container_log_limit);
     let dns_settings = dns_settings(&config);
     let ingress = ingress::options(&config);
+    let edge = ingress::configure_edge(&config);
     let acme = ingress::acme(&config)?;
     let cache = ingress::cache(&config)?;
     let mesh = mesh(&config).await?;
@@ -111,7 +112,8 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
         )),
         None => None,
     };
-    let mut builder = Node::builder(node_config(config)?)
+    let mut builder = Node::builder(node_config(config).await?)
+        .edge(edge)
         .runtime(engine)
         .firewall(NftFirewall::new())
         .engine_chains(EngineChains::new())
@@ -176,7 +178,7 @@ async fn serve(config: Config, logging: LogLevelHandle, reload: Reload) -> Resul
                 systemd::ready("waiting for its cluster");
                 has_started = true;
             }
-            _ = address_checks.tick(), if detects_address => follow_address(&node),
+            _ = address_checks.tick(), if detects_address => follow_address(&node).await,
             () = node.stopped() => return Err(DaemonError::Ended),
         }
     }
@@ -251,9 +253,10 @@ fn detects_address(config: &Config) -> bool {
 }
 
 /// Tells the cluster if other hosts must use another address of this host from now on.
-fn follow_address(node: &Node) {
+async fn follow_address(node: &Node) {
     let present = node.api_addr().ip();
     let found = detect::host_addresses()
+        .await
         .inspect_err(|error| tracing::warn!(%error, "cannot list the addresses of this host"));
     if let Some(next) = found.ok().and_then(|all| detect::successor(present, &all)) {
         tracing::info!(former = %present, present = %next, "the address of this host has changed");
@@ -261,11 +264,11 @@ fn follow_address(node: &Node) {
     }
 }
 
-fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
+async fn node_config(config: Config) -> Result<NodeConfig, DaemonError> {
     let advertise = match config.advertise_addr {
         Some(ip) => ip,
         None if detects_address(&config) => detect::choose_at_start(
-            &detect::host_addresses().map_err(DaemonError::Addresses)?,
+            &detect::host_addresses().await.map_err(DaemonError::Addresses)?,
             &config.data_dir,
         )?,
         None => config.listen_addr.ip(),

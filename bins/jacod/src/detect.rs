@@ -6,9 +6,10 @@
 //! A private IPv4 address that shares its interface with a public one is not chosen. Providers add such addresses for their own
 //! purposes, like the anchor address of a DigitalOcean Droplet, and other hosts often cannot reach them.
 
-use std::{fmt, fs, net::IpAddr, path::Path};
+use std::{fmt, fs, io, net::IpAddr, path::Path};
 
 use jaco_api::model::is_public_address;
+use jaco_net::edge::{AddressRole, HostInterfaces as _, InterfaceAddress, KernelInterfaces};
 
 /// An address of the host and the interface that has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -163,10 +164,30 @@ fn rank(address: &HostAddress) -> Option<Rank> {
     }
 }
 
-/// Returns the current addresses of the host.
-pub(crate) fn host_addresses() -> std::io::Result<Vec<HostAddress>> {
-    let interfaces = if_addrs::get_if_addrs()?;
-    Ok(interfaces.into_iter().map(|i| HostAddress { ip: i.ip(), interface: i.name }).collect())
+/// Returns the host's own addresses.
+pub(crate) async fn host_addresses() -> io::Result<Vec<HostAddress>> {
+    // A floating address may come or go between two of these calls.
+    let kernel = KernelInterfaces::default();
+    let mut details = kernel.list_addresses().await.map_err(io::Error::other)?;
+    let named = if_addrs::get_if_addrs()?;
+    details.extend(kernel.list_addresses().await.map_err(io::Error::other)?);
+
+    let all = named.into_iter().map(|own| HostAddress { ip: own.ip(), interface: own.name });
+    Ok(avoid_floating(all.collect(), &details))
+}
+
+/// Removes JACO's floating address, and moves those of tools such as keepalived to the end. These
+/// have no network of their own, and lie in the network of another address.
+fn avoid_floating(mut all: Vec<HostAddress>, details: &[InterfaceAddress]) -> Vec<HostAddress> {
+    let find = |ip| details.iter().filter(move |own| own.network.addr() == ip);
+    let is_guest = |ip: IpAddr| {
+        find(ip).any(|own| own.network == ip.into())
+            && details.iter().any(|own| own.network.addr() != ip && own.network.contains(&ip))
+    };
+
+    all.retain(|address| find(address.ip).all(|own| own.role != AddressRole::Floating));
+    all.sort_by_key(|address| is_guest(address.ip));
+    all
 }
 
 #[cfg(test)]
@@ -180,6 +201,26 @@ mod tests {
                 ip: ip.parse().unwrap(),
             })
             .collect()
+    }
+
+    #[test]
+    fn a_floating_address_is_not_taken_for_the_hosts_own() {
+        let details = [
+            ("10.0.0.50/32", AddressRole::Floating),
+            ("10.0.0.60/32", AddressRole::Own),
+            ("10.0.0.1/24", AddressRole::Own),
+        ]
+        .map(|(text, role)| InterfaceAddress {
+            interface: 2,
+            network: text.parse().unwrap(),
+            role,
+        });
+        let all = host(&[("eth0", "10.0.0.50"), ("eth0", "10.0.0.60"), ("eth0", "10.0.0.1")]);
+        let own = "10.0.0.1".parse().unwrap();
+        assert_eq!(choose(&avoid_floating(all.clone(), &details)), Ok(own));
+
+        let without_lease = avoid_floating(all[..1].to_vec(), &details[..1]);
+        assert_eq!(successor(own, &without_lease), None);
     }
 
     #[test]

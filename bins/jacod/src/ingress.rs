@@ -6,12 +6,18 @@ use std::{
     sync::Arc,
 };
 
-use jaco_api::model::ChallengeKind;
-use jaco_engine::{control::AcmeOptions, node::IngressOptions};
+use jaco_api::{manifest::decode_text, model::ChallengeKind};
+use jaco_engine::{
+    control::AcmeOptions,
+    node::{EdgeOptions, IngressOptions},
+};
 use jaco_ingress::{
     CertStoreError, DnsProvider, Limits, SealedCertStore,
     acme::ExternalAccount,
-    dns::{ExecDns, PropagatedDns, Rfc2136Dns, Rfc2136Error, Rfc2136Settings, TsigKey},
+    dns::{
+        CloudflareDns, CloudflareError, ExecDns, PropagatedDns, Rfc2136Dns, Rfc2136Error,
+        Rfc2136Settings, TsigKey,
+    },
 };
 
 use crate::config::{
@@ -33,6 +39,8 @@ pub(crate) enum IngressError {
     NoKey { path: PathBuf },
     #[error("`acme_dns` in jacod.yaml")]
     Dns(#[source] Rfc2136Error),
+    #[error("`acme_dns.cloudflare` in jacod.yaml")]
+    Cloudflare(#[source] CloudflareError),
     #[error("cannot open the certificate cache in the data directory")]
     Cache(#[source] CertStoreError),
 }
@@ -45,6 +53,14 @@ pub(crate) fn options(config: &Config) -> Option<IngressOptions> {
     let http = config.http_addr;
     let https = config.https_addr;
     (http.is_some() || https.is_some()).then_some(IngressOptions { http, https, limits })
+}
+
+/// Returns the settings for the floating address and the DNS records.
+pub(crate) fn configure_edge(config: &Config) -> EdgeOptions {
+    let mut options = EdgeOptions::from_host();
+    options.hook.clone_from(&config.floating_address_hook);
+    options.public_addresses.extend(&config.public_addrs);
+    options
 }
 
 /// Returns the settings for obtaining certificates while this node is the leader.
@@ -93,6 +109,14 @@ fn build_dns_provider(
         DnsProviderSection::Exec { program, timeout } => {
             Arc::new(ExecDns::new(program, limit.unwrap_or_default().max(*timeout)))
         }
+        DnsProviderSection::Cloudflare { token_file, url } => {
+            let token = read_file("acme_dns", token_file)?;
+            let provider = CloudflareDns::new(token.trim()).map_err(IngressError::Cloudflare)?;
+            match url {
+                Some(url) => Arc::new(provider.with_url(url)),
+                None => Arc::new(provider),
+            }
+        }
         DnsProviderSection::Update { server, zones, key, secondaries, timeout } => {
             let settings = Rfc2136Settings {
                 server: *server,
@@ -132,5 +156,7 @@ fn read_tsig_key(key: &UpdateKey) -> Result<TsigKey, IngressError> {
 
 fn read_file(key: &'static str, path: &Path) -> Result<String, IngressError> {
     let file = |source| IngressError::File { key, path: path.to_owned(), source };
-    fs::read_to_string(path).map_err(file)
+    let text = decode_text(fs::read(path).map_err(file)?);
+    let text = text.map_err(|problem| file(io::Error::other(format!("it {problem}"))))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
 }

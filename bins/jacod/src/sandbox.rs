@@ -35,6 +35,7 @@ pub(crate) fn check_paths(config: &Config, mounts: &MountTable) -> Result<(), Pr
 fn find_private_paths(config: &Config, mounts: &MountTable) -> Vec<PrivatePathError> {
     let dns_file = config.acme.dns.as_ref().and_then(|provider| match provider {
         DnsProviderSection::Exec { program, .. } => Some(program.as_path()),
+        DnsProviderSection::Cloudflare { token_file, .. } => Some(token_file.as_path()),
         DnsProviderSection::Update { key, .. } => key.as_ref().map(|key| key.file.as_path()),
     });
     let paths = [
@@ -45,6 +46,7 @@ fn find_private_paths(config: &Config, mounts: &MountTable) -> Vec<PrivatePathEr
         ("acme_ca_bundle", config.acme.ca_bundle.as_deref()),
         ("acme_eab", config.acme.eab.as_ref().map(|account| account.key_file.as_path())),
         ("acme_dns", dns_file),
+        ("floating_address_hook", config.floating_address_hook.as_deref()),
     ];
 
     let mut private = Vec::new();

@@ -5,9 +5,9 @@ use std::time::Duration;
 use sd_notify::NotifyState;
 
 /// Time that the service manager must give the daemon to stop, even if its unit has a shorter one. Up to 22 seconds are for
-/// questions to other programs, 16 for open requests, 70 for the last updates of standing copies, 5 for messages to other
-/// nodes, and 20 for the rest.
-const STOP_TIMEOUT: Duration = Duration::from_secs(140);
+/// questions to other programs, 122 for a load balancer, 16 for open requests, 70 for the last updates of standing copies, 5 for
+/// messages to other nodes, and 20 for the rest.
+const STOP_TIMEOUT: Duration = Duration::from_secs(260);
 
 /// Reports that the daemon is ready.
 pub(crate) fn ready(status: &str) {

@@ -83,7 +83,7 @@ impl UpgradeStage {
 pub(crate) struct TimeLimits {
     /// For an answer of a program.
     pub(crate) answer: Duration,
-    /// For the end of the former daemon. It finishes its requests first.
+    /// For the end of the former daemon. It first waits for a load balancer, and finishes its requests.
     pub(crate) stop: Duration,
     /// For the new daemon, from the end of the former one until it is ready.
     pub(crate) ready: Duration,
@@ -97,7 +97,7 @@ impl TimeLimits {
         Self {
             // Slow disks need some time for the data of a large cluster.
             answer: Duration::from_secs(60),
-            stop: Duration::from_secs(90),
+            stop: Duration::from_secs(210),
             ready,
             poll: Duration::from_millis(200),
         }

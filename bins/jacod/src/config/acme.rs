@@ -74,11 +74,13 @@ pub(crate) struct ExternalAccountSection {
     pub(crate) key_file: PathBuf,
 }
 
-/// Publishes the TXT records of DNS challenges.
+/// Publishes the TXT records of DNS challenges, and the records that follow the nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum DnsProviderSection {
     /// A program of the operator.
     Exec { program: PathBuf, timeout: Duration },
+    /// Cloudflare's API.
+    Cloudflare { token_file: PathBuf, url: Option<String> },
     /// A name server that accepts dynamic updates (RFC 2136).
     Update {
         server: SocketAddr,
@@ -111,6 +113,7 @@ pub(super) struct EabText {
 #[serde(deny_unknown_fields, default)]
 pub(super) struct DnsText {
     exec: Option<Spanned<String>>,
+    cloudflare: Option<CloudflareText>,
     server: Option<Spanned<String>>,
     zones: Vec<Spanned<String>>,
     key: Option<KeyText>,
@@ -118,6 +121,13 @@ pub(super) struct DnsText {
     #[serde(default)]
     resolvers: Vec<Spanned<String>>,
     propagation_timeout: Option<Spanned<String>>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CloudflareText {
+    token_file: Spanned<String>,
+    url: Option<Spanned<String>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -216,12 +226,22 @@ fn dns(
     refuse: impl Fn(&'static str, &Spanned<String>, String) -> ConfigError + Copy,
     misplaced: impl Fn(&str) -> ConfigError,
 ) -> Result<DnsProviderSection, ConfigError> {
-    match (text.exec, text.server) {
-        (Some(program), None) => {
+    match (text.exec, text.server, text.cloudflare) {
+        (None, None, Some(CloudflareText { token_file, url })) => {
+            if !text.zones.is_empty() || text.key.is_some() || !text.secondaries.is_empty() {
+                return Err(misplaced("takes `zones`, `key` and `secondaries` only with `server`"));
+            }
+            if let Some(url) = url.as_ref().filter(|url| !is_confidential(&url.value)) {
+                return Err(refuse("acme_dns", url, "must be an https URL".to_owned()));
+            }
+            let token_file = path("acme_dns", token_file, refuse)?;
+            Ok(DnsProviderSection::Cloudflare { token_file, url: url.map(|url| url.value) })
+        }
+        (Some(program), None, None) => {
             let program = path("acme_dns", program, refuse)?;
             Ok(DnsProviderSection::Exec { program, timeout: DNS_PROVIDER_TIMEOUT })
         }
-        (None, Some(server)) => {
+        (None, Some(server), None) => {
             let address = |written: &Spanned<String>| {
                 forwarder(&written.value).map_err(|problem| refuse("acme_dns", written, problem))
             };
@@ -244,11 +264,20 @@ fn dns(
                 timeout: DNS_PROVIDER_TIMEOUT,
             })
         }
-        _ => Err(misplaced("needs either `exec` (a command) or `server` (a name server)")),
+        _ => Err(misplaced(
+            "needs either `exec` (a command), `server` (a name server) or `cloudflare`",
+        )),
     }
 }
 
-fn path(
+/// Returns whether the requests to a URL are encrypted, or stay on this host.
+fn is_confidential(url: &str) -> bool {
+    let host = url.strip_prefix("http://").and_then(|rest| rest.split('/').next());
+    let is_local = |host: &str| host.parse().is_ok_and(|at: SocketAddr| at.ip().is_loopback());
+    url.starts_with("https://") || host.is_some_and(is_local)
+}
+
+pub(super) fn path(
     key: &'static str,
     written: Spanned<String>,
     refuse: impl Fn(&'static str, &Spanned<String>, String) -> ConfigError,

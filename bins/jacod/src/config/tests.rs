@@ -42,6 +42,8 @@ fn every_key_has_an_effect() {
         "acme_eab: {key_id: k, key_file: /eab}",
         "acme_dns: {server: 10.0.0.53, zones: [example.com], key: {name: k, file: /tsig}, secondaries: [10.0.0.54]}",
         "trusted_proxies: [10.0.0.5, 10.1.0.0/16]",
+        "public_addrs: [203.0.113.5, '2001:db8::5']",
+        "floating_address_hook: /usr/local/bin/floating-ip",
         "repair: 'off'",
         "ipam_pool: 10.128.0.0/12:26",
         "metrics_addr: 127.0.0.1:9",
@@ -253,4 +255,20 @@ fn the_documentation_names_every_key() {
     let documented = page.lines().filter_map(|l| l.strip_prefix("| `")?.split('`').next());
     let keys: Vec<_> = documented.take(KEYS.len()).collect();
     assert_eq!(keys, KEYS);
+}
+
+#[test]
+fn the_token_for_cloudflare_leaves_this_host_only_encrypted() {
+    for (rest, is_valid) in [
+        ("}", true),
+        (", url: 'https://proxy.example/v4'}", true),
+        (", url: 'http://127.0.0.1:8787/v4'}", true),
+        (", url: 'http://127.0.0.1:80@proxy.example/v4'}", false),
+        (", url: 'http://proxy.example/v4'}", false),
+        ("}, exec: /bin/dns", false),
+        ("}, zones: [example.com]", false),
+    ] {
+        let text = format!("acme_dns: {{cloudflare: {{token_file: /etc/token{rest}}}");
+        assert_eq!(parse("f", &text).is_ok(), is_valid, "{text}");
+    }
 }
