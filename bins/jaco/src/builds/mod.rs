@@ -121,9 +121,12 @@ fn share(document: &Json, images: &BTreeMap<String, String>) -> BTreeMap<String,
     all
 }
 
-/// Returns the platforms of the nodes.
+/// Returns the platforms of the nodes that run replicas.
 async fn platforms(client: &Client) -> Result<BTreeSet<String>, Error> {
-    let platforms = client.nodes().await?.into_iter().map(|summary| summary.node.facts.platform);
+    let edge = client.edge_status().await?;
+    let nodes = client.nodes().await?.into_iter().map(|summary| summary.node);
+    let platforms =
+        nodes.filter(|node| !edge.is_witness(&node.name)).map(|node| node.facts.platform);
     Ok(platforms.filter(|platform| !platform.is_empty()).collect())
 }
 

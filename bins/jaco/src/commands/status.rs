@@ -5,7 +5,9 @@ use std::ops::ControlFlow;
 use clap::Args;
 use jaco_api::{
     error::{ApiError, ErrorCode},
-    model::{CertificateSummary, CopyRole, DeploymentStatus, ReplicaStatus, VolumeCopy},
+    model::{
+        CertificateSummary, CopyRole, DeploymentStatus, EdgeStatus, ReplicaStatus, VolumeCopy,
+    },
 };
 use jaco_client::{Client, StatusQuery, StatusView};
 use serde::Serialize;
@@ -17,7 +19,7 @@ use crate::{
     output::{Output, table::Table},
     project::ProjectArgs,
     resources::{
-        backups, certs, copies, replicas,
+        backups, certs, copies, edge, replicas,
         routes::{self, RouteRow},
         runs,
     },
@@ -46,6 +48,8 @@ struct Snapshot<'a> {
     certificates: Vec<&'a CertificateSummary>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     copies: &'a [VolumeCopy],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edge: Option<&'a EdgeStatus>,
     index: u64,
     stale: bool,
 }
@@ -76,8 +80,10 @@ pub async fn run(
             copy.role == CopyRole::Standing
                 && copy.volumes.iter().any(|volume| view.deployment(&volume.deployment).is_some())
         });
-        out.result(&Snapshot { copies: &copies, ..snapshot(&view) }, |out| {
-            print(target, &view, &copies, out)
+        let edge = client.edge_status().await?;
+        let edge = edge.is_configured().then_some(&edge);
+        out.result(&Snapshot { copies: &copies, edge, ..snapshot(&view) }, |out| {
+            print(target, &view, &copies, edge, out)
         })?;
         problems::warn_of_problems(query.deployment.as_ref(), client, out).await?;
         return backups::warn_of_gaps(|name| view.deployment(name).is_some(), client, out).await;
@@ -117,6 +123,7 @@ fn snapshot(view: &StatusView) -> Snapshot<'_> {
         routes: routes::rows(view),
         certificates: view.certificates().collect(),
         copies: &[],
+        edge: None,
         index: view.index(),
         stale: view.is_stale(),
     }
@@ -132,7 +139,7 @@ fn draw(target: Option<&Target>, view: &StatusView, out: &mut Output) -> Result<
         if view.is_stale() {
             out.line("(no contact with the leader: this status may be outdated)")?;
         }
-        print(target, view, &[], out)?;
+        print(target, view, &[], None, out)?;
         if in_place { Ok(()) } else { out.line("") }
     })
 }
@@ -141,6 +148,7 @@ fn print(
     target: Option<&Target>,
     view: &StatusView,
     standing: &[VolumeCopy],
+    addresses: Option<&EdgeStatus>,
     out: &mut Output,
 ) -> Result<(), Error> {
     out.outdated.set(view.is_stale());
@@ -160,6 +168,9 @@ fn print(
     }
     sections.push(("Replicas", replicas::replica_table(replicas::replicas_of(view, service), now)));
     sections.push(("Routes", routes::table(&routes::rows(view))));
+    if let Some(addresses) = addresses {
+        sections.push(("Addresses", edge::build_table(addresses)));
+    }
     sections.push(("Certs", certs::table(view.certificates(), now)));
     sections.push(("Copies", copies::build_table(standing, now)));
     if view.deployments().len() == 0 {

@@ -58,10 +58,11 @@ planned_data_root() {
     readlink -f "${root:-/var/lib/docker}" || echo "$root"
 }
 
-# Needs no privileges. Leaves out the bridges of containers, which other nodes may reach only through the mesh.
+# Needs no privileges. Leaves out the bridges of containers, which other nodes may reach only through the mesh,
+# and deprecated addresses, such as the floating one.
 list_addresses() {
     report addresses "$(ip -o address show scope global 2>/dev/null |
-        awk '$2 !~ /^(docker|jaco|veth|virbr|br-[0-9a-f]+$)/ { sub("/.*", "", $4); print $4 }')"
+        awk '!/ deprecated / && $2 !~ /^(docker|jaco|veth|virbr|br-[0-9a-f]+$)/ { sub("/.*", "", $4); print $4 }')"
     report advertised "$(setting advertise_addr)"
 }
 

@@ -65,7 +65,9 @@ impl Field {
             "FAILED" | "LOST" | "DOWN" | "UNHEALTHY" | "DEGRADED" | "ISOLATION_UNAVAILABLE" => {
                 Color::Red
             }
-            "STOPPED" | "NONE" | "VOTER" | "LEARNER" | "SCHEDULED" | "SKIPPED" => Color::Reset,
+            "STOPPED" | "NONE" | "VOTER" | "LEARNER" | "WITNESS" | "SCHEDULED" | "SKIPPED" => {
+                Color::Reset
+            }
             _ => Color::Yellow,
         };
         Self::from_cell(Cell::new(text).fg(color))
@@ -79,7 +81,7 @@ impl Field {
         Self::state(text).if_outdated(doubted)
     }
 
-    /// Creates a field for a count of running replicas, which is in doubt like their state.
+    /// Creates a field without a colour that is in doubt like a state, such as a count of replicas.
     #[must_use]
     pub fn counted(text: String) -> Self {
         let doubted = format!("{text}?");

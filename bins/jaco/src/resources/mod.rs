@@ -4,6 +4,7 @@
 pub(crate) mod backups;
 pub(crate) mod certs;
 pub(crate) mod copies;
+pub(crate) mod edge;
 pub(crate) mod exposure;
 pub(crate) mod networks;
 pub(crate) mod ports;

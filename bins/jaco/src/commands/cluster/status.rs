@@ -1,6 +1,6 @@
 //! Implements `jaco cluster status`: prints what the node that answers knows, before and after init.
 
-use jaco_api::model::ClusterStatus;
+use jaco_api::model::{ClusterStatus, EdgeStatus};
 use jaco_client::{BackupScheduleStatus, Client};
 use serde::Serialize;
 
@@ -8,9 +8,10 @@ use crate::{
     error::Error,
     output::{
         Output,
-        style::{age, bytes, span, upper, version},
+        style::{age, bytes, span, version},
         table::{Field, Table},
     },
+    resources::edge,
 };
 
 /// Everything that the command shows.
@@ -21,6 +22,12 @@ struct ShownStatus {
     /// Absent if there are no scheduled backups, or if the node runs a version without them.
     #[serde(skip_serializing_if = "Option::is_none")]
     backups: Option<BackupScheduleStatus>,
+    #[serde(skip_serializing_if = "is_empty")]
+    edge: EdgeStatus,
+}
+
+fn is_empty(edge: &EdgeStatus) -> bool {
+    *edge == EdgeStatus::default()
 }
 
 /// Prints the status of the cluster.
@@ -31,12 +38,14 @@ pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let cluster = client.cluster_status().await?;
     let backups = if cluster.initialized { client.backup_schedule().await.ok() } else { None };
     let backups = backups.filter(|backups| *backups != BackupScheduleStatus::default());
-    let status = ShownStatus { cluster, backups };
+    let edge =
+        if cluster.initialized { client.edge_status().await? } else { EdgeStatus::default() };
+    let status = ShownStatus { cluster, backups, edge };
     out.result(&status, |out| print(&status, out))
 }
 
 fn print(
-    ShownStatus { cluster: status, backups }: &ShownStatus,
+    ShownStatus { cluster: status, backups, edge }: &ShownStatus,
     out: &mut Output,
 ) -> Result<(), Error> {
     let now = out.now();
@@ -71,8 +80,13 @@ fn print(
         }
     }
     out.line("")?;
-    let table = members(status).render(out);
+    let table = members(status, edge).render(out);
     out.text(&table)?;
+    if edge.is_configured() {
+        out.line("")?;
+        let table = edge::build_table(edge).render(out);
+        out.text(&table)?;
+    }
     if status.address_pools.is_empty() && status.service_pool.is_none() {
         return Ok(());
     }
@@ -97,7 +111,7 @@ fn pools(status: &ClusterStatus) -> Table {
     table
 }
 
-fn members(status: &ClusterStatus) -> Table {
+fn members(status: &ClusterStatus, edge: &EdgeStatus) -> Table {
     let headers = ["NAME", "ADDRESS", "STATUS", "ROLE", "LAG", "LAST CONTACT", "VERSION", "REASON"];
     let mut table = Table::new(&headers);
     for m in &status.members {
@@ -106,7 +120,7 @@ fn members(status: &ClusterStatus) -> Table {
             m.name.as_str().into(),
             m.address.to_string().into(),
             Field::node_status(m.status),
-            Field::state(upper(&m.role)),
+            Field::state(edge::name_role(edge, &m.name, m.role)),
             m.lag.map(|n| n.to_string()).unwrap_or_default().into(),
             contact.map(|c| format!("{} ago", span(c))).unwrap_or_default().into(),
             version(&m.version).into(),

@@ -9,6 +9,7 @@ use jaco_client::{
     context::{Contexts, Environment},
 };
 
+use super::issue_join_token::issue_token;
 use crate::{
     error::Error,
     hosts::{
@@ -28,6 +29,9 @@ pub struct AddArgs {
     /// Hosts to add. The user must be root, or allowed to use sudo.
     #[arg(value_name = "USER@HOST", required = true)]
     pub host: Vec<SshDestination>,
+    /// Add the host as a witness, which votes but runs no replicas and takes no traffic.
+    #[arg(long)]
+    pub witness: bool,
     #[command(flatten)]
     #[allow(missing_docs)]
     pub setup: HostArgs,
@@ -54,7 +58,7 @@ pub async fn run(
 
     let packages = Packages::find(&args.setup.package)?;
     // This also checks the permission before a host is changed.
-    let cluster = client.issue_join_token(Some(Duration::from_secs(1))).await?;
+    let cluster = issue_token(args.witness, Some(Duration::from_secs(1)), client).await?;
     let peer = cluster.peer.parse().ok().map(|peer: SocketAddr| peer.ip());
     // A node that is down must not prevent its replacement.
     let mut members: Vec<_> = client.nodes().await?.into_iter().map(|row| row.node).collect();
@@ -83,7 +87,7 @@ pub async fn run(
 
     let mut nodes = Vec::new();
     for host in hosts {
-        let name = join(&host, &args.setup, client, out).await?;
+        let name = join(&host, args, client, out).await?;
         let requested = args.setup.advertise_addr;
         let address = checker.settle_address(&host, &name, requested, client, out).await?;
         report_exposure(address, out);
@@ -104,17 +108,23 @@ pub async fn run(
 
 async fn join(
     host: &CheckedHost,
-    args: &HostArgs,
+    args: &AddArgs,
     client: &Client,
     out: &Output,
 ) -> Result<NodeName, Error> {
-    let status = host.prepare(args, out).await?;
+    let status = host.prepare(&args.setup, out).await?;
     let name = status.node.parse()?;
     if status.initialized {
+        if args.witness && !client.edge_status().await?.is_witness(&name) {
+            return Err(host.shell.refuse(
+                "it is a server of this cluster",
+                "to make it a witness, run `jaco node remove` first",
+            ));
+        }
         return Ok(name);
     }
 
-    let issued = client.issue_join_token(Some(TOKEN_TTL)).await?;
+    let issued = issue_token(args.witness, Some(TOKEN_TTL), client).await?;
     let call = ["join_cluster", &issued.peer, &issued.token];
     let mut joined = host.shell.run(&format!("joining as {name}"), &call, &[], out).await;
 

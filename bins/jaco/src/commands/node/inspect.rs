@@ -15,6 +15,7 @@ use crate::{
         style::{age, bytes, span, upper, version},
         table::{Table, UNKNOWN},
     },
+    resources::edge::name_role,
 };
 
 /// The arguments of `jaco node inspect`.
@@ -31,10 +32,11 @@ pub struct InspectArgs {
 /// `unknown_node`.
 pub async fn run(args: &InspectArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
     let detail = client.node(&args.node).await?;
-    out.result(&detail, |out| print(&detail, out))
+    let role = name_role(&client.edge_status().await?, &args.node, detail.summary.role);
+    out.result(&detail, |out| print(&detail, &role, out))
 }
 
-fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
+fn print(detail: &NodeDetail, role: &str, out: &mut Output) -> Result<(), Error> {
     let summary = &detail.summary;
     let node = &detail.summary.node;
     let now = out.now();
@@ -53,7 +55,7 @@ fn print(detail: &NodeDetail, out: &mut Output) -> Result<(), Error> {
     pair("Reason", node.reason.as_deref().unwrap_or_default())?;
     pair("Condition", &condition)?;
     pair("Availability", &upper(&node.availability))?;
-    pair("Raft role", &upper(&summary.role))?;
+    pair("Raft role", role)?;
     pair("Raft lag", &detail.lag.map(|n| n.to_string()).unwrap_or_default())?;
     pair("Heard of", &heard(summary))?;
     pair("API address", &node.facts.api_addr.to_string())?;

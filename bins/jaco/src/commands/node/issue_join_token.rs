@@ -21,6 +21,9 @@ pub struct IssueArgs {
     /// Also print the CA certificate (the token already contains its fingerprint).
     #[arg(long)]
     pub show_ca: bool,
+    /// Admit the node as a witness, which votes but runs no replicas and takes no traffic.
+    #[arg(long)]
+    pub witness: bool,
 }
 
 #[derive(Serialize)]
@@ -35,7 +38,7 @@ struct JoinTokenReport<'a> {
 /// # Errors
 /// `permission_denied` without the role admin.
 pub async fn run(args: &IssueArgs, client: &Client, out: &mut Output) -> Result<(), Error> {
-    let issued = client.issue_join_token(args.ttl).await?;
+    let issued = issue_token(args.witness, args.ttl, client).await?;
     // Minimal systems have only root and no `sudo`.
     let sudo = if out.is_root { "" } else { "sudo " };
     let command = format!("{sudo}jaco node join --peer {} --token {}", issued.peer, issued.token);
@@ -44,9 +47,22 @@ pub async fn run(args: &IssueArgs, client: &Client, out: &mut Output) -> Result<
         if args.show_ca { out.text(&Printable::from_lines(&issued.ca_pem)) } else { Ok(()) }
     })?;
     out.flush()?;
+    let role = if args.witness { "witness" } else { "node" };
     out.say(&format!(
-        "The token admits one node until {}. It is not stored and will not be shown again.",
+        "The token admits one {role} until {}. It is not stored and will not be shown again.",
         issued.expires_at
     ));
     Ok(())
+}
+
+pub(super) async fn issue_token(
+    is_witness: bool,
+    ttl: Option<Duration>,
+    client: &Client,
+) -> Result<JoinToken, jaco_client::Error> {
+    if is_witness {
+        client.issue_witness_token(ttl).await
+    } else {
+        client.issue_join_token(ttl).await
+    }
 }

@@ -2,16 +2,17 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use jaco_api::model::{Node, NodeCondition};
+use jaco_api::model::{EdgeStatus, Node, NodeCondition};
 use jaco_client::{Client, NodeLoad, NodeSummary};
 
 use crate::{
     error::Error,
     output::{
         Output,
-        style::{bytes, span, upper, version},
+        style::{bytes, span, version},
         table::{Field, Table},
     },
+    resources::edge::name_role,
 };
 
 /// Prints all nodes.
@@ -20,13 +21,14 @@ use crate::{
 /// `cluster_uninitialized`.
 pub async fn run(client: &Client, out: &mut Output) -> Result<(), Error> {
     let nodes = client.nodes().await?;
+    let edge = client.edge_status().await?;
     out.result(&nodes, |out| {
-        let table = table(&nodes).render(out);
+        let table = table(&nodes, &edge).render(out);
         out.text(&table)
     })
 }
 
-fn table(nodes: &[NodeSummary]) -> Table {
+fn table(nodes: &[NodeSummary], edge: &EdgeStatus) -> Table {
     let mut table = Table::new(&[
         "NAME", "STATUS", "ROLE", "ADDRESS", "HEARD", "VERSION", "ENGINE", "MESH", "CPU", "MEMORY",
         "LOAD", "REPLICAS", "LABELS", "REASON",
@@ -40,7 +42,7 @@ fn table(nodes: &[NodeSummary]) -> Table {
         table.row([
             node.name.as_str().into(),
             Field::node_status(node.status),
-            Field::state(upper(&summary.role)),
+            Field::state(name_role(edge, &node.name, summary.role)),
             facts.api_addr.to_string().into(),
             heard(summary).into(),
             version(&facts.version).into(),
