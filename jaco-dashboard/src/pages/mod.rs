@@ -2,6 +2,7 @@
 
 mod backups;
 mod deployment;
+mod edge;
 mod explain;
 mod logs;
 mod nodes;

@@ -3,19 +3,20 @@
 use jaco_client::{
     Error, NodeSummary, StatusQuery, StatusView,
     model::{
-        Availability, ClusterProblem, Node, NodeName, NodeVersion, ProblemSubject, UsageHistory,
-        units,
+        Availability, ClusterProblem, EdgeStatus, Node, NodeName, NodeVersion, ProblemSubject,
+        UsageHistory, units,
     },
 };
 use maud::{Markup, html};
 
+use super::edge::name_role;
 use crate::{
     actions::Action,
     html::{
         charts::{Curve, Measure},
         chip, current_badge,
         layout::Page,
-        name_raft_role, note, periods,
+        note, periods,
         problems::render_problem,
     },
     visit::Visit,
@@ -25,14 +26,15 @@ const GRAPH_POINTS: u32 = 60;
 
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let query = StatusQuery::default();
-    let (nodes, status, usage) = tokio::try_join!(
+    let (nodes, edge, status, usage) = tokio::try_join!(
         visit.client.nodes(),
+        visit.client.edge_status(),
         visit.client.status(&query),
         visit.read_usage(GRAPH_POINTS, None)
     )?;
 
     let body = html! {
-        @for row in &nodes { (render_node(visit, row, &status, &usage)) }
+        @for row in &nodes { (render_node(visit, row, &edge, &status, &usage)) }
     };
     Ok(Page::new("Nodes", body).with_tools(periods(visit)))
 }
@@ -40,6 +42,7 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
 fn render_node(
     visit: &Visit,
     row: &NodeSummary,
+    edge: &EdgeStatus,
     status: &StatusView,
     usage: &UsageHistory,
 ) -> Markup {
@@ -55,9 +58,11 @@ fn render_node(
             div.heading {
                 h2 { (name) }
                 (current_badge(visit, &node.status))
-                (action.button(visit, name))
+                @if node.is_being_emptied() || !edge.is_witness(&node.name) {
+                    (action.button(visit, name))
+                }
             }
-            (render_facts(row))
+            (render_facts(row, edge))
             @if !visit.is_outdated() { (note(node.reason.as_ref())) }
             @for problem in problems { (render_problem(visit, problem)) }
 
@@ -83,13 +88,13 @@ fn is_about_node(problem: &ClusterProblem, name: &NodeName) -> bool {
     matches!(problem.about(), Some(Node(own) | Disk(own) | Clock(own) | Drain(own)) if own == *name)
 }
 
-fn render_facts(row: &NodeSummary) -> Markup {
+fn render_facts(row: &NodeSummary, edge: &EdgeStatus) -> Markup {
     let facts = &row.node.facts;
     let cores = facts.cpu_millis.div_ceil(1000) as usize;
 
     html! {
         small {
-            (name_raft_role(row.role))
+            (name_role(edge, row))
             " · " (facts.api_addr.ip())
             " · " (units::count(cores, "core"))
             " · " (units::bytes(facts.memory_bytes))

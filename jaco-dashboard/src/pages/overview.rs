@@ -2,12 +2,13 @@
 
 use jaco_client::{
     Error, NodeSummary, StatusQuery,
-    model::{DeploymentState, DeploymentStatus, UsageHistory, units},
+    model::{DeploymentState, DeploymentStatus, EdgeStatus, UsageHistory, units},
 };
 use maud::{Markup, html};
 
 use super::{
     deployment::render_state,
+    edge::{name_role, render_addresses},
     nodes::{trace_cpu, trace_memory},
 };
 use crate::{
@@ -15,7 +16,7 @@ use crate::{
         charts::{Measure, note_missing_nodes, sum_services},
         current_badge, deployment_link, empty,
         layout::Page,
-        name_raft_role, periods, plain,
+        periods, plain,
         problems::render_problems,
         table,
     },
@@ -28,9 +29,10 @@ const GRAPH_POINTS: u32 = 24;
 pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let client = &visit.client;
     let query = StatusQuery::default();
-    let (status, nodes, usage) = tokio::try_join!(
+    let (status, nodes, edge, usage) = tokio::try_join!(
         client.status(&query),
         client.nodes(),
+        client.edge_status(),
         visit.read_usage(GRAPH_POINTS, None)
     )?;
 
@@ -52,7 +54,8 @@ pub(super) async fn render(visit: &Visit) -> Result<Page, Error> {
     let body = html! {
         section { (health) }
         section.aligned { (render_deployments(visit, &deployments, &usage)) }
-        section.aligned { (render_nodes(visit, &nodes, &usage)) }
+        section.aligned { (render_nodes(visit, &nodes, &edge, &usage)) }
+        @if edge.is_configured() { section { (render_addresses(visit, &edge)) } }
     };
     Ok(Page::new("Overview", body).with_tools(periods(visit)))
 }
@@ -108,10 +111,15 @@ fn list_deployment(visit: &Visit, row: &DeploymentStatus, usage: &UsageHistory) 
     ]
 }
 
-fn render_nodes(visit: &Visit, nodes: &[NodeSummary], usage: &UsageHistory) -> Markup {
+fn render_nodes(
+    visit: &Visit,
+    nodes: &[NodeSummary],
+    edge: &EdgeStatus,
+    usage: &UsageHistory,
+) -> Markup {
     let list = table(
         ["Name", "State", "Replicas", "CPU", "Memory", "Role"],
-        nodes.iter().map(|row| list_node(visit, row, usage)),
+        nodes.iter().map(|row| list_node(visit, row, edge, usage)),
         "There are no nodes.",
     );
 
@@ -121,7 +129,12 @@ fn render_nodes(visit: &Visit, nodes: &[NodeSummary], usage: &UsageHistory) -> M
     }
 }
 
-fn list_node(visit: &Visit, row: &NodeSummary, usage: &UsageHistory) -> [Markup; 6] {
+fn list_node(
+    visit: &Visit,
+    row: &NodeSummary,
+    edge: &EdgeStatus,
+    usage: &UsageHistory,
+) -> [Markup; 6] {
     let node = &row.node;
 
     [
@@ -130,6 +143,6 @@ fn list_node(visit: &Visit, row: &NodeSummary, usage: &UsageHistory) -> [Markup;
         plain(row.replicas),
         trace_cpu(node, usage).meter(),
         trace_memory(node, usage).meter(),
-        plain(name_raft_role(row.role).to_lowercase()),
+        plain(name_role(edge, row).to_lowercase()),
     ]
 }

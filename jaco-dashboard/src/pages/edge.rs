@@ -1,0 +1,54 @@
+//! Shows the holder of the floating address, and the DNS records that follow the nodes.
+
+use jaco_client::{
+    NodeSummary,
+    model::{EdgeStatus, NodeName, units},
+};
+use maud::{Markup, html};
+
+use crate::{
+    html::{Tone, name_raft_role, note, plain, table},
+    visit::Visit,
+};
+
+pub(super) fn render_addresses(visit: &Visit, edge: &EdgeStatus) -> Markup {
+    let floating = edge.floating_address.iter().map(|own| {
+        [
+            html! { code { (own.address) } },
+            render_state(visit, own.problem.as_deref()),
+            link_nodes(&own.holder),
+            plain("Floating address"),
+        ]
+    });
+    let records = edge.dns_records.iter().map(|own| {
+        [
+            html! { code { (own.name) } },
+            render_state(visit, own.problem.as_deref()),
+            link_nodes(&own.nodes),
+            html! { "DNS records" (note(Some(units::join(&own.addresses)))) },
+        ]
+    });
+
+    html! {
+        h2 { "Addresses" }
+        (table(["Address", "State", "Nodes", "Kind"], floating.chain(records), ""))
+    }
+}
+
+fn render_state(visit: &Visit, problem: Option<&str>) -> Markup {
+    if visit.is_outdated() {
+        return Tone::Idle.badge("unknown");
+    }
+    match problem {
+        None => Tone::Good.badge("active"),
+        Some(_) => html! { (Tone::Bad.badge("degraded")) (note(problem)) },
+    }
+}
+
+fn link_nodes<'a>(nodes: impl IntoIterator<Item = &'a NodeName>) -> Markup {
+    html! { @for name in nodes { a href={ "./nodes#node-" (name) } { (name) } " " } }
+}
+
+pub(super) fn name_role(edge: &EdgeStatus, row: &NodeSummary) -> &'static str {
+    if edge.is_witness(&row.node.name) { "Witness" } else { name_raft_role(row.role) }
+}
