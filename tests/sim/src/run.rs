@@ -60,12 +60,17 @@ pub struct Report {
 /// [`WorldError`] when the simulation itself fails.
 pub fn run(options: Options) -> Result<Report, WorldError> {
     let directory = scratch();
+    simulate(Run::execute(directory.path(), options))
+}
+
+/// Runs a future on this thread, with simulated time.
+pub(crate) fn simulate<T>(run: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .start_paused(true)
         .build()
         .expect("a runtime without threads needs nothing");
-    runtime.block_on(Run::execute(directory.path(), options))
+    runtime.block_on(Box::pin(run))
 }
 
 /// Creates a temporary directory, in memory if possible, because nodes sync their keys and certificates to disk.

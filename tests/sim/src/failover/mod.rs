@@ -16,7 +16,13 @@ use tokio::time::{Instant, sleep};
 
 use self::database::{Database, Loss, VOLUME, read_last_write};
 pub use self::incident::Incident;
-use crate::{Options, Report, invariants::Violation, ledger::Site, run::scratch, trace::Trace};
+use crate::{
+    Options, Report,
+    invariants::Violation,
+    ledger::Site,
+    run::{scratch, simulate},
+    trace::Trace,
+};
 
 const INCIDENTS: usize = 2;
 /// The most by which a clock runs fast or slow. The fence allows for a tenth between two clocks.
@@ -37,13 +43,7 @@ type Checked = Result<(), Violation>;
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .start_paused(true)
-        .build()
-        .expect("a runtime without threads needs nothing");
-
-    runtime.block_on(Box::pin(async {
+    simulate(async {
         let mut rng = StdRng::seed_from_u64(options.seed);
         let after = Duration::from_secs(*[5, 5, 8, 15].choose(&mut rng).expect("it has values"));
         let mut run = FailoverRun::start(rng, after, Trace::new(options.trace)).await;
@@ -66,7 +66,7 @@ pub fn run(options: Options) -> Report {
             entries: run.site.state().index(),
             trace: run.trace,
         }
-    }))
+    })
 }
 
 /// Three hosts with a database that fails over.

@@ -25,7 +25,7 @@ use std::time::Duration;
 use self::operator::Operator;
 pub use self::site::Site;
 use crate::{
-    run::{Options, Report, scratch},
+    run::{Options, Report, scratch, simulate},
     trace::Trace,
 };
 
@@ -35,16 +35,10 @@ const WEEK: Duration = Duration::from_hours(7 * 24);
 #[must_use]
 pub fn run(options: Options) -> Report {
     let directory = scratch();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .start_paused(true)
-        .build()
-        .expect("a runtime without threads needs nothing");
-
-    runtime.block_on(Box::pin(async {
+    simulate(async {
         let site = Site::start(directory.path(), options.seed).await;
         let mut operator = Operator::new(site, options.seed, Trace::new(options.trace));
         let violation = Box::pin(operator.work()).await.err();
         operator.into_report(violation)
-    }))
+    })
 }

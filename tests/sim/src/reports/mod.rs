@@ -37,8 +37,12 @@ use self::{
     project::{MISTYPED_IMAGE, Release},
 };
 use crate::{
-    Options, Report, failover::database::Database, invariants::Violation, ledger::Site,
-    run::scratch, trace::Trace,
+    Options, Report,
+    failover::database::Database,
+    invariants::Violation,
+    ledger::Site,
+    run::{scratch, simulate},
+    trace::Trace,
 };
 
 const VOLUME: &str = "shop/data";
@@ -57,13 +61,7 @@ type Checked = Result<(), Violation>;
 /// Runs a seed on this thread, with simulated time.
 #[must_use]
 pub fn run(options: Options) -> Report {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .start_paused(true)
-        .build()
-        .expect("a runtime without threads needs nothing");
-
-    runtime.block_on(Box::pin(async {
+    simulate(async {
         let mut rng = StdRng::seed_from_u64(options.seed);
         let incident = *Incident::ALL.choose(&mut rng).expect("there are incidents");
         let project = Project {
@@ -93,7 +91,7 @@ pub fn run(options: Options) -> Report {
             entries: run.site.state().index(),
             trace: run.trace,
         }
-    }))
+    })
 }
 
 /// Three hosts with a shop, its clients and its operator.
