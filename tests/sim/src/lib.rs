@@ -12,6 +12,7 @@
 //! The same seed always gives the same run: each process runs one seed, which determines all random values
 //! ([`entropy`]).
 
+pub mod edge;
 pub mod entropy;
 pub mod failover;
 pub mod invariants;

@@ -46,6 +46,9 @@ struct Arguments {
     /// Runs an incident, and compares the problems and their remedies with the truth.
     #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover"])]
     reports: bool,
+    /// Runs a floating address and DNS records through faults and planned work.
+    #[arg(long, conflicts_with_all = ["sabotage", "ledger", "failover", "reports"])]
+    edge: bool,
     /// Breaks an invariant on purpose.
     #[arg(long, value_enum)]
     sabotage: Option<Sabotage>,
@@ -55,6 +58,8 @@ impl Arguments {
     fn kind(&self) -> RunKind {
         if self.failover {
             RunKind::Failover
+        } else if self.edge {
+            RunKind::Edge
         } else if self.reports {
             RunKind::Reports
         } else if self.ledger {
@@ -101,6 +106,7 @@ fn one(seed: u64, arguments: &Arguments) -> ExitCode {
         RunKind::Ledger => Ok(jaco_sim::ledger::run(options)),
         RunKind::Failover => Ok(jaco_sim::failover::run(options)),
         RunKind::Reports => Ok(jaco_sim::reports::run(options)),
+        RunKind::Edge => Ok(jaco_sim::edge::run(options)),
     };
     let run = run.spawn(simulate).map(std::thread::JoinHandle::join);
     let report = match run {

@@ -36,6 +36,8 @@ pub enum RunKind {
     Failover,
     /// An incident, and an operator who knows only what the cluster reports.
     Reports,
+    /// Faults and planned work around a floating address and DNS records.
+    Edge,
 }
 
 impl RunKind {
@@ -48,6 +50,7 @@ impl RunKind {
             Self::Ledger => vec!["--ledger"],
             Self::Failover => vec!["--failover"],
             Self::Reports => vec!["--reports"],
+            Self::Edge => vec!["--edge"],
         }
     }
 }

@@ -64,6 +64,14 @@ fn the_reports_are_true_in_the_first_seeds() {
     }
 }
 
+#[test]
+fn clients_find_the_cluster_in_the_first_seeds() {
+    for seed in 1..=20 {
+        let ran = run_one(program(), seed, RunKind::Edge).unwrap();
+        assert!(ran.ok, "seed {seed}: {}", ran.output);
+    }
+}
+
 fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_jaco-sim"))
 }

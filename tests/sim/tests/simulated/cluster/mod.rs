@@ -15,3 +15,4 @@ mod removed;
 mod support;
 mod volume_recovery;
 mod voters;
+mod witness;
