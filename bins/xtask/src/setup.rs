@@ -33,7 +33,8 @@ const TEST_PROGRAMS: &[(&str, &str)] = &[
     ("shellcheck", "shellcheck"),
 ];
 /// The servers that only tests need. Their packages start a service if the machine has systemd.
-const TEST_SERVERS: &[(&str, &str)] = &[("named", "bind9"), ("docker-registry", "docker-registry")];
+const TEST_SERVERS: &[(&str, &str)] =
+    &[("named", "bind9"), ("dig", "bind9-dnsutils"), ("docker-registry", "docker-registry")];
 
 /// Returns the packages of the rig whose programs are missing.
 pub(crate) fn missing() -> Vec<&'static str> {

@@ -13,6 +13,7 @@ pub(crate) mod data;
 pub(crate) mod deleted_images;
 pub(crate) mod doctor;
 pub(crate) mod draining;
+pub(crate) mod edge;
 pub(crate) mod hostile;
 pub(crate) mod image_stores;
 pub(crate) mod images;

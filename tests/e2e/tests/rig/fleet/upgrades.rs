@@ -27,7 +27,7 @@ const FURTHER_REPLICAS: usize = 3;
 const VERSION_WITHOUT_DRAIN: &str = "0.1.0";
 
 /// Plays `jaco-upgrade.service` on all hosts, and the operator of nodes without requests.
-struct HostUpgrader {
+pub(super) struct HostUpgrader {
     former: PathBuf,
     present: PathBuf,
     /// The version of the former daemon.
@@ -35,17 +35,21 @@ struct HostUpgrader {
     /// The version of the present daemon, with its commit.
     version: String,
     /// The release. Nothing reads it.
-    url: String,
+    pub(super) url: String,
 }
 
 impl HostUpgrader {
     /// Forms a cluster of the earlier version, if there is one.
     fn form_cluster(fleet: &mut Fleet) -> Outcome<Self> {
+        Self::form_with_daemon(fleet, std::env::var_os("JACO_EARLIER_JACOD").map(PathBuf::from))
+    }
+
+    /// Forms a cluster of an earlier daemon, or else of the present one.
+    pub(super) fn form_with_daemon(fleet: &mut Fleet, earlier: Option<PathBuf>) -> Outcome<Self> {
         let cluster = fleet.cluster_mut();
         cluster.prepare(&NodeOptions::default())?;
         let present = cluster.binaries().jacod.clone();
-        let earlier = std::env::var_os("JACO_EARLIER_JACOD");
-        let former = earlier.map_or_else(|| present.clone(), PathBuf::from);
+        let former = earlier.unwrap_or_else(|| present.clone());
         for node in cluster.nodes_mut() {
             let link = installed_link(node.data_dir());
             replace_link(&former, &link)?;
@@ -67,10 +71,10 @@ impl HostUpgrader {
 
     /// Runs `jaco cluster upgrade`, and upgrades each node that it asks for. Calls `check` when the new daemon of a node
     /// runs, before the upgrade of the node is finished.
-    fn run(
+    pub(super) fn run(
         &self,
         fleet: &mut Fleet,
-        balancer: &Balancer,
+        balancer: Option<&Balancer>,
         arguments: &[&str],
         mut check: impl FnMut(&mut Fleet, usize) -> Outcome,
     ) -> Outcome {
@@ -96,7 +100,7 @@ impl HostUpgrader {
     fn replace(
         &self,
         fleet: &mut Fleet,
-        balancer: &Balancer,
+        balancer: Option<&Balancer>,
         n: usize,
         back: bool,
         check: &mut impl FnMut(&mut Fleet, usize) -> Outcome,
@@ -123,11 +127,14 @@ impl HostUpgrader {
             false => fs::write(&held, &self.held)?,
         }
         replace_link(daemon[usize::from(back)], &installed_link(node.data_dir()))?;
-        if from == VERSION_WITHOUT_DRAIN {
+        let balancer = balancer.filter(|_| from == VERSION_WITHOUT_DRAIN);
+        if let Some(balancer) = balancer {
             balancer.disable(n)?;
         }
         let took = node.restart()?;
-        balancer.enable(n);
+        if let Some(balancer) = balancer {
+            balancer.enable(n);
+        }
         fleet.record("restart", format!("{took:.1?}"));
         check(fleet, n)?;
         record("succeeded", Some("2027-01-02T03:04:05Z"))?;
@@ -241,7 +248,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     let mut containers = start_times(fleet, "app")?;
 
     let mut is_changed = false;
-    upgrader.run(fleet, &balancer, &["--url", &upgrader.url, "--hold"], |fleet, n| {
+    upgrader.run(fleet, Some(&balancer), &["--url", &upgrader.url, "--hold"], |fleet, n| {
         assert_eq!(start_times(fleet, "app")?, containers, "after the upgrade of host {n}");
         if !is_changed {
             containers = change_cluster(fleet, n)?;
@@ -251,7 +258,7 @@ pub(crate) fn a_cluster_is_upgraded_and_goes_back_under_load(fleet: &mut Fleet) 
     })?;
     wait_for_versions(fleet, |version| version.contains("+runs."))?;
 
-    upgrader.run(fleet, &balancer, &["abort"], |fleet, n| {
+    upgrader.run(fleet, Some(&balancer), &["abort"], |fleet, n| {
         assert_eq!(start_times(fleet, "app")?, containers, "after the return of host {n}");
         Ok(())
     })?;

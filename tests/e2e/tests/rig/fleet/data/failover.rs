@@ -58,7 +58,7 @@ pub(super) fn wait_for_row(
     })?)
 }
 
-pub(super) fn pull_plug(fleet: &mut Fleet, host: usize) -> Outcome {
+pub(in crate::fleet) fn pull_plug(fleet: &mut Fleet, host: usize) -> Outcome {
     fleet.cluster().rig().host(host).cut()?;
     fleet.cluster_mut().node_mut(host).kill()?;
     fleet.cluster_mut().rig_mut().host_mut(host).power_off()?;
@@ -71,7 +71,7 @@ pub(super) fn start_engine(fleet: &mut Fleet, host: usize) -> Outcome {
 }
 
 /// Starts the engine and the daemon of a host.
-pub(super) fn boot(fleet: &mut Fleet, host: usize) -> Outcome {
+pub(in crate::fleet) fn boot(fleet: &mut Fleet, host: usize) -> Outcome {
     start_engine(fleet, host)?;
     Ok(fleet.cluster_mut().node_mut(host).start()?)
 }

@@ -33,6 +33,7 @@ mod trash;
 mod updates;
 mod upgrade;
 mod vanished;
+mod witness;
 mod writers;
 
 use jaco_e2e::{Fleet, Outcome};
@@ -49,6 +50,7 @@ pub(crate) use disaster::{
 };
 pub(crate) use dumps::the_dump_recipes_work_both_ways;
 pub(crate) use failover::postgres_fails_over_under_load;
+pub(super) use failover::{boot, pull_plug};
 pub(crate) use journey::a_database_moves_from_compose_and_keeps_its_rows;
 pub(crate) use mixed_versions::guards_moves_and_backups_work_while_versions_are_mixed;
 pub(crate) use move_faults::a_move_survives_a_fault_in_every_phase;
@@ -68,6 +70,7 @@ pub(crate) use transfers::{
 pub(crate) use trash::a_full_node_empties_its_oldest_trash_and_nothing_else;
 pub(crate) use updates::the_example_stack_is_updated_under_load_without_a_failed_request;
 pub(crate) use upgrade::an_upgrade_keeps_every_container_on_its_storage;
+pub(crate) use witness::two_servers_and_a_witness_survive_the_loss_of_any_one;
 
 pub(crate) fn relative_paths_keep_their_storage(fleet: &mut Fleet) -> Outcome {
     run_concurrently(
