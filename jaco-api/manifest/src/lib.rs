@@ -12,6 +12,8 @@
 #![deny(missing_docs)]
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
+pub mod builds;
 mod compat;
 mod compose;
 mod copies;
@@ -66,6 +68,8 @@ pub use naming::{
 };
 pub use normalize::{normalize, read_variable};
 pub use options::ResolveOptions;
+#[doc(hidden)]
+pub use options::read_env_texts;
 pub use preview::PreviewRequest;
 pub use privilege::{HostRight, name_rights, privileges};
 pub use render::render;

@@ -26,6 +26,9 @@ pub struct ResolveOptions {
     /// The variables of the shell. They have precedence over `.env`, but not over the file that `environment` in
     /// `jaco.yaml` names.
     pub shell: BTreeMap<String, String>,
+    /// Gives `shell` precedence over that file too, which then need not exist.
+    #[doc(hidden)]
+    pub prefers_shell: bool,
     /// A file of variables with precedence over the `.env` next to the compose file; see
     /// [`ComposeFiles::env_file`](super::ComposeFiles::env_file).
     pub env_file: Option<Source>,
@@ -69,6 +72,28 @@ impl ResolveOptions {
         variables.extend(self.shell.clone());
         variables
     }
+}
+
+/// Reads the variables of env files. Later files override earlier ones.
+///
+/// # Errors
+/// The position and the description of the first problem.
+pub fn read_env_texts(texts: &[String]) -> Result<BTreeMap<String, String>, String> {
+    let mut variables = Entries::new();
+    for text in texts {
+        let outer = OuterVariables { above: &Entries::new(), below: &variables };
+        let content = dotenv::read(text, outer)
+            .map_err(|problem| format!("line {}: {}", problem.line, problem.message))?;
+
+        // Usually this is a password with a dollar sign, which would be cut short.
+        if let Some(name) = content.incomplete.first() {
+            return Err(format!(
+                "{name} refers to a variable that is not set; put a value with `$` in single quotes"
+            ));
+        }
+        variables.extend(content.entries);
+    }
+    Ok(variables)
 }
 
 // Variables may be secret, so only their number is shown.

@@ -1,28 +1,34 @@
 //! Provides the images of services with `build`: builds them on this machine and sends them to the
 //! cluster, or keeps the deployment's current builds.
 
-mod arguments;
 mod plan;
-mod platform;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use jaco_api::model::{ImageName, StoredImage, parse_engine_digest, runs_on};
-use jaco_client::{Client, Manifest};
-use serde_json::Value as Json;
-
-pub(crate) use self::plan::{BuildOptions, BuildStage, list_image_users};
-use self::{
-    arguments::{ImageBuild, builds},
-    plan::{BuildPlan, list_buildable, plan, repository},
-    platform::choose_platform,
+pub(crate) use jaco_api::manifest::builds::list_image_users;
+use jaco_api::{
+    manifest::builds::{
+        BuildProblem, ImageBuild, choose_platform, list_buildable, list_builds, name_image,
+        share_images,
+    },
+    model::{StoredImage, runs_on},
 };
+use jaco_client::{Client, Manifest};
+
+pub(crate) use self::plan::{BuildOptions, BuildStage};
+use self::plan::{BuildPlan, plan};
 use crate::{
     commands::image::push, docker, error::Error, output::Output, project::find_deployment,
 };
 
 /// Stands for an image that has not been built yet.
 pub(crate) const UNBUILT: &str = "unbuilt";
+
+impl From<BuildProblem> for Error {
+    fn from(BuildProblem { service, problem }: BuildProblem) -> Self {
+        Self::Build { service, problem }
+    }
+}
 
 /// Sets the image of every service that is built or keeps its build, and of the services that share
 /// these images.
@@ -71,16 +77,16 @@ pub(crate) async fn provide_images(
     }
     if !built_if_missing.is_empty() && options.stage != BuildStage::Skip {
         images.extend(built.iter().map(|service| (service.clone(), UNBUILT.to_owned())));
-        manifest.set_images(share(&document, &images));
+        manifest.set_images(share_images(&document, &images));
         let warnings = client.diff(manifest).await?.warnings;
         built.extend(built_if_missing.into_iter().filter(|service| {
             let image = &document["services"][service]["image"];
             warnings.iter().any(|warning| warning.missing_image() == image.as_str())
         }));
     }
-    let builds = builds(document.clone(), |service| built.contains(service))?;
+    let builds = list_builds(document.clone(), |service| built.contains(service))?;
     images.extend(built.into_iter().map(|service| (service, UNBUILT.to_owned())));
-    manifest.set_images(share(&document, &images));
+    manifest.set_images(share_images(&document, &images));
     if builds.is_empty() || options.stage == BuildStage::Skip {
         return Ok(());
     }
@@ -97,28 +103,14 @@ pub(crate) async fn provide_images(
         let foreign =
             platform.filter(|platform| own.as_ref().is_none_or(|own| !runs_on(platform, own)));
         let image = build_image(build, foreign, &secrets, manifest, out).await?;
-        // Each content has its own name, so a rollback restores the previous image.
-        let tag = parse_engine_digest(&image.id).map_or_else(|| image.id.clone(), |id| id.short());
-        let name: ImageName =
-            format!("{}:{tag}", repository(&deployment, &build.service)).parse()?;
+        let name = name_image(&deployment, &build.service, &image.id)?;
         if options.stage == BuildStage::Push {
             out.say(&push::describe(&push::send(&name, &image, None, client, out).await?));
         }
         images.insert(build.service.clone(), name.to_string());
     }
-    manifest.set_images(share(&document, &images));
+    manifest.set_images(share_images(&document, &images));
     Ok(())
-}
-
-/// Returns the images by service, including the services that only name one of them.
-fn share(document: &Json, images: &BTreeMap<String, String>) -> BTreeMap<String, String> {
-    let mut all = images.clone();
-    for (builder, image) in images {
-        all.extend(
-            list_image_users(document, builder).into_iter().map(|user| (user, image.clone())),
-        );
-    }
-    all
 }
 
 /// Returns the platforms of the nodes that run replicas.

@@ -1,11 +1,12 @@
-//! Decides which images are built, which are kept, and which services share them. Pure.
+//! Decides which images are built, and which are kept. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jaco_api::model::{DeploymentName, DeploymentStatus, ImageName};
+use jaco_api::{
+    manifest::builds::{list_buildable, name_repository},
+    model::DeploymentStatus,
+};
 use serde_json::Value as Json;
-
-use super::arguments::local_name;
 
 /// Number of hexadecimal digits in the tag of a built image.
 const TAG_DIGITS: usize = 12;
@@ -47,17 +48,6 @@ pub(super) struct BuildPlan {
     pub(super) built_if_missing: BTreeSet<String>,
 }
 
-/// Returns the repository of a service's built images in the cluster.
-pub(super) fn repository(deployment: &DeploymentName, service: &str) -> String {
-    format!("{deployment}.{service}").to_lowercase()
-}
-
-/// Lists the services with `build` in a compose file in long form.
-pub(super) fn list_buildable(document: &Json) -> impl Iterator<Item = (&String, &Json)> {
-    let services = document["services"].as_object().into_iter().flatten();
-    services.filter(|(_, service)| service["build"].is_object())
-}
-
 /// Plans the images of a compose file in long form. `current` is its deployment, if that exists.
 pub(super) fn plan(
     document: &Json,
@@ -89,27 +79,7 @@ pub(super) fn plan(
 /// Returns a service's current image, if an apply has built it.
 fn find_build(deployment: &DeploymentStatus, service: &str) -> Option<String> {
     let image = &deployment.services.iter().find(|status| status.name == service)?.image;
-    let tag = image.strip_prefix(&repository(&deployment.name, service))?.strip_prefix(':')?;
+    let tag = image.strip_prefix(&name_repository(&deployment.name, service))?.strip_prefix(':')?;
     let is_built = tag.len() == TAG_DIGITS && tag.bytes().all(|byte| byte.is_ascii_hexdigit());
     is_built.then(|| image.clone())
-}
-
-/// Lists the services without `build` whose `image` is the one that `builder` builds.
-pub(crate) fn list_image_users(document: &Json, builder: &str) -> Vec<String> {
-    let build = &document["services"][builder]["build"];
-    if !build.is_object() {
-        return Vec::new();
-    }
-
-    let parse = |name: &str| name.parse::<ImageName>().ok();
-    let tags = build["tags"].as_array().into_iter().flatten().filter_map(Json::as_str);
-    let names: Vec<_> =
-        tags.filter_map(parse).chain(parse(&local_name(document, builder))).collect();
-
-    let is_user = |service: &Json| {
-        let image = service["image"].as_str().and_then(parse);
-        service["build"].is_null() && image.is_some_and(|image| names.contains(&image))
-    };
-    let services = document["services"].as_object().into_iter().flatten();
-    services.filter(|(_, service)| is_user(service)).map(|(name, _)| name.clone()).collect()
 }

@@ -82,11 +82,20 @@ fn read_named_file(
         let directory = files.directory(ManifestFile::Jaco).unwrap_or_default();
         let text = match files.read(&paths::resolve(&directory, path)) {
             Ok(text) => text,
+            Err(FileProblem::NotFound) if options.prefers_shell => String::new(),
             Err(problem) => {
                 report.error(mark, format!("the file `{}` {problem}", cut(path)));
                 return None;
             }
         };
+        if options.prefers_shell {
+            let shown = paths::join(paths::parent(report.file()), path);
+            let known =
+                ProjectVariables::from_shell(&options.shell, jaco.deployment.as_ref(), path);
+            let content = read_env_file(&shown, &text, &known, &Entries::new(), report)?;
+            return Some(known.with_file(&content));
+        }
+
         let around = OuterVariables { above: &Entries::new(), below: &options.shell };
         match dotenv::read(&text, around) {
             Ok(content) => {

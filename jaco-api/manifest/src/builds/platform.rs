@@ -1,18 +1,18 @@
-//! Chooses the platform for which an image is built. Pure.
+//! Chooses the platform for which an image is built.
 
 use std::collections::BTreeSet;
 
-use jaco_api::model::runs_on;
+use jaco_model::model::runs_on;
 
+use super::BuildProblem;
 use super::arguments::ImageBuild;
-use crate::error::Error;
 
 /// Returns the platform of the service, or else that of the nodes. If `build.platforms` lists any, it must be one of these.
-pub(super) fn choose_platform<'a>(
+pub fn choose_platform<'a>(
     build: &'a ImageBuild,
     nodes: &'a BTreeSet<String>,
-) -> Result<Option<&'a str>, Error> {
-    let refused = |problem| Error::Build { service: build.service.clone(), problem };
+) -> Result<Option<&'a str>, BuildProblem> {
+    let refused = |problem| BuildProblem { service: build.service.clone(), problem };
     if build.platform.is_none() && nodes.len() > 1 {
         let nodes = nodes.iter().map(String::as_str).collect::<Vec<_>>().join(" and ");
         return Err(refused(format!("the nodes are {nodes}, so the service needs `platform`")));

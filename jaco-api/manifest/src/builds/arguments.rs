@@ -1,10 +1,10 @@
-//! Translates `build` of a compose file into arguments of `docker build`. Pure.
+//! Translates `build` of a compose file into arguments of `docker build`.
 
 use std::path::Path;
 
 use serde_json::Value as Json;
 
-use crate::error::Error;
+use super::BuildProblem;
 
 /// The arguments for attributes with one or more texts, or with names and values.
 const ARGUMENTS: [(&str, &str); 16] = [
@@ -31,27 +31,28 @@ const FLAGS: [(&str, &str); 3] =
 
 /// The image of a service that has `build`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ImageBuild {
-    pub(super) service: String,
+pub struct ImageBuild {
+    /// The service.
+    pub service: String,
     /// Its name in the engine of this machine, as Docker Compose chooses it.
-    pub(super) name: String,
+    pub name: String,
     /// The platform that the service requires.
-    pub(super) platform: Option<String>,
+    pub platform: Option<String>,
     /// The platforms for which the image can be built. Without any, it can be built for all.
-    pub(super) platforms: Vec<String>,
+    pub platforms: Vec<String>,
     /// The arguments of `docker build` without name and platform. The context is the last one.
-    pub(super) arguments: Vec<String>,
+    pub arguments: Vec<String>,
     /// A Dockerfile that is part of the compose file.
-    pub(super) dockerfile: Option<String>,
+    pub dockerfile: Option<String>,
     /// The variables from which the builder reads secrets.
-    pub(super) secret_variables: Vec<String>,
+    pub secret_variables: Vec<String>,
 }
 
 /// Returns the images to build for the selected services of a compose file in long form.
-pub(super) fn builds(
+pub fn list_builds(
     mut document: Json,
     is_selected: impl Fn(&str) -> bool,
-) -> Result<Vec<ImageBuild>, Error> {
+) -> Result<Vec<ImageBuild>, BuildProblem> {
     unescape(&mut document);
     let services = document["services"].as_object().into_iter().flatten();
     let with_build =
@@ -60,7 +61,7 @@ pub(super) fn builds(
 }
 
 /// Replaces each `$$` by the `$` that it stands for.
-fn unescape(value: &mut Json) {
+pub fn unescape(value: &mut Json) {
     match value {
         Json::String(text) => *text = text.replace("$$", "$"),
         Json::Array(items) => items.iter_mut().for_each(unescape),
@@ -69,24 +70,11 @@ fn unescape(value: &mut Json) {
     }
 }
 
-fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild, Error> {
+fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild, BuildProblem> {
     let build = &attributes["build"];
     let text = |value: &Json| value.as_str().map(str::to_owned);
-    let failed = |problem: String| Error::Build { service: service.to_owned(), problem };
-    let mut arguments = Vec::new();
-    for (attribute, argument) in ARGUMENTS {
-        for value in values(&build[attribute]) {
-            if attribute == "additional_contexts" && value.contains("=service:") {
-                let problem = "the image of another service cannot be a context".to_owned();
-                return Err(failed(problem));
-            }
-            // Only newer versions of Docker accept `name=address`.
-            let separator = if attribute == "extra_hosts" { ":" } else { "=" };
-            arguments.push(format!("{argument}={}", value.replacen('=', separator, 1)));
-        }
-    }
-    let is_true = |(attribute, _): &(&str, &str)| build[*attribute] == true;
-    arguments.extend(FLAGS.into_iter().filter(is_true).map(|(_, flag)| flag.to_owned()));
+    let failed = |problem: String| BuildProblem { service: service.to_owned(), problem };
+    let mut arguments = translate_options(build).map_err(failed)?;
     let mut secret_variables = Vec::new();
     for used in build["secrets"].as_array().into_iter().flatten() {
         let secret = secret(document, used, &mut secret_variables).map_err(failed)?;
@@ -112,6 +100,24 @@ fn build(document: &Json, service: &str, attributes: &Json) -> Result<ImageBuild
         dockerfile,
         secret_variables,
     })
+}
+
+/// Translates the attributes of `build`, except for its context, its Dockerfile and its secrets.
+pub fn translate_options(build: &Json) -> Result<Vec<String>, String> {
+    let mut arguments = Vec::new();
+    for (attribute, argument) in ARGUMENTS {
+        for value in values(&build[attribute]) {
+            if attribute == "additional_contexts" && value.contains("=service:") {
+                return Err("the image of another service cannot be a context".to_owned());
+            }
+            // Only newer versions of Docker accept `name=address`.
+            let separator = if attribute == "extra_hosts" { ":" } else { "=" };
+            arguments.push(format!("{argument}={}", value.replacen('=', separator, 1)));
+        }
+    }
+    let is_true = |(attribute, _): &(&str, &str)| build[*attribute] == true;
+    arguments.extend(FLAGS.into_iter().filter(is_true).map(|(_, flag)| flag.to_owned()));
+    Ok(arguments)
 }
 
 /// Returns the name that Docker Compose gives the image that it builds for a service.
@@ -174,7 +180,7 @@ fn secret(document: &Json, used: &Json, variables: &mut Vec<String>) -> Result<S
 
 #[cfg(test)]
 mod tests {
-    use jaco_api::manifest::{
+    use crate::{
         FileProblem, Files, ManifestFile, ResolveOptions, Source, normalize, resolve_with,
     };
 
@@ -200,9 +206,9 @@ mod tests {
     }
 
     /// Returns the builds of a compose file.
-    fn read(compose: &str) -> Result<Vec<ImageBuild>, Error> {
+    fn read(compose: &str) -> Result<Vec<ImageBuild>, BuildProblem> {
         let (jaco, compose) = manifest(compose);
-        builds(normalize(&jaco, &compose, &(), &ResolveOptions::default()).unwrap(), |_| true)
+        list_builds(normalize(&jaco, &compose, &(), &ResolveOptions::default()).unwrap(), |_| true)
     }
 
     #[test]
@@ -297,7 +303,8 @@ secrets:
         for (build, expected) in cases {
             let (jaco, compose) = manifest(&format!("services:\n  web:\n    build: {build}\n"));
             let found =
-                builds(normalize(&jaco, &compose, &Project, &options).unwrap(), |_| true).unwrap();
+                list_builds(normalize(&jaco, &compose, &Project, &options).unwrap(), |_| true)
+                    .unwrap();
             let [web] = &found[..] else { panic!("{build}: {found:#?}") };
             assert_eq!(web.arguments, expected, "{build}");
             let mut options = options.clone();
