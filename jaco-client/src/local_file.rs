@@ -1,12 +1,13 @@
 //! Reads and writes files of this machine.
 
 use std::{
-    fs,
-    io::{self, Read as _, Write as _},
+    io::{self, Write as _},
     path::Path,
 };
 
 use jaco_api::manifest::{TextProblem, decode_text};
+
+use crate::manifest::file_system::{EntryKind, FileSystem, HostFileSystem};
 
 /// Maximum size of a manifest.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -38,20 +39,23 @@ pub enum FileError {
 /// # Errors
 /// When the file cannot be read, is too large or does not contain text.
 pub(crate) fn read_text(path: &Path) -> Result<String, FileError> {
-    Ok(decode_text(read_bytes(path)?)?)
+    read_text_from(&HostFileSystem, path)
+}
+
+/// Works like [`read_text`] in any file system.
+pub(crate) fn read_text_from(files: &dyn FileSystem, path: &Path) -> Result<String, FileError> {
+    Ok(decode_text(read_bytes(files, path)?)?)
 }
 
 /// Reads a file of at most [`MAX_FILE_BYTES`] bytes.
 ///
 /// # Errors
 /// When the file cannot be read or is too large.
-pub(crate) fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
-    let file = fs::File::open(path)?;
-    if file.metadata()?.is_dir() {
+pub(crate) fn read_bytes(files: &dyn FileSystem, path: &Path) -> Result<Vec<u8>, FileError> {
+    if files.metadata(path)?.kind == EntryKind::Directory {
         return Err(FileError::Directory);
     }
-    let mut bytes = Vec::new();
-    file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    let bytes = files.read(path, MAX_FILE_BYTES + 1)?;
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(FileError::TooLarge);
     }

@@ -2,11 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    fs, io,
-    os::unix::fs::PermissionsExt as _,
+    io,
     path::Path,
     sync::{
-        Mutex, PoisonError,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -18,14 +17,19 @@ use jaco_api::{
     sync::LockExt as _,
 };
 
-use super::pack::{Owners, pack};
-use crate::local_file::{FileError, read_bytes, read_text};
+use super::{
+    file_system::{EntryKind, FileSystem},
+    pack::{Owners, pack},
+};
+use crate::local_file::{FileError, read_bytes, read_text_from};
 
 /// The absolute paths of the directories of jaco.yaml and the first compose file, if they are known.
 #[derive(Clone)]
 pub(super) struct Directories {
     pub(super) jaco: Option<String>,
     pub(super) compose: Option<String>,
+    /// The file system that contains them.
+    pub(super) files: Arc<dyn FileSystem>,
 }
 
 /// The files of this machine. Keeps the contents that were packed for the cluster.
@@ -64,38 +68,44 @@ impl<'a> LocalFiles<'a> {
 
 impl Files for LocalFiles<'_> {
     fn read(&self, path: &str) -> Result<String, FileProblem> {
-        let text = read_text(Path::new(path)).map_err(problem)?;
+        let text = read_text_from(&*self.directories.files, Path::new(path)).map_err(problem)?;
         self.has_seen_variable.fetch_or(text.contains('$'), Ordering::Relaxed);
         Ok(text)
     }
 
     fn read_bytes(&self, path: &str) -> Result<Vec<u8>, FileProblem> {
-        read_bytes(Path::new(path)).map_err(problem)
+        read_bytes(&*self.directories.files, Path::new(path)).map_err(problem)
     }
 
     fn list(&self, path: &str) -> Option<Vec<String>> {
-        let entries = fs::read_dir(path).ok()?;
-        entries.map(|entry| entry.ok()?.file_name().into_string().ok()).collect()
+        let names = self.directories.files.read_dir(Path::new(path)).ok()?;
+        names.into_iter().map(|name| name.into_string().ok()).collect()
     }
 
     fn is_executable(&self, path: &str) -> bool {
-        fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o100 != 0)
+        self.directories.files.metadata(Path::new(path)).is_ok_and(|file| file.mode & 0o100 != 0)
     }
 
     fn look_at(&self, path: &str) -> ClientPath {
         self.has_seen_mount.store(true, Ordering::Relaxed);
-        let Ok(found) = fs::metadata(path) else { return ClientPath::Missing };
-        if found.is_dir() {
-            // A directory that cannot be read is not empty.
-            let is_empty = fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_none());
-            return if is_empty { ClientPath::EmptyDirectory } else { ClientPath::Directory };
+        let files = &self.directories.files;
+        let path = Path::new(path);
+        // A directory that cannot be read is not empty.
+        let is_empty = || files.read_dir(path).is_ok_and(|names| names.is_empty());
+        match files.metadata(path).map(|found| found.kind) {
+            Ok(EntryKind::Directory) if is_empty() => ClientPath::EmptyDirectory,
+            Ok(EntryKind::Directory) => ClientPath::Directory,
+            Ok(EntryKind::File) => ClientPath::File,
+            Ok(EntryKind::Link | EntryKind::Special) => ClientPath::Special,
+            // Packing it reports the reason, whereas a missing path would become an empty volume.
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => ClientPath::Directory,
+            Err(_) => ClientPath::Missing,
         }
-        if found.is_file() { ClientPath::File } else { ClientPath::Special }
     }
 
     fn pack(&self, path: &str, for_volume: bool) -> Result<Digest, PackProblem> {
         let owners = if for_volume { Owners::Kept } else { Owners::Root };
-        let archive = pack(Path::new(path), owners)?;
+        let archive = pack(&*self.directories.files, Path::new(path), owners)?;
         let digest = Digest::of(&archive);
         let mut packed = self.packed.lock_anyway();
         packed.insert(digest, archive.into());

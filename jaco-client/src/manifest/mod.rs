@@ -1,6 +1,7 @@
 //! Manifests on this machine: finds, reads and checks `jaco.yaml`, its compose files and the local files that they name.
 
 mod error;
+pub mod file_system;
 mod local_files;
 mod naming;
 mod options;

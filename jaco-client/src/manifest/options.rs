@@ -1,6 +1,7 @@
 //! Finds and reads the files of a manifest.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     path::{Path, PathBuf},
     sync::Arc,
@@ -12,11 +13,12 @@ use jaco_api::manifest::{
 
 use super::{
     Manifest, ManifestError,
+    file_system::{EntryKind, FileSystem, HostFileSystem},
     local_files::{Directories, LocalFiles},
 };
 use crate::{
     context::Environment,
-    local_file::{directory, read_text},
+    local_file::{directory, read_text_from},
 };
 
 /// The default name of the manifest.
@@ -44,6 +46,7 @@ pub struct ManifestOptions {
     compose: Vec<PathBuf>,
     env_files: Vec<PathBuf>,
     resolve: ResolveOptions,
+    files: Arc<dyn FileSystem>,
     on_compose_files: Arc<dyn Fn(&ComposeFiles) + Send + Sync>,
 }
 
@@ -62,6 +65,7 @@ impl ManifestOptions {
             compose: Vec::new(),
             env_files: Vec::new(),
             resolve,
+            files: Arc::new(HostFileSystem),
             on_compose_files: Arc::new(|_: &ComposeFiles| ()),
         }
     }
@@ -93,6 +97,25 @@ impl ManifestOptions {
         self
     }
 
+    /// Reads nothing from this machine: only these files and variables.
+    #[doc(hidden)]
+    pub fn confine(
+        mut self,
+        files: Arc<dyn FileSystem>,
+        variables: BTreeMap<String, String>,
+    ) -> Self {
+        self.files = files;
+        self.resolve.shell = variables;
+        self
+    }
+
+    /// Lets the variables override, or stand in for, the file that `environment` names.
+    #[doc(hidden)]
+    pub fn prefer_variables(mut self, prefers: bool) -> Self {
+        self.resolve.prefers_shell = prefers;
+        self
+    }
+
     /// Sets a function that learns which compose files were found, before they are read.
     pub fn on_compose_files(
         mut self,
@@ -108,27 +131,35 @@ impl ManifestOptions {
     /// When a file cannot be read or there is no compose file.
     pub fn read(self, path: impl AsRef<Path>) -> Result<Manifest, ManifestError> {
         let path = path.as_ref();
+        let files = &*self.files;
         let mut options = self.resolve;
         let mut paths = self.compose;
-        set_working_directory(&mut options);
-        options.variable_files = read_sources(&self.env_files)?;
-        let jaco_path = if path.is_dir() {
+        set_working_directory(files, &mut options);
+        options.variable_files = read_sources(files, &self.env_files)?;
+        let is_directory = files.metadata(path).is_ok_and(|own| own.kind == EntryKind::Directory);
+        let jaco_path = if is_directory {
             // Messages name `jaco.yaml` instead of `./jaco.yaml`.
             if path == Path::new(".") { JACO_FILE.into() } else { path.join(JACO_FILE) }
-        } else if paths.is_empty() && is_compose(&read_source(path)?) {
+        } else if paths.is_empty() && is_compose(&read_source(files, path)?) {
             paths.push(path.to_owned());
             path.with_file_name(JACO_FILE)
         } else {
             path.to_owned()
         };
         let is_implied = jaco_path != path;
+        // Without its jaco.yaml, a deployment would lose its routes.
+        let exists = match files.metadata(&jaco_path) {
+            Ok(_) => true,
+            Err(error) => error.kind() == std::io::ErrorKind::Unsupported,
+        };
         let found =
-            if jaco_path.exists() || !is_implied { Some(read_source(&jaco_path)?) } else { None };
+            if exists || !is_implied { Some(read_source(files, &jaco_path)?) } else { None };
         let jaco = found.clone();
         let jaco =
             jaco.unwrap_or(Source { name: jaco_path.display().to_string(), text: String::new() });
-        let beside = absolute(&jaco_path);
-        let mut directories = Directories { jaco: beside.clone(), compose: beside };
+        let beside = absolute(files, &jaco_path);
+        let mut directories =
+            Directories { jaco: beside.clone(), compose: beside, files: Arc::clone(&self.files) };
         if paths.is_empty() {
             let found = find_compose_files_with(&jaco, &LocalFiles::new(&directories), &options);
             (self.on_compose_files)(&found);
@@ -138,9 +169,9 @@ impl ManifestOptions {
         let Some((first, overrides)) = paths.split_first() else {
             return Err(ManifestError::NoCompose { dir: directory(&jaco_path).to_owned() });
         };
-        directories.compose = absolute(first);
-        options.overrides = read_sources(overrides)?;
-        let compose = read_source(first)?;
+        directories.compose = absolute(files, first);
+        options.overrides = read_sources(files, overrides)?;
+        let compose = read_source(files, first)?;
         let has_jaco_file = found.is_some();
         let jaco = match found {
             Some(jaco) => jaco,
@@ -167,8 +198,9 @@ impl ManifestOptions {
         jaco: impl Into<String>,
         compose: impl Into<String>,
     ) -> Result<Manifest, ManifestError> {
-        self.resolve.variable_files = read_sources(&self.env_files)?;
-        let overrides = read_sources(&self.compose)?;
+        let files = &*self.files;
+        self.resolve.variable_files = read_sources(files, &self.env_files)?;
+        let overrides = read_sources(files, &self.compose)?;
         Ok(self.with_texts(jaco.into(), compose.into(), overrides))
     }
 
@@ -181,8 +213,13 @@ impl ManifestOptions {
     ) -> Manifest {
         let mut options = self.resolve;
         options.overrides = overrides;
-        let directory = set_working_directory(&mut options);
-        let directories = Directories { jaco: directory.clone(), compose: directory };
+        let files = &*self.files;
+        let directory = set_working_directory(files, &mut options);
+        let directories = Directories {
+            jaco: directory.clone(),
+            compose: directory,
+            files: Arc::clone(&self.files),
+        };
         let compose = Source { name: COMPOSE_FILE.to_owned(), text: compose };
         let has_jaco_file = !jaco.trim().is_empty();
         let jaco = if has_jaco_file {
@@ -203,24 +240,24 @@ impl ManifestOptions {
 }
 
 /// Sets `PWD` to the working directory, as Docker Compose does if the shell has not. Returns the directory.
-fn set_working_directory(options: &mut ResolveOptions) -> Option<String> {
-    let directory = absolute(Path::new(JACO_FILE))?;
+fn set_working_directory(files: &dyn FileSystem, options: &mut ResolveOptions) -> Option<String> {
+    let directory = absolute(files, Path::new(JACO_FILE))?;
     options.shell.entry("PWD".to_owned()).or_insert_with(|| directory.clone());
     Some(directory)
 }
 
-fn read_sources(paths: &[PathBuf]) -> Result<Vec<Source>, ManifestError> {
-    paths.iter().map(|path| read_source(path)).collect()
+fn read_sources(files: &dyn FileSystem, paths: &[PathBuf]) -> Result<Vec<Source>, ManifestError> {
+    paths.iter().map(|path| read_source(files, path)).collect()
 }
 
-pub(super) fn read_source(path: &Path) -> Result<Source, ManifestError> {
-    match read_text(path) {
+pub(super) fn read_source(files: &dyn FileSystem, path: &Path) -> Result<Source, ManifestError> {
+    match read_text_from(files, path) {
         Ok(text) => Ok(Source { name: path.display().to_string(), text }),
         Err(source) => Err(ManifestError::File { path: path.to_owned(), source }),
     }
 }
 
 /// Returns the absolute path of the directory that contains a file.
-fn absolute(file: &Path) -> Option<String> {
-    std::path::absolute(directory(file)).ok()?.into_os_string().into_string().ok()
+fn absolute(files: &dyn FileSystem, file: &Path) -> Option<String> {
+    files.make_absolute(directory(file)).ok()?.into_os_string().into_string().ok()
 }

@@ -3,14 +3,11 @@
 //! The archive depends only on names, contents and permissions. The same files always have the same digest,
 //! so containers are replaced only when a file changes.
 
-use std::{
-    fs::{self, File, Metadata},
-    io,
-    os::unix::fs::MetadataExt as _,
-    path::Path,
-};
+use std::{io, path::Path};
 
 use jaco_api::{manifest::PackProblem, model::MAX_CONTENT_BYTES};
+
+use super::file_system::{EntryKind, EntryMetadata, FileSystem};
 
 /// The name of the entry in the archive of a single file.
 const FILE_NAME: &str = "file";
@@ -25,10 +22,14 @@ pub(super) enum Owners {
 }
 
 /// Packs the file or directory at a path. The archive of a directory begins with an entry for itself.
-pub(super) fn pack(path: &Path, owners: Owners) -> Result<Vec<u8>, PackProblem> {
-    let mut archive = Archive { tar: tar::Builder::new(Vec::new()), owners };
-    let found = fs::metadata(path).map_err(unreadable(path))?;
-    if found.is_dir() {
+pub(super) fn pack(
+    files: &dyn FileSystem,
+    path: &Path,
+    owners: Owners,
+) -> Result<Vec<u8>, PackProblem> {
+    let mut archive = Archive { tar: tar::Builder::new(Vec::new()), owners, files };
+    let found = files.metadata(path).map_err(unreadable(path))?;
+    if found.kind == EntryKind::Directory {
         archive.add_directory(path, Path::new("./"), &found)?
     } else {
         archive.add_file(path, Path::new(FILE_NAME), &found)?
@@ -44,12 +45,13 @@ fn unreadable(path: &Path) -> impl Fn(io::Error) -> PackProblem + '_ {
     }
 }
 
-struct Archive {
+struct Archive<'a> {
+    files: &'a dyn FileSystem,
     tar: tar::Builder<Vec<u8>>,
     owners: Owners,
 }
 
-impl Archive {
+impl Archive<'_> {
     /// Checks that the archive can take more bytes, and then the two empty blocks that end it.
     fn check_room(&self, bytes: u64) -> Result<(), PackProblem> {
         const END_BYTES: usize = 1024;
@@ -57,11 +59,13 @@ impl Archive {
         room.filter(|room| bytes <= *room as u64).map(drop).ok_or(PackProblem::TooLarge)
     }
 
-    fn header(&self, found: &Metadata) -> tar::Header {
+    fn header(&self, found: &EntryMetadata) -> tar::Header {
         let mut header = tar::Header::new_gnu();
         let (uid, gid, mode) = match self.owners {
-            Owners::Kept => (found.uid(), found.gid(), found.mode() & 0o7777),
-            Owners::Root if found.is_dir() || found.mode() & 0o100 != 0 => (0, 0, 0o755),
+            Owners::Kept => (found.uid, found.gid, found.mode & 0o7777),
+            Owners::Root if found.kind == EntryKind::Directory || found.mode & 0o100 != 0 => {
+                (0, 0, 0o755)
+            }
             Owners::Root => (0, 0, 0o644),
         };
         header.set_uid(uid.into());
@@ -74,30 +78,28 @@ impl Archive {
         &mut self,
         path: &Path,
         name: &Path,
-        found: &Metadata,
+        found: &EntryMetadata,
     ) -> Result<(), PackProblem> {
         let mut header = self.header(found);
         header.set_entry_type(tar::EntryType::Directory);
         header.set_size(0);
         self.tar.append_data(&mut header, name, io::empty()).map_err(unreadable(path))?;
-        let entries = fs::read_dir(path).map_err(unreadable(path))?;
-        let names = entries.map(|entry| entry.map(|entry| entry.file_name()));
-        let mut names = names.collect::<Result<Vec<_>, _>>().map_err(unreadable(path))?;
+        let mut names = self.files.read_dir(path).map_err(unreadable(path))?;
         names.sort_unstable();
         for entry in names {
             self.check_room(0)?;
             let path = path.join(&entry);
             let name = name.join(&entry);
-            let found = fs::symlink_metadata(&path).map_err(unreadable(&path))?;
-            if found.is_dir() {
+            let found = self.files.symlink_metadata(&path).map_err(unreadable(&path))?;
+            if found.kind == EntryKind::Directory {
                 self.add_directory(&path, &name, &found)?;
-            } else if found.is_symlink() {
-                let target = fs::read_link(&path).map_err(unreadable(&path))?;
+            } else if found.kind == EntryKind::Link {
+                let target = self.files.read_link(&path).map_err(unreadable(&path))?;
                 let mut header = self.header(&found);
                 header.set_entry_type(tar::EntryType::Symlink);
                 header.set_size(0);
                 self.tar.append_link(&mut header, &name, target).map_err(unreadable(&path))?;
-            } else if found.is_file() {
+            } else if found.kind == EntryKind::File {
                 self.add_file(&path, &name, &found)?;
             }
             // Sockets, pipes and devices do not work on another host, so they are skipped.
@@ -105,23 +107,35 @@ impl Archive {
         Ok(())
     }
 
-    fn add_file(&mut self, path: &Path, name: &Path, found: &Metadata) -> Result<(), PackProblem> {
-        self.check_room(found.len())?;
+    fn add_file(
+        &mut self,
+        path: &Path,
+        name: &Path,
+        found: &EntryMetadata,
+    ) -> Result<(), PackProblem> {
+        self.check_room(found.size)?;
         let mut header = self.header(found);
         header.set_entry_type(tar::EntryType::Regular);
-        header.set_size(found.len());
-        let file = File::open(path).map_err(unreadable(path))?;
-        self.tar
-            .append_data(&mut header, name, io::Read::take(file, found.len()))
-            .map_err(unreadable(path))
+        // A file may grow when it is decrypted.
+        let content = self.files.read(path, MAX_CONTENT_BYTES as u64).map_err(unreadable(path))?;
+        header.set_size(content.len() as u64);
+        self.tar.append_data(&mut header, name, content.as_slice()).map_err(unreadable(path))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt as _, symlink};
+    use std::{
+        fs::{self, File},
+        os::unix::fs::{PermissionsExt as _, symlink},
+    };
 
     use super::*;
+    use crate::manifest::file_system::HostFileSystem;
+
+    fn pack(path: &Path, owners: Owners) -> Result<Vec<u8>, PackProblem> {
+        super::pack(&HostFileSystem, path, owners)
+    }
 
     #[test]
     fn the_same_files_give_the_same_archive_whenever_they_are_packed() {

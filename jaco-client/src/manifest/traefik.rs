@@ -10,7 +10,7 @@ use jaco_api::{
 };
 use serde::Serialize;
 
-use super::{Manifest, ManifestError, options::read_source};
+use super::{Manifest, ManifestError, file_system::HostFileSystem, options::read_source};
 use crate::{Client, Error, cluster::service, retry::Idempotent};
 
 /// The name of the cluster's setting.
@@ -56,7 +56,7 @@ impl TraefikConfig {
     /// # Errors
     /// [`ManifestError::File`], or [`ManifestError::Invalid`] with all problems of all files.
     pub fn read(paths: impl IntoIterator<Item = impl AsRef<Path>>) -> Result<Self, ManifestError> {
-        let files = paths.into_iter().map(|path| read_source(path.as_ref()));
+        let files = paths.into_iter().map(|path| read_source(&HostFileSystem, path.as_ref()));
         Self::from_sources(&files.collect::<Result<Vec<_>, _>>()?)
     }
 
